@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
+/// The default of [`RaftConfig::message_bytes_max`], and the limit in every release so far.
+pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
+
 /// Settings shared by all groups of a node. Times in milliseconds.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
@@ -20,6 +23,9 @@ pub struct RaftConfig {
     pub snapshot_timeout_ms: u64,
     /// Most bytes of bodies that this node sends in snapshots, per second.
     pub snapshot_bytes_per_second: u64,
+    /// Largest message sent to or accepted from a peer, in bytes; the same on all nodes. Batch, page and piece sizes
+    /// derive from it. One command, and the response to it, must fit into half of it.
+    pub message_bytes_max: usize,
     /// Most bytes of entries in one append request (one entry always fits).
     pub append_bytes: usize,
     /// How often checkpoints and purges are considered.
@@ -38,6 +44,7 @@ impl Default for RaftConfig {
             rpc_timeout_ms: 1_000,
             snapshot_timeout_ms: 600_000,
             snapshot_bytes_per_second: 64 << 20,
+            message_bytes_max: MESSAGE_BYTES_MAX,
             append_bytes: 1 << 20,
             maintenance_interval_ms: 500,
             checkpoint_every_entries: 200_000,

@@ -82,6 +82,7 @@ impl RaftNode {
         work: Work,
     ) -> Result<Self, OpenGroupError> {
         let config = settings.openraft()?;
+        peers.set_message_bytes_max(settings.message_bytes_max);
         let timeout = settings.rpc_timeout();
         let snapshots = Sender::new(peers.clone(), work, &settings);
         let fetcher = BodyFetcher::new(peers.clone(), work, timeout);
@@ -247,6 +248,7 @@ impl RaftNode {
             clocks: self.sessions.clocks().clone(),
             handler: Arc::clone(&self.handler),
             timeout: self.settings.rpc_timeout(),
+            batch_bytes: self.peers().batch_bytes(),
             space: self.log.watch_space(),
         };
         let plain = PlainServer {
@@ -262,9 +264,10 @@ impl RaftNode {
         let known = self.peers().clone();
         let check = move |request: Request<()>| known.admit(request);
         let admitted = self.peers().clone();
-        let peers = PeerService::server(request_server, self.stop.subscribe());
+        let bytes_max = self.peers().message_bytes_max();
+        let peers = PeerService::server(request_server, self.stop.subscribe(), bytes_max);
         let peers = Admission::new(peers, admitted.clone());
-        let members = NodeService::server(Arc::clone(&self.handler));
+        let members = NodeService::server(Arc::clone(&self.handler), bytes_max);
         let members = Admission::new(members, admitted);
         let server = tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))

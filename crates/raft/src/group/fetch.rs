@@ -11,7 +11,6 @@ use hikyaku_storage::{BodyName, GroupLog, LeaderId, LogId, Work};
 use tonic::Request;
 
 use crate::blocking::on_disk;
-use crate::transport::MESSAGE_BYTES_MAX;
 use crate::transport::peers::Peers;
 
 /// Bodies asked for at once.
@@ -128,8 +127,8 @@ impl BodyFetcher {
         });
         request.set_timeout(self.timeout);
         let mut client = PeerClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+            .max_decoding_message_size(self.peers.message_bytes_max())
+            .max_encoding_message_size(self.peers.message_bytes_max());
         match tokio::time::timeout(self.timeout, client.bodies(request)).await {
             Ok(Ok(answer)) => Some(answer.into_inner()),
             Ok(Err(error)) => {

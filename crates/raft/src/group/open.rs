@@ -337,7 +337,9 @@ impl Opener {
         let log = LogStore::new(
             parts.log.clone(),
             self.work,
-            self.settings.append_bytes,
+            self.settings
+                .append_bytes
+                .min(self.sessions.peers().batch_bytes()),
             Some(self.fetcher.clone()),
         );
         let machine = StateMachine {

@@ -29,11 +29,12 @@ const AGAIN: Duration = Duration::from_secs(5);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// Bytes of bodies in one answer; one body always fits.
-const ANSWER_BYTES: usize = 8 << 20;
-
-/// Answers another node: the bodies that are whole here.
-pub async fn answer(directory: &Directory, request: wire::BodiesRequest) -> wire::BodiesResponse {
+/// Answers another node: the bodies that are whole here, up to `bytes_max`. One body always fits.
+pub async fn answer(
+    directory: &Directory,
+    request: wire::BodiesRequest,
+    bytes_max: usize,
+) -> wire::BodiesResponse {
     let Some(core) = directory.group(request.group) else {
         return wire::BodiesResponse::default();
     };
@@ -52,7 +53,7 @@ pub async fn answer(directory: &Directory, request: wire::BodiesRequest) -> wire
                 continue;
             };
             bytes += body.len();
-            if bytes > ANSWER_BYTES && !answer.bodies.is_empty() {
+            if bytes > bytes_max && !answer.bodies.is_empty() {
                 answer.more = true;
                 break;
             }

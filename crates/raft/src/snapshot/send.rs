@@ -16,7 +16,6 @@ use tonic::{Status, Streaming};
 use crate::blocking::on_disk;
 use crate::config::RaftConfig;
 use crate::consensus::state_machine::SnapshotData;
-use crate::transport::MESSAGE_BYTES_MAX;
 use crate::transport::connection::ConnectError;
 use crate::transport::peers::Peers;
 
@@ -158,8 +157,8 @@ impl Sender {
                 Some((wire::SnapshotChunk { part }, outbound))
             });
             let mut client = PeerClient::new(channel)
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(MESSAGE_BYTES_MAX);
+                .max_decoding_message_size(self.peers.message_bytes_max())
+                .max_encoding_message_size(self.peers.message_bytes_max());
             let answer = client.snapshot(outbound).await;
             Ok(answer.map_err(SendError::Refused)?.into_inner())
         };

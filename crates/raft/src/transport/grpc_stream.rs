@@ -7,21 +7,24 @@ use tokio::sync::mpsc;
 use tokio_util::sync::PollSender;
 use tonic::Status;
 
-use super::MESSAGE_BYTES_MAX;
 use super::connection::{PeerChannel, PeerStream, StreamKind};
 
 /// Messages handed to the connection and not yet taken by it.
 const MESSAGES_AHEAD: usize = 4;
 
 /// Opens a stream.
-pub async fn open(channel: PeerChannel, kind: StreamKind) -> Result<PeerStream, Status> {
+pub async fn open(
+    channel: PeerChannel,
+    kind: StreamKind,
+    message_bytes_max: usize,
+) -> Result<PeerStream, Status> {
     let (outbound, messages) = mpsc::channel::<wire::Requests>(MESSAGES_AHEAD);
     let messages = futures_util::stream::unfold(messages, |mut messages| async move {
         messages.recv().await.map(|message| (message, messages))
     });
     let mut client = PeerClient::new(channel)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        .max_decoding_message_size(message_bytes_max)
+        .max_encoding_message_size(message_bytes_max);
     let inbound = match kind {
         StreamKind::Control => client.control(messages).await,
         StreamKind::Append => client.append(messages).await,

@@ -34,10 +34,3 @@ pub mod stream_server;
 #[cfg(test)]
 pub mod tests;
 pub mod tls;
-
-/// Largest message accepted from a peer: one entry (1 MiB of commands, or one command of ten large
-/// messages) and what surrounds it.
-pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
-
-/// Requests are gathered into one message up to so many bytes of entries.
-pub const FRAME_BYTES: usize = 1 << 20;

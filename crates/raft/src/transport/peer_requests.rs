@@ -15,7 +15,6 @@ use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
 use tonic::{Request, Response, Status};
 
-use super::MESSAGE_BYTES_MAX;
 use super::connection::PeerChannel;
 use super::identity::Sender;
 use super::peers::Peers;
@@ -141,8 +140,8 @@ impl Peers {
     fn node_client(&self, node: u64) -> Result<NodeClient<PeerChannel>, PeerError> {
         let channel = self.channel(node).ok_or(PeerError::Unknown(node))?;
         Ok(NodeClient::new(channel)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX))
+            .max_decoding_message_size(self.message_bytes_max())
+            .max_encoding_message_size(self.message_bytes_max()))
     }
 
     /// Asks `node` to run a command.
@@ -224,10 +223,10 @@ pub struct NodeService {
 }
 
 impl NodeService {
-    pub fn server(handler: HandlerSlot) -> NodeServer<Self> {
+    pub fn server(handler: HandlerSlot, message_bytes_max: usize) -> NodeServer<Self> {
         NodeServer::new(Self { handler })
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+            .max_decoding_message_size(message_bytes_max)
+            .max_encoding_message_size(message_bytes_max)
     }
 
     fn calls(&self) -> Result<&Arc<dyn NodeCalls>, Status> {

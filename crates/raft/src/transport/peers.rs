@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
@@ -27,17 +28,18 @@ use super::plain::{self, OpenError};
 use super::processes::Processes;
 use super::request_stream::{RequestStream, StreamSettings};
 use super::stats::{StreamCounters, StreamStats};
+use crate::config::MESSAGE_BYTES_MAX;
 
 /// How often an idle connection for forwarded requests is probed, and how long the probe may take: a
 /// peer that lost its power leaves no reset behind.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How a stream of commands behaves: each goes at once, with those that wait already.
-const FORWARDING: StreamSettings = StreamSettings {
-    timeout: Duration::from_secs(2),
-    window: Duration::ZERO,
-};
+/// How long a stream of commands may take to open, or to respond to a probe.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Larger batches save no work, and delay what is queued behind them.
+const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// The other nodes of the cluster. Cheap to clone; clones share what they know.
 #[derive(Clone)]
@@ -49,6 +51,7 @@ struct Shared {
     known: Mutex<BTreeMap<u64, Peer>>,
     processes: Mutex<Processes>,
     forwarded: StreamCounters,
+    message_bytes_max: AtomicUsize,
 }
 
 /// Peers, for those that end with them.
@@ -136,6 +139,7 @@ impl Peers {
             known: Mutex::default(),
             processes: Mutex::default(),
             forwarded: StreamCounters::default(),
+            message_bytes_max: AtomicUsize::new(MESSAGE_BYTES_MAX),
         }));
         for (node, address) in addresses {
             peers.set_address(node, address);
@@ -146,6 +150,21 @@ impl Peers {
     /// The identity of this node.
     pub fn identity(&self) -> &Identity {
         &self.0.identity
+    }
+
+    /// Largest message sent to or accepted from a peer, in bytes.
+    pub fn message_bytes_max(&self) -> usize {
+        self.0.message_bytes_max.load(Ordering::Relaxed)
+    }
+
+    /// The size at which a batch or page is closed, in bytes. The item that crosses it still fits into the message.
+    pub fn batch_bytes(&self) -> usize {
+        BATCH_BYTES_MAX.min(self.message_bytes_max() / 4)
+    }
+
+    /// Sets the message limit, before the first connection. A Raft node sets it from its configuration.
+    pub fn set_message_bytes_max(&self, bytes: usize) {
+        self.0.message_bytes_max.store(bytes, Ordering::Relaxed);
     }
 
     /// Notes where the cluster says that a node is (`host:port`). It holds until the cluster says something
@@ -329,7 +348,11 @@ impl Peers {
             let (stream, task) = RequestStream::new(
                 node,
                 StreamKind::Forward,
-                FORWARDING,
+                StreamSettings {
+                    timeout: FORWARD_TIMEOUT,
+                    window: Duration::ZERO,
+                    batch_bytes: self.batch_bytes(),
+                },
                 destination,
                 None,
                 counters,
@@ -365,13 +388,13 @@ impl Peers {
             let connecting = self.0.net.connect(address.clone());
             let stream = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
             let stream = self.checked(stream.map_err(io::Error::from)??, node)?;
-            plain::open(stream, &head).await
+            plain::open(stream, &head, self.message_bytes_max()).await
         };
         match opening.await {
             Ok(Some(stream)) => Ok(stream),
             Ok(None) => {
                 let channel = self.connect(node).await?;
-                let opened = grpc_stream::open(channel, kind).await;
+                let opened = grpc_stream::open(channel, kind, self.message_bytes_max()).await;
                 opened.map_err(|status| ConnectError::Refused {
                     node,
                     cause: status.message().to_owned(),

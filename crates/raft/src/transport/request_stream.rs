@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_answer::Answer;
@@ -26,7 +25,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::FRAME_BYTES;
 use super::clocks::Clocks;
 use super::connection::{ConnectError, Destination, PeerStream, StreamKind};
 use super::space::space_from_wire;
@@ -46,8 +44,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// times that, or it would keep the streams of nodes that lost their power.
 pub const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a command takes in a message beside its own bytes and its bodies, about.
-const COMMAND_OVERHEAD: usize = 64;
+/// Upper bound of the encoded size of a cancellation.
+const CANCEL_BYTES: usize = 16;
 
 /// How a stream behaves.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +54,8 @@ pub struct StreamSettings {
     pub timeout: Duration,
     /// Requests that follow another within this time go together.
     pub window: Duration,
+    /// A message is closed when its requests reach this size.
+    pub batch_bytes: usize,
 }
 
 /// An answer, and the peer's wall clock when it was sent.
@@ -387,7 +387,8 @@ impl Conversation {
     }
 
     fn is_full(&self) -> bool {
-        self.gathered_bytes >= FRAME_BYTES || self.gathered.requests.len() >= REQUESTS_AT_ONCE
+        self.gathered_bytes >= self.settings.batch_bytes
+            || self.gathered.requests.len() >= REQUESTS_AT_ONCE
     }
 
     fn gather(&mut self, message: TaskMessage) {
@@ -400,15 +401,9 @@ impl Conversation {
         if reply.is_closed() {
             return;
         }
+        self.gathered_bytes += request.encoded_len();
         match &request.request {
-            Some(Content::Append(append)) => self.gathered_bytes += append.encoded_len(),
-            Some(Content::Submit(submit)) => {
-                let bodies: usize = submit.bodies.iter().map(Bytes::len).sum();
-                self.gathered_bytes += COMMAND_OVERHEAD + submit.command.len() + bodies;
-            }
-            Some(Content::Park(park)) => {
-                self.gathered_bytes += COMMAND_OVERHEAD + park.command.len();
-            }
+            Some(Content::Append(_) | Content::Submit(_) | Content::Park(_)) => {}
             Some(Content::Vote(_) | Content::Transfer(_) | Content::GivenUp(_)) | None => {
                 self.flush_at = Instant::now();
             }
@@ -438,6 +433,8 @@ impl Conversation {
             return;
         }
         let dropped = self.waiting.iter().filter(|(_, reply)| reply.is_closed());
+        // The next round cancels those that do not fit into this message.
+        let dropped = dropped.take(self.settings.batch_bytes / CANCEL_BYTES);
         let dropped: Vec<u64> = dropped.map(|(number, _)| *number).collect();
         for number in dropped {
             self.cancel(number);

@@ -7,7 +7,6 @@ use hikyaku_proto::node::peer_server::{Peer, PeerServer};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::MESSAGE_BYTES_MAX;
 use super::stream_server::RequestServer;
 use crate::group::repair;
 use crate::old_copy;
@@ -22,10 +21,14 @@ pub struct PeerService {
 
 impl PeerService {
     /// Streams end when `stop` says so, or is gone.
-    pub fn server(server: RequestServer, stop: watch::Receiver<bool>) -> PeerServer<Self> {
+    pub fn server(
+        server: RequestServer,
+        stop: watch::Receiver<bool>,
+        message_bytes_max: usize,
+    ) -> PeerServer<Self> {
         PeerServer::new(Self { server, stop })
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+            .max_decoding_message_size(message_bytes_max)
+            .max_encoding_message_size(message_bytes_max)
     }
 
     fn until_stop<T: Send + 'static>(
@@ -88,7 +91,7 @@ impl Peer for PeerService {
         request: Request<wire::BodiesRequest>,
     ) -> Result<Response<wire::BodiesResponse>, Status> {
         let directory = &self.server.directory;
-        let answer = repair::answer(directory, request.into_inner()).await;
+        let answer = repair::answer(directory, request.into_inner(), self.server.batch_bytes).await;
         Ok(Response::new(answer))
     }
 

@@ -75,7 +75,11 @@ impl Sessions {
             let (stream, task) = RequestStream::new(
                 node,
                 kind,
-                StreamSettings { timeout, window },
+                StreamSettings {
+                    timeout,
+                    window,
+                    batch_bytes: shared.peers.batch_bytes(),
+                },
                 shared.peers.destination(node),
                 Some(shared.clocks.clone()),
                 counters.clone(),

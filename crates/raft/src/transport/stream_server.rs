@@ -8,24 +8,22 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::{AbortHandle, Abortable, BoxFuture, FutureExt};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::failure::Reason;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
-use hikyaku_proto::node::submit_response::Result as Submitted;
 use hikyaku_storage::{DiskSpace, Log};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest,
 };
+use prost::Message;
 use tokio::sync::watch;
 use tokio::task::coop::unconstrained;
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::FRAME_BYTES;
 use super::clocks::Clocks;
 use super::heartbeat_answers;
 use super::peer_requests::HandlerSlot;
@@ -61,6 +59,8 @@ pub struct RequestServer {
     pub handler: HandlerSlot,
     /// How long a replica may take.
     pub timeout: Duration,
+    /// A message is closed when its responses reach this size.
+    pub batch_bytes: usize,
     /// The space on this node's disk.
     pub space: watch::Receiver<DiskSpace>,
 }
@@ -96,7 +96,7 @@ struct Conversation {
     /// How many of them wait for messages.
     parked: usize,
     ready: wire::Answers,
-    /// Of messages that are handed out.
+    /// The encoded size of the responses in `ready`.
     ready_bytes: usize,
 }
 
@@ -127,7 +127,7 @@ impl Conversation {
             }
         }
         while self.ready.answers.len() < ANSWERS_AT_ONCE
-            && self.ready_bytes < FRAME_BYTES
+            && self.ready_bytes < self.server.batch_bytes
             && let Some(Some(done)) = self.under_way.next().now_or_never()
         {
             self.finish(done);
@@ -211,15 +211,10 @@ impl Conversation {
     fn finish(&mut self, Done { sequence, answer }: Done) {
         let command = self.commands.remove(&sequence);
         self.parked -= usize::from(command.is_some_and(|command| command.parked));
-        if let Some(Answer::Submitted(wire::SubmitResponse {
-            result: Some(Submitted::Answer(answer)),
-        })) = &answer
-        {
-            self.ready_bytes += answer.bodies.iter().map(Bytes::len).sum::<usize>();
-        }
         if answer.is_some() {
-            let answers = &mut self.ready.answers;
-            answers.push(wire::PeerAnswer { sequence, answer });
+            let response = wire::PeerAnswer { sequence, answer };
+            self.ready_bytes += response.encoded_len();
+            self.ready.answers.push(response);
         }
     }
 }

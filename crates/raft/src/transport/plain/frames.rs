@@ -7,8 +7,6 @@ use bytes::{Buf, BufMut, BytesMut};
 use prost::Message;
 use tokio_util::codec::{Decoder, Encoder};
 
-use crate::transport::MESSAGE_BYTES_MAX;
-
 const LENGTH_BYTES: usize = 4;
 
 /// A larger buffer is let go when it is empty: there are as many as streams.
@@ -21,10 +19,6 @@ pub struct FrameCodec<Received> {
 }
 
 impl<Received> FrameCodec<Received> {
-    pub fn new() -> Self {
-        Self::up_to(MESSAGE_BYTES_MAX)
-    }
-
     /// Refuses messages of more bytes.
     pub fn up_to(bytes_max: usize) -> Self {
         Self {
@@ -97,6 +91,7 @@ mod tests {
     use hikyaku_proto::node as wire;
 
     use super::*;
+    use crate::config::MESSAGE_BYTES_MAX;
 
     fn body(bytes: usize) -> wire::SnapshotBody {
         wire::SnapshotBody {
@@ -106,7 +101,7 @@ mod tests {
     }
 
     fn codec() -> FrameCodec<wire::SnapshotBody> {
-        FrameCodec::new()
+        FrameCodec::up_to(MESSAGE_BYTES_MAX)
     }
 
     #[test]

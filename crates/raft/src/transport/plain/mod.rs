@@ -41,6 +41,7 @@ pub enum OpenError {
 pub async fn open(
     mut stream: BoxedStream,
     head: &MetadataMap,
+    message_bytes_max: usize,
 ) -> Result<Option<PeerStream>, OpenError> {
     stream.write_all(&GREETING).await?;
     stream.flush().await?;
@@ -49,14 +50,17 @@ pub async fn open(
     if greeting != GREETING {
         return Ok(None);
     }
-    let mut stream = Framed::new(stream, FrameCodec::<wire::StreamOpened>::new());
+    let mut stream = Framed::new(
+        stream,
+        FrameCodec::<wire::StreamOpened>::up_to(message_bytes_max),
+    );
     stream.send(opening(head)).await?;
     let opened = stream.next().await.ok_or(io::ErrorKind::UnexpectedEof);
     let wire::StreamOpened { refusal } = opened.map_err(io::Error::from)??;
     if !refusal.is_empty() {
         return Err(OpenError::Refused(refusal));
     }
-    let stream = stream.map_codec(|_| FrameCodec::<wire::Answers>::new());
+    let stream = stream.map_codec(|_| FrameCodec::<wire::Answers>::up_to(message_bytes_max));
     let (outbound, inbound) = stream.split::<wire::Requests>();
     Ok(Some(PeerStream {
         outbound: Box::pin(outbound.sink_map_err(lost)),

@@ -131,7 +131,7 @@ impl PlainServer {
         if refused {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        let stream = stream.map_codec(|_| FrameCodec::new());
+        let stream = stream.map_codec(|_| FrameCodec::up_to(self.peers.message_bytes_max()));
         Ok(Begun::Plain(stream))
     }
 }

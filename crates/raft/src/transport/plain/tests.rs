@@ -62,7 +62,7 @@ fn connected() -> (DuplexStream, watch::Sender<bool>) {
 async fn open_as(identity: &Identity, near: DuplexStream) -> Result<PeerStream, OpenError> {
     let mut head = MetadataMap::new();
     identity.write_head(2, &mut head);
-    let opened = open(BoxedStream::new(near), &head).await;
+    let opened = open(BoxedStream::new(near), &head, 1 << 20).await;
     opened.map(|stream| stream.expect("the peer speaks plainly"))
 }
 
