@@ -16,12 +16,26 @@ pub struct Survey {
     /// is what the node heard last.
     #[prost(bool, tag = "4")]
     pub current: bool,
+    #[prost(message, repeated, tag = "50")]
+    pub conditions: ::prost::alloc::vec::Vec<Condition>,
     /// decommissioned ones included
     #[prost(message, repeated, tag = "5")]
     pub nodes: ::prost::alloc::vec::Vec<Node>,
     /// the metadata first, then the partitions by number
     #[prost(message, repeated, tag = "6")]
     pub groups: ::prost::alloc::vec::Vec<Group>,
+}
+/// A fault that a node or router detected in itself.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Condition {
+    /// a router, if it is not among the nodes
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    /// such as stale_volume
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub detail: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Node {

@@ -333,7 +333,7 @@ pub mod barrier_response {
 }
 /// What a node leads and, if it has a replica of the metadata, what changed in them. Answered as soon
 /// as there is news, at the latest after `wait_ms`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchRequest {
     /// of the answer before; 0: the first one
     #[prost(uint64, tag = "1")]
@@ -349,6 +349,9 @@ pub struct WatchRequest {
     pub synced: u64,
     #[prost(uint64, tag = "5")]
     pub wait_ms: u64,
+    /// absent from earlier releases
+    #[prost(message, optional, tag = "50")]
+    pub health: ::core::option::Option<HealthReport>,
     /// whether it is asked how far the replicas are
     #[prost(bool, tag = "6")]
     pub progress: bool,
@@ -377,12 +380,34 @@ pub struct WatchResponse {
     /// if asked for: how far this node's replicas are
     #[prost(message, repeated, tag = "10")]
     pub applied: ::prost::alloc::vec::Vec<Applied>,
+    /// with `applied`: this node's, and those recently reported to it
+    #[prost(message, repeated, tag = "50")]
+    pub conditions: ::prost::alloc::vec::Vec<Condition>,
     /// absent: unknown, or a node that stores nothing
     #[prost(message, optional, tag = "8")]
     pub space: ::core::option::Option<DiskSpace>,
     /// the version and the commit of the program; empty: an older one
     #[prost(string, tag = "21")]
     pub release: ::prost::alloc::string::String,
+}
+/// All conditions of the sender. Replaces its previous report.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HealthReport {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub conditions: ::prost::alloc::vec::Vec<Condition>,
+}
+/// A fault that a node or router detected in itself.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Condition {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    /// such as stale_volume
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub detail: ::prost::alloc::string::String,
 }
 /// What a replica has applied.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

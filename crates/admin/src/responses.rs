@@ -1,6 +1,6 @@
 //! Converts the cluster's types to messages of the gRPC service.
 
-use hikyaku_cluster::{ClusterStatus, RecoveredGroup};
+use hikyaku_cluster::{ClusterStatus, Condition, RecoveredGroup};
 use hikyaku_metadata::{
     AccessKeyRecord, AccessKeyState, GroupKey, NodeRecord, NodeState, Replicas, Role, TenantId,
     TenantRecord, TenantState,
@@ -16,6 +16,7 @@ pub fn survey(answered_by: u64, survey: &ClusterStatus) -> wire::Survey {
         cluster_id: survey.cluster.cluster_id.to_be_bytes().to_vec().into(),
         replication: survey.cluster.replication.into(),
         current: survey.current,
+        conditions: survey.conditions.iter().map(condition).collect(),
         nodes: nodes.map(|record| node(survey, record)).collect(),
         groups: groups
             .map(|(key, replicas)| group(survey, *key, replicas))
@@ -45,6 +46,14 @@ fn node(survey: &ClusterStatus, record: &NodeRecord) -> wire::Node {
             .get(&record.node)
             .cloned()
             .unwrap_or_default(),
+    }
+}
+
+fn condition(condition: &Condition) -> wire::Condition {
+    wire::Condition {
+        node: condition.node,
+        kind: condition.kind.clone(),
+        detail: condition.detail.clone(),
     }
 }
 

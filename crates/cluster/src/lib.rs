@@ -15,6 +15,7 @@ mod clock;
 mod consumer;
 mod controller;
 mod founding;
+mod health;
 mod limits;
 mod metadata;
 mod node;
@@ -37,6 +38,7 @@ pub use founding::{
     AlreadyFounded, Founded, Founding, FoundingSettings, FoundingStage, FoundingVolume,
     KnownCluster, MemberAddress, find_cluster,
 };
+pub use health::{Condition, ConditionKind, Conditions};
 pub use limits::body_memory::{BodyMemory, BodyPermit};
 pub use limits::refusals::{Refusals, Shortage};
 pub use metadata::catalogue::Catalogue;

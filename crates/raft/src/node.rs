@@ -342,6 +342,12 @@ impl RaftNode {
         self.peers().identity()
     }
 
+    /// Whether a snapshot of the group is being received or installed now.
+    pub fn is_receiving_snapshot(&self, group: u64) -> bool {
+        let core = self.directory.group(group);
+        core.is_some_and(|core| core.incoming.partial.try_lock().is_err())
+    }
+
     /// What was sent to peers.
     pub fn transport_stats(&self) -> TransportStats {
         self.sessions.stats()

@@ -213,6 +213,11 @@ fn seeds() -> Vec<Vec<u8>> {
         known_formats: 2,
         formats: 1,
         old_copies: Vec::new(),
+        conditions: vec![node::Condition {
+            node: 7,
+            kind: "stale_volume".to_owned(),
+            detail: "partition 1".to_owned(),
+        }],
         applied: Vec::new(),
         space: Some(node::DiskSpace {
             free_bytes: 10,

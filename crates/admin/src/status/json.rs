@@ -3,8 +3,8 @@
 use hikyaku_proto::admin as wire;
 use serde_json::{Value, json};
 
-use super::names;
 use super::problems::{is_member, may_fail, moving};
+use super::{conditions, names};
 
 /// The cluster in short, and its problems.
 pub fn cluster(survey: &wire::Survey, problems: &[String]) -> serde_json::Value {
@@ -19,6 +19,16 @@ pub fn cluster(survey: &wire::Survey, problems: &[String]) -> serde_json::Value 
         "moving": moving(survey),
         "may_fail": may_fail(survey),
         "troubles": problems,
+        "conditions": survey.conditions.iter().map(condition).collect::<Vec<_>>(),
+    })
+}
+
+fn condition(condition: &wire::Condition) -> Value {
+    json!({
+        "node": names::id(condition.node),
+        "kind": condition.kind,
+        "detail": condition.detail,
+        "remedy": conditions::remedy(condition),
     })
 }
 

@@ -1,6 +1,7 @@
 //! The status of a cluster as people and scripts read it: its problems, and the same JSON on the command line and in the
 //! console.
 
+mod conditions;
 pub mod json;
 pub mod names;
 mod problems;

@@ -3,12 +3,18 @@
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::{NodeState, Role};
 
-use super::names;
+use super::{conditions, names};
 
-/// The problems of a cluster. Moves of replicas under way are none.
+/// The problems of a cluster. Moves of replicas under way are none. A lost quorum is one problem, which
+/// stands for its symptoms.
 pub fn problems(survey: &wire::Survey) -> Vec<String> {
+    let lost = groups_without_quorum(survey);
+    let is_lost = |partition| lost.iter().any(|it| it.partition == partition);
     let mut problems = Vec::new();
-    if !survey.current {
+    if !lost.is_empty() {
+        problems.push(quorum_loss(survey, &lost));
+    }
+    if !survey.current && !is_lost(None) {
         let node = names::id(survey.answered_by);
         problems.push(format!(
             "no leader of the metadata answered; this is what node {node} heard last: start nodes that are \
@@ -16,13 +22,17 @@ pub fn problems(survey: &wire::Survey) -> Vec<String> {
         ));
     }
     let members = survey.nodes.iter().filter(|node| is_member(node));
-    problems.extend(members.clone().filter_map(silence));
+    if lost.is_empty() {
+        problems.extend(members.clone().filter_map(silence));
+    }
+    problems.extend(causes(survey).map(|it| conditions::describe(survey, it)));
     problems.extend(members.filter_map(fullness));
     for node in &survey.nodes {
-        problems.extend(node.lags.iter().map(|lag| lags(node, lag)));
+        let behind = node.lags.iter().filter(|it| !is_lost(it.partition));
+        problems.extend(behind.map(|lag| lags(node, lag)));
     }
     let wanted = wanted_replicas(survey);
-    for group in &survey.groups {
+    for group in survey.groups.iter().filter(|it| !is_lost(it.partition)) {
         let name = names::group(group);
         if group.leader.is_none() {
             let voters = group.replicas.iter().filter(|it| votes(it));
@@ -40,13 +50,19 @@ pub fn problems(survey: &wire::Survey) -> Vec<String> {
     problems
 }
 
-/// How many more nodes may fail, whichever they are, while every group still accepts messages. A node whose disk is full
-/// counts as failed.
+/// How many more nodes may fail, whichever they are, while every group still accepts messages. A replica counts as failed
+/// if it lags or is corrupted, or if its node is unreachable, has a full disk or reports a condition that impairs it.
 pub fn may_fail(survey: &wire::Survey) -> usize {
+    if survey.groups.iter().any(|it| it.leader.is_none()) {
+        return 0;
+    }
+    let impaired = causes(survey).filter(|it| conditions::reduces_fault_tolerance(it));
+    let impaired: Vec<u64> = impaired.map(|it| it.node).collect();
     let spare = |group: &wire::Group| {
-        let voters: Vec<&wire::Replica> = group.replicas.iter().filter(|it| votes(it)).collect();
-        let able = voters.iter().filter(|it| stores(survey, it.node)).count();
-        able.saturating_sub(voters.len() / 2 + 1)
+        let voters = group.replicas.iter().filter(|it| votes(it));
+        let able =
+            voters.filter(|it| stores(survey, group, it.node) && !impaired.contains(&it.node));
+        able.count().saturating_sub(quorum(group))
     };
     survey.groups.iter().map(spare).min().unwrap_or(0)
 }
@@ -60,6 +76,66 @@ pub fn is_member(node: &wire::Node) -> bool {
 pub fn moving(survey: &wire::Survey) -> usize {
     let moves = |group: &&wire::Group| group.replicas.iter().any(|it| it.role() != Role::Voter);
     survey.groups.iter().filter(moves).count()
+}
+
+/// The groups that have no majority because nodes are down; none while each of them still has a leader, which shows that
+/// only the reporting node cannot reach the others.
+fn groups_without_quorum(survey: &wire::Survey) -> Vec<&wire::Group> {
+    let lacks_quorum = |group: &&wire::Group| {
+        let voters = group.replicas.iter().filter(|it| votes(it));
+        let up = voters.clone().filter(|it| answers(survey, it.node)).count();
+        up < quorum(group) && up < voters.count()
+    };
+    let groups: Vec<_> = survey.groups.iter().filter(lacks_quorum).collect();
+    if groups.iter().all(|it| it.leader.is_some()) {
+        return Vec::new();
+    }
+    groups
+}
+
+fn quorum_loss(survey: &wire::Survey, lost: &[&wire::Group]) -> String {
+    let partitions = lost.iter().filter(|it| it.partition.is_some()).count();
+    let all = survey.groups.iter().filter_map(|it| it.partition).count();
+    let groups = match lost {
+        [only] => names::group(only),
+        _ if partitions < lost.len() => {
+            format!("the metadata and {partitions} of {all} partitions")
+        }
+        _ => format!("{partitions} of {all} partitions"),
+    };
+    let (nodes, flags): (Vec<_>, Vec<_>) = down(survey)
+        .map(|node| {
+            let id = names::id(node.node);
+            (format!("{id} at {}", node.address), format!("--lost {id}"))
+        })
+        .unzip();
+    format!(
+        "quorum is lost for {groups} (unreachable nodes: {}): start or reconnect these nodes; if their volumes are \
+         permanently lost, begin with `hikyaku cluster recover {} --plan`",
+        nodes.join(", "),
+        flags.join(" ")
+    )
+}
+
+fn down(survey: &wire::Survey) -> impl Iterator<Item = &wire::Node> {
+    survey
+        .nodes
+        .iter()
+        .filter(|it| is_member(it) && !it.answers)
+}
+
+/// The conditions that no other problem explains.
+fn causes(survey: &wire::Survey) -> impl Iterator<Item = &wire::Condition> {
+    let node_down = down(survey).next().is_some();
+    let quorum_lost = !groups_without_quorum(survey).is_empty();
+    let all = survey.conditions.iter();
+    all.filter(move |it| !conditions::is_symptom(it, node_down, quorum_lost))
+}
+
+/// The size of a majority. A corrupted or stale replica cannot vote, but stays a member until it is removed.
+fn quorum(group: &wire::Group) -> usize {
+    let is_counted = |it: &&wire::Replica| votes(it) || it.role() == Role::Damaged;
+    group.replicas.iter().filter(is_counted).count() / 2 + 1
 }
 
 fn silence(node: &wire::Node) -> Option<String> {
@@ -97,10 +173,12 @@ fn answers(survey: &wire::Survey, node: u64) -> bool {
     survey.nodes.iter().any(|it| it.node == node && it.answers)
 }
 
-fn stores(survey: &wire::Survey, node: u64) -> bool {
+/// Whether a node's replica can acknowledge a new message now.
+fn stores(survey: &wire::Survey, group: &wire::Group, node: u64) -> bool {
+    let lags = |node: &wire::Node| node.lags.iter().any(|it| it.partition == group.partition);
     let is_full = |node: &wire::Node| node.space.is_some_and(|it| it.refuses_sends);
     let mut nodes = survey.nodes.iter();
-    nodes.any(|it| it.node == node && it.answers && !is_full(it))
+    nodes.any(|it| it.node == node && it.answers && !is_full(it) && !lags(it))
 }
 
 /// The configured number of replicas, limited by the number of nodes that take replicas.
@@ -153,6 +231,7 @@ mod tests {
             cluster_id: vec![7; 16].into(),
             replication: 3,
             current: true,
+            conditions: Vec::new(),
             nodes: (1..=3).map(|it| node(it, NodeState::Active)).collect(),
             groups: vec![group(0, &[1, 2, 3]), group(1, &[2, 3, 1])],
         }
@@ -205,6 +284,83 @@ mod tests {
         assert_eq!(may_fail(&survey), 1);
         survey.groups.push(group(2, &[5]));
         assert_eq!(may_fail(&survey), 0);
+    }
+
+    fn condition(node: u64, kind: &str) -> wire::Condition {
+        wire::Condition {
+            node,
+            kind: kind.to_owned(),
+            detail: "detail".to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_condition_is_a_problem_and_may_reduce_fault_tolerance() {
+        for (node, kind, reporter, tolerated) in [
+            (2, "stale_volume", "node", 0),
+            (2, "diverged_replica", "node", 0),
+            (2, "inbound_unreachable", "node", 0),
+            (2, "peer_unreachable", "node", 0),
+            (2, "memory_exhausted", "node", 0),
+            (2, "of_a_later_release", "node", 0),
+            (2, "join_stalled", "node", 1),
+            (9, "peer_unreachable", "router", 1),
+        ] {
+            let mut survey = healthy();
+            survey.conditions.push(condition(node, kind));
+            let [problem] = problems(&survey).try_into().unwrap();
+            assert!(
+                problem.starts_with(&format!("{reporter} {node:016x}")),
+                "{problem}"
+            );
+            assert!(problem.contains(&format!("{kind} (detail): ")), "{problem}");
+            assert_eq!(may_fail(&survey), tolerated, "{kind}");
+        }
+    }
+
+    #[test]
+    fn lagging_and_corrupted_replicas_and_leaderless_groups_tolerate_no_failure() {
+        let mut survey = healthy();
+        survey
+            .nodes
+            .extend((4..=5).map(|it| node(it, NodeState::Active)));
+        survey.groups = vec![group(0, &[1, 2, 3, 4, 5])];
+        survey.nodes[4].lags.push(wire::Lag {
+            partition: Some(0),
+            entries: 12,
+        });
+        assert_eq!(may_fail(&survey), 1);
+        survey.groups[0].replicas[3].set_role(Role::Damaged);
+        survey.groups[0].replicas[4].set_role(Role::Damaged);
+        assert_eq!(may_fail(&survey), 0);
+        let mut survey = healthy();
+        survey.groups[0].leader = None;
+        assert_eq!(may_fail(&survey), 0);
+    }
+
+    #[test]
+    fn a_lost_quorum_is_one_problem_that_names_recovery() {
+        let mut survey = healthy();
+        survey.current = false;
+        survey.groups = (0..33).map(|it| group(it, &[1, 2, 3])).collect();
+        survey.groups[0].partition = None;
+        // The survivor has not yet noticed that it lost the last group.
+        for group in &mut survey.groups[..32] {
+            group.leader = None;
+        }
+        survey.nodes[1].answers = false;
+        survey.nodes[2].answers = false;
+        survey.conditions = vec![
+            condition(1, "peer_unreachable"),
+            condition(9, "catalogue_stale"),
+        ];
+        let [problem] = problems(&survey).try_into().unwrap();
+        for part in [
+            "quorum is lost for the metadata and 32 of 32 partitions",
+            "`hikyaku cluster recover --lost 0000000000000002 --lost 0000000000000003 --plan`",
+        ] {
+            assert!(problem.contains(part), "{problem}");
+        }
     }
 
     #[test]

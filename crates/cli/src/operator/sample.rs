@@ -22,6 +22,7 @@ pub fn healthy() -> wire::Survey {
         cluster_id: vec![7; 16].into(),
         replication: 3,
         current: true,
+        conditions: Vec::new(),
         nodes: nodes
             .map(|id| wire::Node {
                 node: id,

@@ -15,6 +15,7 @@ use hikyaku_metadata::{ClusterRecord, GroupKey, Replicas, Role};
 use hikyaku_proto::node as wire;
 use hikyaku_raft::{DiskSpace, space_from_wire};
 
+use crate::health::Condition;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::node::Node;
@@ -42,6 +43,8 @@ pub struct ClusterStatus {
     pub led: BTreeMap<u64, BTreeMap<GroupKey, u64>>,
     /// The replicas that lag, by node: how many entries they lack.
     pub lags: BTreeMap<u64, BTreeMap<GroupKey, u64>>,
+    /// The conditions of nodes and routers, ordered by node and kind.
+    pub conditions: Vec<Condition>,
     /// The space on the disks of the nodes that answered.
     pub space: BTreeMap<u64, DiskSpace>,
     /// The version and the commit of the program on the nodes that answered and know it.
@@ -54,6 +57,7 @@ struct NodeAnswer {
     applied: BTreeMap<GroupKey, u64>,
     /// Groups whose replica on the node comes from an old copy of its disk.
     old_copies: Vec<GroupKey>,
+    conditions: Vec<wire::Condition>,
     space: Option<DiskSpace>,
     release: String,
 }
@@ -130,6 +134,7 @@ impl Node {
             current,
             cluster,
             groups,
+            conditions: self.merge_conditions(&answers),
             led: answers
                 .into_iter()
                 .map(|(node, answer)| (node, answer.led))
@@ -138,6 +143,24 @@ impl Node {
             space,
             releases,
         })
+    }
+
+    /// Each condition once. Relayed ones count only for processes that did not respond themselves.
+    fn merge_conditions(&self, answers: &BTreeMap<u64, NodeAnswer>) -> Vec<Condition> {
+        let responded = |node| node == self.id() || answers.contains_key(&node);
+        let received = answers.iter().flat_map(|(from, answer)| {
+            let conditions = answer.conditions.iter();
+            conditions.filter(move |it| it.node == *from || !responded(it.node))
+        });
+        let own = self.conditions().report(self.id()).conditions;
+        let unique: BTreeMap<_, _> = received
+            .chain(&own)
+            .map(|it| ((it.node, it.kind.clone()), it.detail.clone()))
+            .collect();
+        unique
+            .into_iter()
+            .map(|((node, kind), detail)| Condition { node, kind, detail })
+            .collect()
     }
 
     async fn ask_all(&self, nodes: Vec<u64>) -> BTreeMap<u64, NodeAnswer> {
@@ -173,6 +196,7 @@ impl Node {
                 .map(|applied| (group_with_number(applied.group), applied.index))
                 .collect(),
             old_copies: old_copies.map(|group| group_with_number(*group)).collect(),
+            conditions: answer.conditions,
             space: space_from_wire(answer.space),
             release: answer.release,
         })
@@ -211,10 +235,12 @@ fn behind(
         let placed = groups.get(group).and_then(|replicas| replicas.on(node));
         placed.is_some_and(|(_, member)| member.role == Role::Voter)
     };
-    let applied = answer.applied.iter().filter(|(group, _)| votes(group));
-    let lacks = applied.map(|(group, index)| {
-        let furthest = reached.get(group).copied().unwrap_or(0);
-        (*group, furthest.saturating_sub(*index))
+    let expected = reached.iter().filter(|(group, _)| votes(group));
+    // A voter that is not open has applied nothing. A node that names no release may not report its progress at all.
+    let not_open = (!answer.release.is_empty()).then_some(0);
+    let lacks = expected.filter_map(|(group, furthest)| {
+        let index = answer.applied.get(group).copied().or(not_open)?;
+        Some((*group, furthest.saturating_sub(index)))
     });
     lacks.filter(|(_, entries)| *entries > 0).collect()
 }

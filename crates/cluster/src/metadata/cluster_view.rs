@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_raft::Peers;
 
+use crate::health::Conditions;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::router::Router;
@@ -20,4 +21,6 @@ pub struct ClusterView {
     pub control: Arc<ControlPlane>,
     /// The copy of the metadata that is read here.
     pub catalogue: Arc<Catalogue>,
+    /// The faults that this process has detected.
+    pub conditions: Arc<Conditions>,
 }

@@ -70,6 +70,7 @@ pub struct LastAnswer {
 impl Dissemination {
     /// Answers when something changes, or when the wait is over.
     pub async fn answer(&self, request: wire::WatchRequest) -> wire::WatchResponse {
+        let conditions = self.view.conditions.exchange(self.view.node, &request);
         let wait = Duration::from_millis(request.wait_ms).min(WAIT_MAX);
         let wants_metadata = request.catalogue && self.view.control.route().is_hosted();
         let mut news = self.notifier.subscribe();
@@ -105,6 +106,7 @@ impl Dissemination {
             },
             space: self.space().map(space_to_wire),
             release: self.release.clone(),
+            conditions,
         }
     }
 
@@ -114,7 +116,7 @@ impl Dissemination {
     }
 
     /// The log index that is applied in each replica here.
-    fn applied(&self) -> Vec<wire::Applied> {
+    pub fn applied(&self) -> Vec<wire::Applied> {
         let metadata = self
             .view
             .control
@@ -283,6 +285,7 @@ impl Dissemination {
                 synced: *self.view.catalogue.watch_synced().borrow(),
                 wait_ms: millis(WAIT),
                 progress: false,
+                health: Some(self.view.conditions.report(self.view.node)),
                 known_formats: KNOWN_FORMATS,
             };
             match self.view.peers.watch(node, request, WAIT + TRAVEL).await {

@@ -3,6 +3,7 @@
 mod announcement;
 mod first_members;
 mod full_disk;
+mod join_monitor;
 pub mod leadership_transfer;
 mod local_replicas;
 pub mod log_time_notes;
@@ -23,6 +24,7 @@ use hikyaku_raft::{DiskSpace, RaftNode};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use crate::health::Conditions;
 use crate::limits::body_memory::BodyMemory;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
@@ -86,6 +88,11 @@ impl Node {
     /// This node's copy of the catalogue.
     pub fn catalogue(&self) -> &Catalogue {
         &self.view.catalogue
+    }
+
+    /// The faults that this process has detected.
+    pub fn conditions(&self) -> &Conditions {
+        &self.view.conditions
     }
 
     /// The control plane.

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use super::Node;
 use super::announcement::announce;
 use super::full_disk::transfer_while_full;
+use super::join_monitor::monitor_joins;
 use super::local_replicas::{LocalReplicas, until};
 use super::log_time_notes::TimeKeeper;
 use super::member_addresses::{AddressSearch, process_elsewhere};
@@ -89,6 +90,7 @@ impl Node {
             router: Arc::clone(&router),
             control: Arc::clone(&control),
             catalogue: Arc::clone(&catalogue),
+            conditions: Arc::default(),
         });
         let dissemination = Arc::new(Dissemination {
             view: Arc::clone(&view),
@@ -137,6 +139,8 @@ impl Node {
             tasks.spawn(Arc::clone(&replicas).run(stop.subscribe()));
             let transfer = transfer_while_full(Arc::clone(&view), raft.watch_space());
             tasks.spawn(until(stop.subscribe(), transfer));
+            let monitor = monitor_joins(Arc::clone(&dissemination), Arc::clone(raft));
+            tasks.spawn(until(stop.subscribe(), monitor));
             if let Some(place) = settings.announces.clone() {
                 let catalogue = Arc::clone(&catalogue);
                 let announce = announce(Arc::clone(&control), catalogue, place, refusal.clone());

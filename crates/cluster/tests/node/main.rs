@@ -3,6 +3,7 @@
 mod addresses;
 mod entries;
 mod full_disks;
+mod health;
 mod membership;
 mod move_tasks;
 mod network;

@@ -17,7 +17,7 @@ use super::{Expect, bodies, message, queue, send, settings, up_to, waiting};
 /// The id of the router.
 const ROUTER: u64 = 9;
 
-async fn router(wires: &Wires) -> Arc<Node> {
+pub async fn router(wires: &Wires) -> Arc<Node> {
     let addresses: Vec<(u64, String)> = (1..=3).map(|node| (node, address(node))).collect();
     let parts = NodeParts {
         peers: Peers::new(

@@ -15,7 +15,7 @@ use std::time::Duration;
 use crate::config::ShownQueue;
 use crate::http::connection_limits::TooManyConnections;
 use crate::write_metrics;
-use hikyaku_cluster::{Node, PartitionHandle, Shortage};
+use hikyaku_cluster::{ConditionKind, Node, PartitionHandle, Shortage};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::batch::BatchFailure;
 use hikyaku_sqs::error::ErrorCode;
@@ -184,6 +184,8 @@ impl Metrics {
             let count = &self.connections_refused[by as usize];
             (by.limit(), count.load(Ordering::Relaxed))
         });
+        let conditions = ConditionKind::ALL
+            .map(|kind| (kind.name(), u8::from(node.conditions().is_raised(kind))));
         let refused_sends = Shortage::ALL.map(|of| (of.name(), node.refusals().of(of)));
         write_metrics! { &mut page;
             counter hikyaku_connections_refused_total[limit]
@@ -192,6 +194,8 @@ impl Metrics {
             counter hikyaku_tls_handshakes_failed_total "Connections that did not become encrypted ones." =>
                 self.handshakes_failed.load(Ordering::Relaxed);
             gauge hikyaku_ready "Whether this node can answer requests." => u8::from(is_ready);
+            gauge hikyaku_condition[kind] "Whether a health condition is raised on this node or router, by kind." =>
+                conditions;
             gauge hikyaku_queues "Queues in the cluster." => node.catalogue().queue_count();
             gauge hikyaku_state_bytes "Memory that this node holds for the state of queues." => node.state_bytes();
             gauge hikyaku_body_memory_bytes "Memory for message bodies of requests and answers under way." =>

@@ -27,6 +27,7 @@ fn healthy() -> wire::Survey {
         cluster_id: vec![7; 16].into(),
         replication: 3,
         current: true,
+        conditions: Vec::new(),
         nodes: (1..=3).map(node).collect(),
         groups: vec![wire::Group {
             partition: Some(0),
@@ -129,5 +130,21 @@ fn a_damaged_replica() {
         &damaged,
         "replicas: the replica of partition 0 on node 0000000000000003 is damaged",
         "start all nodes",
+    );
+}
+
+#[test]
+fn a_condition_of_a_router() {
+    let found = problems_after(|survey| {
+        survey.conditions.push(wire::Condition {
+            node: 9,
+            kind: "catalogue_stale".to_owned(),
+            detail: "at revision 7".to_owned(),
+        });
+    });
+    assert_problem(
+        &found,
+        "cluster: router 0000000000000009 reports catalogue_stale (at revision 7)",
+        "check its connection",
     );
 }

@@ -1,0 +1,101 @@
+//! The kinds of conditions, and what an operator does about each.
+
+/// A class of fault that a process reports about itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ConditionKind {
+    /// The volume is older than what the node had acknowledged.
+    StaleVolume,
+    /// A replica holds committed entries that its group no longer has.
+    DivergedReplica,
+    /// The local catalogue does not follow the metadata.
+    CatalogueStale,
+    /// A partition holds messages of queues that the metadata does not know.
+    OrphanedMessages,
+    /// This process cannot connect to a node.
+    PeerUnreachable,
+    /// Other nodes cannot connect to this one.
+    InboundUnreachable,
+    /// The memory budget for queue state is used up.
+    MemoryExhausted,
+    /// Snapshot transfers fail repeatedly.
+    SnapshotFailing,
+    /// A joining replica makes no progress.
+    JoinStalled,
+}
+
+impl ConditionKind {
+    /// Every kind.
+    pub const ALL: [Self; 9] = [
+        Self::StaleVolume,
+        Self::DivergedReplica,
+        Self::CatalogueStale,
+        Self::OrphanedMessages,
+        Self::PeerUnreachable,
+        Self::InboundUnreachable,
+        Self::MemoryExhausted,
+        Self::SnapshotFailing,
+        Self::JoinStalled,
+    ];
+
+    /// The stable name in logs, metrics, JSON and messages between nodes.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::StaleVolume => "stale_volume",
+            Self::DivergedReplica => "diverged_replica",
+            Self::CatalogueStale => "catalogue_stale",
+            Self::OrphanedMessages => "orphaned_messages",
+            Self::PeerUnreachable => "peer_unreachable",
+            Self::InboundUnreachable => "inbound_unreachable",
+            Self::MemoryExhausted => "memory_exhausted",
+            Self::SnapshotFailing => "snapshot_failing",
+            Self::JoinStalled => "join_stalled",
+        }
+    }
+
+    /// The kind with this name; `None` for one of a later release.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.name() == name)
+    }
+
+    /// What an operator should do.
+    pub fn remedy(self) -> &'static str {
+        match self {
+            Self::StaleVolume => "start all other nodes, so that its replicas can be rebuilt",
+            Self::DivergedReplica => {
+                "back up its volume, which may hold the only copy of acknowledged messages, then replace the node"
+            }
+            Self::CatalogueStale => {
+                "check its connection to the metadata leader, and upgrade it if it runs an older release"
+            }
+            Self::OrphanedMessages => "see \"Lost nodes\" in docs/operations.md",
+            Self::PeerUnreachable => "check the network and firewalls between the two",
+            Self::InboundUnreachable => {
+                "check `cluster.advertise` and the firewall in front of its peer port"
+            }
+            Self::MemoryExhausted => {
+                "let consumers catch up, or raise the memory limit and `limits.memory_bytes`"
+            }
+            Self::SnapshotFailing => {
+                "check the log, free disk space and release of the receiving node"
+            }
+            Self::JoinStalled => {
+                "check its log, its free disk space and the connection from the group's leader"
+            }
+        }
+    }
+
+    /// Whether the node counts as failed when fault tolerance is computed.
+    pub fn reduces_fault_tolerance(self) -> bool {
+        match self {
+            Self::StaleVolume
+            | Self::DivergedReplica
+            | Self::PeerUnreachable
+            | Self::InboundUnreachable
+            | Self::MemoryExhausted => true,
+            Self::CatalogueStale
+            | Self::OrphanedMessages
+            | Self::SnapshotFailing
+            | Self::JoinStalled => false,
+        }
+    }
+}

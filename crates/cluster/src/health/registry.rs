@@ -1,0 +1,154 @@
+//! The conditions raised in this process, and those that other processes recently reported to it.
+//!
+//! A router has no peer port, so it cannot be queried. It sends its conditions with each Watch request, and nodes
+//! relay them to whoever collects the cluster status.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
+
+use hikyaku_proto::node as wire;
+use tokio::time::Instant;
+
+use super::kind::ConditionKind;
+
+/// How long a report is kept. A running router renews it every second.
+const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+
+/// Most conditions of other processes that are kept. With [`TEXT_BYTES_MAX`] it bounds a Watch response.
+const REPORTED_MAX: usize = 64;
+
+/// Longer details are truncated.
+const TEXT_BYTES_MAX: usize = 512;
+
+/// The conditions of one node or router.
+#[derive(Default)]
+pub struct Conditions(Mutex<State>);
+
+/// A raised condition of some node or router.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Condition {
+    /// The node or router that raised it.
+    pub node: u64,
+    /// A [`ConditionKind::name`], possibly of a later release.
+    pub kind: String,
+    /// What is affected, for people.
+    pub detail: String,
+}
+
+#[derive(Default)]
+struct State {
+    raised: BTreeMap<ConditionKind, String>,
+    reported: Vec<(Instant, wire::Condition)>,
+}
+
+impl Conditions {
+    /// Raises a condition, or replaces its detail. Only the first call logs, so a periodic check may repeat it.
+    pub fn raise(&self, kind: ConditionKind, detail: impl Into<String>) {
+        let detail = printable(&detail.into());
+        if self.state().raised.insert(kind, detail.clone()).is_none() {
+            let (condition, remedy) = (kind.name(), kind.remedy());
+            tracing::warn!(condition, detail, remedy, "health condition raised");
+        }
+    }
+
+    /// Clears a condition, if it is raised.
+    pub fn clear(&self, kind: ConditionKind) {
+        if self.state().raised.remove(&kind).is_some() {
+            tracing::info!(condition = kind.name(), "health condition cleared");
+        }
+    }
+
+    /// Whether a condition is raised in this process.
+    pub fn is_raised(&self, kind: ConditionKind) -> bool {
+        self.state().raised.contains_key(&kind)
+    }
+
+    /// The detail of a condition; `None` unless it is raised in this process.
+    pub fn detail(&self, kind: ConditionKind) -> Option<String> {
+        self.state().raised.get(&kind).cloned()
+    }
+
+    /// The conditions of this process, whose id is `node`, for a Watch request.
+    pub(crate) fn report(&self, node: u64) -> wire::HealthReport {
+        let state = self.state();
+        let conditions = state.raised.iter().map(|(kind, detail)| wire::Condition {
+            node,
+            kind: kind.name().to_owned(),
+            detail: detail.clone(),
+        });
+        wire::HealthReport {
+            node,
+            conditions: conditions.collect(),
+        }
+    }
+
+    /// Records the report in a Watch request. Returns the conditions for the response: all that `node` knows of if the
+    /// request is for the cluster status, otherwise none.
+    pub(crate) fn exchange(&self, node: u64, request: &wire::WatchRequest) -> Vec<wire::Condition> {
+        self.state()
+            .reported
+            .retain(|(at, _)| at.elapsed() < REPORT_LIFETIME);
+        if let Some(report) = &request.health {
+            self.record(report);
+        }
+        if !request.progress {
+            return Vec::new();
+        }
+        let mut known = self.report(node).conditions;
+        known.extend(self.state().reported.iter().map(|(_, it)| it.clone()));
+        known
+    }
+
+    fn record(&self, report: &wire::HealthReport) {
+        let reported = &mut self.state().reported;
+        reported.retain(|(_, it)| it.node != report.node);
+        for condition in report.conditions.iter().take(REPORTED_MAX - reported.len()) {
+            let condition = wire::Condition {
+                node: report.node,
+                kind: printable(&condition.kind),
+                detail: printable(&condition.detail),
+            };
+            reported.push((Instant::now(), condition));
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().expect("no panic under this lock")
+    }
+}
+
+/// One bounded line that is safe to print on a terminal.
+fn printable(text: &str) -> String {
+    text.char_indices()
+        .take_while(|(at, it)| at + it.len_utf8() <= TEXT_BYTES_MAX)
+        .map(|(_, it)| if it.is_control() { ' ' } else { it })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn reports_are_bounded_in_number_size_and_age() {
+        let (node, router) = (Conditions::default(), Conditions::default());
+        router.raise(ConditionKind::CatalogueStale, "é\n".repeat(1_000));
+        for id in 2..1_000 {
+            let watch = wire::WatchRequest {
+                health: Some(router.report(id)),
+                ..wire::WatchRequest::default()
+            };
+            assert_eq!(node.exchange(1, &watch), []);
+        }
+        let status = wire::WatchRequest {
+            progress: true,
+            ..wire::WatchRequest::default()
+        };
+        let known = node.exchange(1, &status);
+        assert_eq!(known.len(), REPORTED_MAX);
+        assert_eq!(known[0].detail, "é ".repeat(170) + "é");
+        tokio::time::advance(REPORT_LIFETIME).await;
+        assert_eq!(node.exchange(1, &status), []);
+    }
+}
