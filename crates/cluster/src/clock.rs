@@ -37,9 +37,6 @@ const AGREED_US: u64 = 2_000_000;
 /// other nodes are read over the network, and that late.
 pub const DAY_TOLERANCE_MS: u64 = 250;
 
-/// The format level from which on the state machines know a time of day.
-pub const TIME_OF_DAY_FORMATS: u32 = 2;
-
 /// How long a new leader after a stop of the whole cluster waits for the clocks of all voters.
 pub const HEAR_VOTERS_LIMIT: Duration = Duration::from_secs(1);
 

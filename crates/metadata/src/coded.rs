@@ -2,7 +2,9 @@
 //! and the values in it.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use hikyaku_queue::{DeduplicationScope, Descriptor, MoveTaskId, PartitionId, QueueId, RequestId};
+use hikyaku_queue::{
+    DeduplicationScope, Descriptor, FormatLevel, MoveTaskId, PartitionId, QueueId, RequestId,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -126,6 +128,20 @@ impl Coded for u16 {
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let number = Self::try_from(reader.u64()?);
         number.map_err(|_| DecodeError::Impossible("the number has 16 bits"))
+    }
+}
+
+/// An unknown level is an error: entries that this release cannot apply would follow.
+impl Coded for FormatLevel {
+    fn write(&self, writer: &mut Writer) {
+        writer.u32(self.0);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        match Self(reader.u32()?) {
+            level if level <= Self::LATEST => Ok(level),
+            newer => Err(DecodeError::NewerFormats(newer.0)),
+        }
     }
 }
 

@@ -22,7 +22,6 @@ mod codec;
 mod coded;
 mod command;
 mod entry;
-mod formats;
 mod machine;
 mod placement;
 mod record;
@@ -66,7 +65,7 @@ pub use command::tenant::create_access_key::{CreateAccessKey, CreateAccessKeyErr
 pub use command::tenant::create_tenant::{CreateTenant, CreateTenantError};
 pub use command::tenant::set_tenant_state::{SetTenantState, SetTenantStateError};
 pub use entry::{Envelope, decode_entry, encode_entry};
-pub use formats::{FIRST_FORMATS, KNOWN_FORMATS, OPERATOR_FORMATS};
+pub use hikyaku_queue::{Feature, FormatLevel};
 pub use machine::{Metadata, Outcome};
 pub use placement::balancer::observed::{Observed, PlacementLimits};
 pub use placement::balancer::plan;

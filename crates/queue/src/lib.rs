@@ -15,6 +15,7 @@ mod codec;
 mod coded;
 mod command;
 mod descriptor;
+mod format;
 mod handle;
 mod ids;
 mod messages;
@@ -22,7 +23,6 @@ mod operation;
 mod partition;
 mod reply;
 mod requests;
-mod rules;
 mod slice;
 
 pub use applied::Applied;
@@ -34,6 +34,7 @@ pub use command::{
 pub use descriptor::{
     DeduplicationScope, Descriptor, MoveOrder, Paused, QueueKind, QueueState, Redrive,
 };
+pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId};
 pub use messages::live_run::LiveRun;

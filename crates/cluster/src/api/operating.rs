@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use hikyaku_metadata::{
-    AcceptTransfers, Command, OPERATOR_FORMATS, PauseQueue, PauseQueueError, QueueRecord, Reply,
+    AcceptTransfers, Command, Feature, PauseQueue, PauseQueueError, QueueRecord, Reply,
 };
 use hikyaku_queue::{ChosenMessage, Operation, PartitionId, QueueId, Reply as PartitionReply};
 use tokio::time::Instant;
@@ -48,7 +48,7 @@ impl From<ControlUnavailable> for OperateError {
 impl Node {
     /// Pauses or resumes a queue or a message group. Returns when every partition obeys.
     pub async fn pause_queue(&self, change: PauseQueue) -> Result<(), OperateError> {
-        self.wait_for_operator_formats().await?;
+        self.wait_for_feature(Feature::Pause).await?;
         let queue = change.queue;
         let version = execute!(self, PauseQueue(change) => QueuePaused)?;
         Ok(self.control().wait_delivered(queue, version).await?)
@@ -61,7 +61,7 @@ impl Node {
         partition: PartitionId,
         messages: Vec<ChosenMessage>,
     ) -> Result<Vec<bool>, OperateError> {
-        self.wait_for_operator_formats().await?;
+        self.wait_for_feature(Feature::MessageOperations).await?;
         let request = self.request(queue, partition, Operation::Remove { messages });
         match self.router().call(&request).await?.reply {
             PartitionReply::Removed(removed) => Ok(removed),
@@ -78,7 +78,7 @@ impl Node {
         messages: Vec<ChosenMessage>,
         target: QueueId,
     ) -> Result<Vec<bool>, OperateError> {
-        self.wait_for_operator_formats().await?;
+        self.wait_for_feature(Feature::MessageOperations).await?;
         let operation = Operation::Move { messages, target };
         let request = self.request(queue, partition, operation);
         for _ in 0..MOVE_ATTEMPTS {
@@ -108,9 +108,9 @@ impl Node {
         }
     }
 
-    async fn wait_for_operator_formats(&self) -> Result<(), OperateError> {
+    async fn wait_for_feature(&self, feature: Feature) -> Result<(), OperateError> {
         let until = Instant::now() + FORMATS_WAIT;
-        while self.catalogue().formats() < OPERATOR_FORMATS {
+        while !self.catalogue().formats().supports(feature) {
             if Instant::now() >= until {
                 return Err(OperateError::EarlierMember);
             }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::{
-    AbandonMove, Command, FIRST_FORMATS, GroupKey, Metadata, NodeState, Observed, PlacementLimits,
+    AbandonMove, Command, FormatLevel, GroupKey, Metadata, NodeState, Observed, PlacementLimits,
     RaiseFormats, ReplicaId, ReplicaPromoted, ReplicaRemoved, Replicas, Reply, Role, SetNodeState,
     StartMove, Step, plan,
 };
@@ -98,14 +98,17 @@ impl ReplicaBalancer {
             .iter()
             .map(|node| self.dissemination.known_formats(*node));
         // A member that has not answered yet counts as one of the first release.
-        let known_by_all = known.min().flatten().unwrap_or(FIRST_FORMATS);
+        let known_by_all = known
+            .min()
+            .flatten()
+            .map_or(FormatLevel::FIRST, FormatLevel);
         if known_by_all > formats {
             let raise = RaiseFormats {
                 formats: known_by_all,
                 known_by: members,
             };
             self.execute(Command::RaiseFormats(raise)).await;
-            tracing::info!(formats = known_by_all, "every member knows newer formats");
+            tracing::info!(formats = %known_by_all, "every member knows newer formats");
         }
     }
 

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
 use hikyaku_metadata::{
-    Changes, ClusterRecord, FIRST_FORMATS, GroupKey, Metadata, QueueRecord, ReplicaId, Replicas,
+    Changes, ClusterRecord, FormatLevel, GroupKey, Metadata, QueueRecord, ReplicaId, Replicas,
     Role, TenantId, TenantRecord,
 };
 use hikyaku_queue::{Descriptor, HandleSealer, QueueId};
@@ -84,7 +84,7 @@ impl Catalogue {
             spreads: watch::Sender::default(),
             placed: watch::Sender::default(),
             store_lags: AtomicBool::new(false),
-            formats: AtomicU32::new(FIRST_FORMATS),
+            formats: AtomicU32::new(FormatLevel::FIRST.0),
         }
     }
 
@@ -157,8 +157,8 @@ impl Catalogue {
 
     /// The format level in force. Formats of higher levels may not be written yet, since some member could
     /// not read them. It is the first level until this node has heard of a higher one, and never falls.
-    pub fn formats(&self) -> u32 {
-        self.formats.load(Ordering::Relaxed)
+    pub fn formats(&self) -> FormatLevel {
+        FormatLevel(self.formats.load(Ordering::Relaxed))
     }
 
     /// Takes in the level that a replica of the metadata or another node tells.
@@ -279,7 +279,7 @@ impl Catalogue {
     }
 
     fn take_applied(&self, metadata: &Metadata) {
-        self.formats_raised(metadata.formats());
+        self.formats_raised(metadata.formats().0);
         let state = self.read();
         let copied = state.cluster.as_ref().map(|cluster| cluster.cluster_id);
         let here = metadata.cluster().map(|cluster| cluster.cluster_id);

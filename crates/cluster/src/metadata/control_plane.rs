@@ -7,14 +7,12 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hikyaku_metadata::{Command, Envelope, Metadata, Reply, SetTimeOfDay, encode_entry};
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Descriptor, QueueId, RequestId};
+use hikyaku_queue::{Descriptor, Feature, QueueId, RequestId};
 use hikyaku_raft::{Group, Peers, ProposeError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::clock::{
-    DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, TIME_OF_DAY_FORMATS, millis,
-};
+use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, millis};
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::notifier::ChangeNotifier;
 use crate::metadata::read_barriers::ReadBarriers;
@@ -443,7 +441,7 @@ impl ControlPlane {
 /// The time of day that the metadata must learn before they date something; `None` while they know it, or
 /// while some member could not read the command.
 fn changed_day(metadata: &Metadata, offset_ms: i64) -> Option<SetTimeOfDay> {
-    let understood = metadata.formats() >= TIME_OF_DAY_FORMATS;
+    let understood = metadata.formats().supports(Feature::WallClockTime);
     let changed = metadata.day_offset_ms().abs_diff(offset_ms) > DAY_TOLERANCE_MS;
     (understood && changed).then_some(SetTimeOfDay { offset_ms })
 }

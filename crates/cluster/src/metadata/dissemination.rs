@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use hikyaku_metadata::{
-    ClusterRecord, DecodeError, GroupKey, KNOWN_FORMATS, OPERATOR_FORMATS, QueueRecord, Replicas,
-    Role, TenantRecord,
+    ClusterRecord, DecodeError, Feature, FormatLevel, GroupKey, QueueRecord, Replicas, Role,
+    TenantRecord,
 };
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Paused, QueueId};
@@ -93,8 +93,8 @@ impl Dissemination {
             news,
             led: self.led(),
             catalogue,
-            known_formats: KNOWN_FORMATS,
-            formats: self.view.catalogue.formats(),
+            known_formats: FormatLevel::LATEST.0,
+            formats: self.view.catalogue.formats().0,
             old_copies: self
                 .replicas
                 .upgrade()
@@ -264,7 +264,7 @@ impl Dissemination {
     /// it.
     pub fn known_formats(&self, node: u64) -> Option<u32> {
         if node == self.view.node {
-            return Some(KNOWN_FORMATS);
+            return Some(FormatLevel::LATEST.0);
         }
         self.last_answer(node).map(|heard| heard.known_formats)
     }
@@ -286,7 +286,7 @@ impl Dissemination {
                 wait_ms: millis(WAIT),
                 progress: false,
                 health: Some(self.view.conditions.report(self.view.node)),
-                known_formats: KNOWN_FORMATS,
+                known_formats: FormatLevel::LATEST.0,
             };
             match self.view.peers.watch(node, request, WAIT + TRAVEL).await {
                 Ok(answer) => {
@@ -352,7 +352,7 @@ impl Dissemination {
 /// The change in forms of this level. Routers of earlier releases do not count for the level of the cluster, and
 /// need not know what is paused: partitions do.
 fn readable_at(formats: u32, mut change: Change) -> Change {
-    if formats < OPERATOR_FORMATS {
+    if !FormatLevel(formats).supports(Feature::Pause) {
         for record in &mut change.changed {
             record.descriptor.paused = Paused::default();
         }

@@ -12,7 +12,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_queue::{
-    Command, Descriptor, Operation, Outcome, PartitionId, QueueId, QueueKind, RequestId,
+    Command, Descriptor, Feature, Operation, Outcome, PartitionId, QueueId, QueueKind, RequestId,
 };
 use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode};
 use tokio::sync::{mpsc, watch};
@@ -28,9 +28,7 @@ use super::long_polls::LongPolls;
 use super::message_rates::RateCounter;
 use super::return_path::ToLeader;
 use super::unconfirmed_deliveries::ReturnPath;
-use crate::clock::{
-    DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock, TIME_OF_DAY_FORMATS,
-};
+use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
 use crate::limits::memory_budget::MemoryShare;
 use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
@@ -510,7 +508,8 @@ impl LeaderTask {
         EntryTime {
             now_ms,
             day_offset_ms: if is_far { wanted_ms } else { known_ms },
-            sets_day: (is_far || !is_dated) && self.catalogue.formats() >= TIME_OF_DAY_FORMATS,
+            sets_day: (is_far || !is_dated)
+                && self.catalogue.formats().supports(Feature::WallClockTime),
         }
     }
 

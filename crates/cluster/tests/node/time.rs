@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{Clock, Node, SystemClock, TimeNote, TimeNotes};
-use hikyaku_metadata::Attributes;
+use hikyaku_metadata::{Attributes, Feature};
 use hikyaku_storage::{CrashKind, SimDisk};
 
 use super::{Expect, bodies, message, ordered, queue, queue_with, send, start_at, try_send, up_to};
@@ -139,7 +139,7 @@ async fn a_wrong_wall_clock_at_the_first_start_is_soon_forgotten() {
     machine.set_wall_clock(0);
     send(&node, &orders, vec![message(2)]).await;
     // The metadata use the wall clock for dates only when all members are known to understand it.
-    while node.catalogue().formats() < 2 {
+    while !node.catalogue().formats().supports(Feature::WallClockTime) {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     let late = queue(&node, "late", false).await;

@@ -1,7 +1,7 @@
 //! Changes of a queue's policy: the check before one is stored, and edits of its statements.
 
 use hikyaku_cluster::ControlError;
-use hikyaku_metadata::{ClusterRecord, QueueRecord, ReplacePolicy, ReplacePolicyError};
+use hikyaku_metadata::{ClusterRecord, Feature, QueueRecord, ReplacePolicy, ReplacePolicyError};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::policy::QueuePolicy;
 use hikyaku_sqs::queue_attributes::changes::{AttributeChanges, Change};
@@ -13,9 +13,6 @@ use crate::errors;
 /// How often an edit is tried before the request is throttled. An attempt fails only when another edit was made in the
 /// meantime, and a policy has at most twenty statements.
 const ATTEMPTS: usize = 32;
-
-/// The lowest format level of the cluster at which all of its nodes parse policies as this release does.
-const POLICY_FORMATS: u32 = 2;
 
 /// Refuses a policy that names users of the account that do not exist, or, during an upgrade, one that nodes of the
 /// previous release could not parse.
@@ -45,7 +42,8 @@ pub(super) fn check(call: &Call<'_>, changes: &AttributeChanges) -> Result<(), S
 fn is_understood(call: &Call<'_>) -> bool {
     let catalogue = call.node.catalogue();
     let is_alone = |cluster: ClusterRecord| cluster.nodes.len() == 1;
-    catalogue.formats() >= POLICY_FORMATS || catalogue.cluster().is_some_and(is_alone)
+    catalogue.formats().supports(Feature::ExtendedPolicies)
+        || catalogue.cluster().is_some_and(is_alone)
 }
 
 /// Replaces a queue's policy by what `edit` makes of it; an empty text removes it. If another edit is made at the same

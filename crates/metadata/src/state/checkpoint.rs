@@ -6,10 +6,10 @@ use super::tenant_index::Tenants;
 use super::{ClusterState, DeletedQueue, Removal};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
-use crate::formats::{FIRST_FORMATS, read_formats};
 use crate::placement::first_replicas::{everywhere, place};
 use crate::record::cluster::{ClusterRecord, ClusterSettings, WITHOUT_PLACEMENT};
 use crate::record::queue::{QueueRecord, version_of};
+use hikyaku_queue::{Feature, FormatLevel};
 
 /// Metadata without move tasks.
 const CHECKPOINT_VERSION: u8 = 5;
@@ -22,14 +22,14 @@ const WITHOUT_TENANTS: u8 = 4;
 
 /// Adds the format level and the time of day. Written only at higher levels, when every member can
 /// read it.
-const WITH_FORMATS: u8 = 7;
+const WITH_LEVEL: u8 = 7;
 
 impl ClusterState {
     /// Writes the state; the caller appends the answers to requests.
     pub(crate) fn write(&self) -> Writer {
-        let version = match self.formats {
-            FIRST_FORMATS => version_of(self.queues.values(), CHECKPOINT_VERSION),
-            _ => WITH_FORMATS,
+        let version = match self.formats.supports(Feature::MetadataLevel) {
+            false => version_of(self.queues.values(), CHECKPOINT_VERSION),
+            true => WITH_LEVEL,
         };
         let mut writer = Writer::versioned(version);
         writer.u64(self.now);
@@ -38,8 +38,8 @@ impl ClusterState {
         writer.u64(self.next_queue);
         self.write_cluster(&mut writer);
         self.settings.write(&mut writer);
-        if version >= WITH_FORMATS {
-            writer.u32(self.formats);
+        if version >= WITH_LEVEL {
+            self.formats.write(&mut writer);
             writer.i64(self.day_offset_ms);
         }
         self.tenants.write(&mut writer);
@@ -54,7 +54,7 @@ impl ClusterState {
 
     /// Reads what [`ClusterState::write`] wrote, and returns the reader for what follows.
     pub(crate) fn read(bytes: &[u8]) -> Result<(Self, Reader<'_>), DecodeError> {
-        let (mut reader, version) = Reader::up_to(bytes, WITH_FORMATS)?;
+        let (mut reader, version) = Reader::up_to(bytes, WITH_LEVEL)?;
         let mut state = Self::new();
         state.now = reader.u64()?;
         state.applied = reader.u64()?;
@@ -62,8 +62,8 @@ impl ClusterState {
         state.next_queue = reader.u64()?;
         state.read_cluster(&mut reader, version)?;
         state.settings = ClusterSettings::read(&mut reader)?;
-        if version >= WITH_FORMATS {
-            state.formats = read_formats(&mut reader)?;
+        if version >= WITH_LEVEL {
+            state.formats = FormatLevel::read(&mut reader)?;
             state.day_offset_ms = reader.i64()?;
         }
         if version > WITHOUT_TENANTS {
@@ -79,7 +79,7 @@ impl ClusterState {
 
     /// Finds the outdated queues, once everything is read.
     pub(crate) fn restore_outdated(&mut self) {
-        if self.formats > FIRST_FORMATS {
+        if self.formats.supports(Feature::IncrementalUpdates) {
             self.find_outdated();
         }
     }

@@ -5,12 +5,11 @@
 
 use super::redrive::sources::Sources;
 use super::{ClusterState, DeletedQueue};
-use crate::formats::FIRST_FORMATS;
 use crate::record::move_task::{MOVE_TASKS_LISTED, MoveStatus, MoveTask};
 use crate::record::node::NodeState;
 use crate::record::queue::{FifoThroughputLimit, QueueRecord};
 use crate::record::replicas::{GroupKey, MAX_REPLICATION, Replicas, Role};
-use hikyaku_queue::{DeduplicationScope, Descriptor, QueueKind, QueueState};
+use hikyaku_queue::{DeduplicationScope, Descriptor, Feature, QueueKind, QueueState};
 use std::collections::BTreeSet;
 
 /// `Err` names the broken invariant.
@@ -117,7 +116,7 @@ impl ClusterState {
         // At higher levels the time of day differs from the group's time, and wall clocks may be set
         // back.
         ensure(
-            self.formats > FIRST_FORMATS || record.modified_at_ms <= self.now,
+            self.formats.supports(Feature::WallClockTime) || record.modified_at_ms <= self.now,
             "no record is from the future",
         )?;
         let settings = &record.settings;
@@ -237,7 +236,7 @@ impl ClusterState {
             "the cluster is not newer than the revision",
         )?;
         ensure(
-            self.formats > FIRST_FORMATS || self.outdated.is_empty(),
+            self.formats.supports(Feature::IncrementalUpdates) || self.outdated.is_empty(),
             "at the first level no queue is outdated",
         )?;
         let mut draining = self.draining.iter();

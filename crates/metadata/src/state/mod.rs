@@ -16,12 +16,11 @@ mod removals;
 mod tenant_index;
 mod tenants;
 
-use crate::formats::FIRST_FORMATS;
 use crate::record::cluster::{ClusterRecord, ClusterSettings};
 use crate::record::queue::QueueRecord;
 use crate::record::replicas::{GroupKey, Replicas};
 use crate::record::tenant_id::TenantId;
-use hikyaku_queue::{Descriptor, PartitionId, QueueId};
+use hikyaku_queue::{Descriptor, FormatLevel, PartitionId, QueueId};
 use redrive::sources::Sources;
 use std::collections::{BTreeMap, BTreeSet};
 use tenant_index::Tenants;
@@ -46,7 +45,7 @@ pub struct ClusterState {
     pub(crate) groups: BTreeMap<GroupKey, Replicas>,
     pub(crate) settings: ClusterSettings,
     /// See `formats.rs`.
-    pub(crate) formats: u32,
+    pub(crate) formats: FormatLevel,
     /// The time of day minus `now`, in ms; 0 up to the first entry that says it.
     pub(crate) day_offset_ms: i64,
     pub(crate) tenants: Tenants,
@@ -105,7 +104,7 @@ impl ClusterState {
             cluster_revision: 0,
             groups: BTreeMap::new(),
             settings: ClusterSettings::default(),
-            formats: FIRST_FORMATS,
+            formats: FormatLevel::FIRST,
             day_offset_ms: 0,
             tenants: Tenants::default(),
             queues: BTreeMap::new(),
@@ -165,7 +164,7 @@ impl ClusterState {
     }
 
     /// The format level in force.
-    pub fn formats(&self) -> u32 {
+    pub fn formats(&self) -> FormatLevel {
         self.formats
     }
 

@@ -3,7 +3,7 @@
 use crate::harness::{Cluster, SECOND, create, delay};
 use hikyaku_metadata::{
     AttributeError, AttributeName, Attributes, Command, CreateQueueError, Created,
-    FifoThroughputLimit, KNOWN_FORMATS, RaiseFormats, ReplacePolicy, ReplacePolicyError, Reply,
+    FifoThroughputLimit, FormatLevel, RaiseFormats, ReplacePolicy, ReplacePolicyError, Reply,
     SetAttributesError, TagQueue, TagQueueError, UntagQueue,
 };
 use hikyaku_queue::{DeduplicationScope, QueueId, QueueKind};
@@ -78,7 +78,7 @@ fn a_changed_deduplication_scope_rules_once_every_member_knows_it() {
 
     let members = cluster.metadata.members().collect();
     let raise = RaiseFormats {
-        formats: KNOWN_FORMATS,
+        formats: FormatLevel::LATEST,
         known_by: members,
     };
     cluster.ask(2, Command::RaiseFormats(raise));

@@ -13,9 +13,9 @@ use crate::samples::{
 };
 use hikyaku_metadata::{
     CancelMoveTask, CancelMoveTaskError, ClusterRecord, Command, DecodeError, DeleteQueue,
-    Envelope, Found, Member, Metadata, MoveProgress, MoveTaskBlocked, MoveTaskReported,
-    QueueRecord, RaiseFormats, ReplicaId, Replicas, Reply, Role, SetTimeOfDay, StartMoveTask,
-    StartMoveTaskError, TenantRecord, decode_entry, encode_entry, home_partition,
+    Envelope, FormatLevel, Found, Member, Metadata, MoveProgress, MoveTaskBlocked,
+    MoveTaskReported, QueueRecord, RaiseFormats, ReplicaId, Replicas, Reply, Role, SetTimeOfDay,
+    StartMoveTask, StartMoveTaskError, TenantRecord, decode_entry, encode_entry, home_partition,
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, PartitionId, QueueId};
 use std::collections::BTreeMap;
@@ -142,7 +142,7 @@ fn commands_and_answers_of_move_tasks() {
 #[test]
 fn commands_and_answers_of_the_format_level_and_the_time_of_day() {
     let raise = RaiseFormats {
-        formats: 2,
+        formats: FormatLevel(2),
         known_by: vec![6],
     };
     let commands = [

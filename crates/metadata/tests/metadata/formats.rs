@@ -3,8 +3,8 @@
 use crate::harness::{Cluster, SECOND, create};
 use crate::samples::{cluster, queues};
 use hikyaku_metadata::{
-    Attributes, Command, DecodeError, FIRST_FORMATS, Found, JoinNode, KNOWN_FORMATS, Metadata,
-    NodeState, RaiseFormats, Reply, SetNodeState, SetTimeOfDay, encode_entry,
+    Attributes, Command, DecodeError, FormatLevel, Found, JoinNode, Metadata, NodeState,
+    RaiseFormats, Reply, SetNodeState, SetTimeOfDay, encode_entry,
 };
 
 fn join(node: u64) -> Command {
@@ -19,7 +19,7 @@ fn join(node: u64) -> Command {
 
 fn raise(known_by: &[u64]) -> Command {
     Command::RaiseFormats(RaiseFormats {
-        formats: KNOWN_FORMATS,
+        formats: FormatLevel::LATEST,
         known_by: known_by.to_vec(),
     })
 }
@@ -35,10 +35,10 @@ fn one_member_that_did_not_answer_keeps_the_level() {
     let members: Vec<u64> = cluster.metadata.members().collect();
     cluster.ask(1, join(77));
     assert_eq!(cluster.ask(2, raise(&members)), Reply::FormatsRaised);
-    assert_eq!(cluster.metadata.formats(), FIRST_FORMATS);
+    assert_eq!(cluster.metadata.formats(), FormatLevel::FIRST);
     let members: Vec<u64> = members.into_iter().chain([77]).collect();
     cluster.ask(3, raise(&members));
-    assert_eq!(cluster.metadata.formats(), KNOWN_FORMATS);
+    assert_eq!(cluster.metadata.formats(), FormatLevel::LATEST);
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn a_decommissioned_node_is_not_waited_for() {
     cluster.ask(1, join(77));
     cluster.ask(2, decommission(77));
     cluster.ask(3, raise(&members));
-    assert_eq!(cluster.metadata.formats(), KNOWN_FORMATS);
+    assert_eq!(cluster.metadata.formats(), FormatLevel::LATEST);
 }
 
 #[test]
@@ -57,11 +57,11 @@ fn the_level_never_falls() {
     let members: Vec<u64> = cluster.metadata.members().collect();
     cluster.ask(1, raise(&members));
     let lower = RaiseFormats {
-        formats: FIRST_FORMATS,
+        formats: FormatLevel::FIRST,
         known_by: members,
     };
     cluster.ask(2, Command::RaiseFormats(lower));
-    assert_eq!(cluster.metadata.formats(), KNOWN_FORMATS);
+    assert_eq!(cluster.metadata.formats(), FormatLevel::LATEST);
 }
 
 /// The time of the group went on from before the stop; the wall clocks say that a day has passed.
@@ -110,7 +110,10 @@ fn a_checkpoint_is_of_the_first_release_until_every_member_knows_more() {
     let written = metadata.encode();
     assert_eq!(written[0], 7);
     let read = Metadata::decode(&written).unwrap();
-    assert_eq!((read.formats(), read.day_offset_ms()), (KNOWN_FORMATS, -5));
+    assert_eq!(
+        (read.formats(), read.day_offset_ms()),
+        (FormatLevel::LATEST, -5)
+    );
     assert_eq!(read, metadata);
 }
 
@@ -127,11 +130,14 @@ fn the_time_of_day_is_kept_apart_only_where_a_checkpoint_has_room_for_it() {
 fn a_level_that_this_release_does_not_know_is_named() {
     let mut entry = encode_entry(1, &[crate::fixtures::envelope(1, 1, raise(&[6]))]);
     let level = entry.len() - 16;
-    assert_eq!(entry[level], KNOWN_FORMATS as u8);
+    assert_eq!(entry[level], FormatLevel::LATEST.0 as u8);
     entry[level] += 1;
     let mut founded = Metadata::new();
     let found = crate::fixtures::envelope(1, 100, Command::Found(Found::everywhere(cluster())));
     founded.apply_entry(1, &encode_entry(50, &[found])).unwrap();
     let refused = founded.apply_entry(2, &entry);
-    assert_eq!(refused, Err(DecodeError::NewerFormats(KNOWN_FORMATS + 1)));
+    assert_eq!(
+        refused,
+        Err(DecodeError::NewerFormats(FormatLevel::LATEST.0 + 1))
+    );
 }

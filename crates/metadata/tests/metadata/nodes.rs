@@ -3,8 +3,8 @@
 use crate::fixtures::cluster;
 use crate::harness::Cluster;
 use hikyaku_metadata::{
-    AbandonMove, ClusterRecord, Command, Found, FoundError, GroupKey, JoinNode, JoinNodeError,
-    Joined, KNOWN_FORMATS, MoveStepError, NODE_TEXT_BYTES_MAX, NODES_MAX, NodeRecord, NodeState,
+    AbandonMove, ClusterRecord, Command, FormatLevel, Found, FoundError, GroupKey, JoinNode,
+    JoinNodeError, Joined, MoveStepError, NODE_TEXT_BYTES_MAX, NODES_MAX, NodeRecord, NodeState,
     RaiseFormats, ReplicaDamaged, ReplicaId, ReplicaPromoted, ReplicaRemoved, Reply, Role,
     SetNodeState, SetNodeStateError, SetReplication, StartMove, StartMoveError, founding_placement,
 };
@@ -224,7 +224,7 @@ fn a_node_may_come_with_another_certificate_but_not_without_one() {
     assert_eq!(cluster.ask(2, named(Some("another"))), refused);
     let nodes = cluster.metadata.cluster().expect("founded").nodes.iter();
     let raise = RaiseFormats {
-        formats: KNOWN_FORMATS,
+        formats: FormatLevel::LATEST,
         known_by: nodes.map(|record| record.node).collect(),
     };
     cluster.ask(3, Command::RaiseFormats(raise));

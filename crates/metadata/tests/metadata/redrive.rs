@@ -3,7 +3,7 @@
 use crate::fixtures::PARTITIONS;
 use crate::harness::{Cluster, create};
 use hikyaku_metadata::{
-    Attributes, Command, KNOWN_FORMATS, Metadata, QueueRecord, RaiseFormats, RedriveTarget,
+    Attributes, Command, FormatLevel, Metadata, QueueRecord, RaiseFormats, RedriveTarget,
     home_partition,
 };
 use hikyaku_queue::{QueueId, Redrive};
@@ -54,7 +54,7 @@ fn many_sources_of_one_dead_letter_queue_are_on_many_partitions() {
     const SOURCES: u64 = 300;
     let mut cluster = Cluster::founded();
     let known_by = cluster.metadata.members().collect();
-    let formats = KNOWN_FORMATS;
+    let formats = FormatLevel::LATEST;
     cluster.ask(0, Command::RaiseFormats(RaiseFormats { formats, known_by }));
     let dead = cluster.create(0, "dead");
     for number in 0..SOURCES {
@@ -119,7 +119,7 @@ fn a_source_keeps_its_dead_letters_while_the_queue_does_not_admit_it() {
     assert_eq!(cluster.redrive(orders), to(dead, 3));
 
     let known_by = cluster.metadata.members().collect();
-    let formats = KNOWN_FORMATS;
+    let formats = FormatLevel::LATEST;
     cluster.ask(3, Command::RaiseFormats(RaiseFormats { formats, known_by }));
     cluster.ask(4, Command::Housekeep);
     assert_eq!(cluster.redrive(orders), None);

@@ -4,7 +4,7 @@ use crate::fixtures::PARTITIONS;
 use crate::harness::{Cluster, create, delay};
 use hikyaku_metadata::{
     AttributeError, AttributeName, Attributes, Command, CreateQueueError, DescriptorDelivered,
-    KNOWN_FORMATS, PartitionEmptied, RaiseFormats, Reply, SetAttributesError, WidenSpread,
+    FormatLevel, PartitionEmptied, RaiseFormats, Reply, SetAttributesError, WidenSpread,
     home_partition, spread,
 };
 use hikyaku_queue::{DeduplicationScope, PartitionId, QueueId};
@@ -57,7 +57,7 @@ fn a_fifo_queue_has_no_more_partitions_than_there_are_nodes() {
     let known_by: Vec<u64> = cluster.metadata.members().collect();
     let nodes = known_by.len();
     assert!(nodes < PARTITIONS as usize);
-    let formats = KNOWN_FORMATS;
+    let formats = FormatLevel::LATEST;
     cluster.ask(0, Command::RaiseFormats(RaiseFormats { formats, known_by }));
     let by_group = Attributes {
         deduplication_scope: Some(DeduplicationScope::MessageGroup),

@@ -1,9 +1,9 @@
 //! What an operation needs to know of its command and of the entry that carries it.
 
 use crate::applied::Applied;
+use crate::format::FormatLevel;
 use crate::handle::ReceiptHandle;
 use crate::ids::{PackedName, PartitionId, QueueId, RequestId};
-use crate::rules::Rules;
 
 /// Where and when a command is applied.
 #[derive(Debug, Clone, Copy)]
@@ -16,7 +16,7 @@ pub(crate) struct Context {
     pub applied: Applied,
     /// Ordinal of the command's first message.
     pub first_ordinal: u32,
-    pub rules: Rules,
+    pub level: FormatLevel,
 }
 
 impl Context {

@@ -2,11 +2,11 @@
 //! received too often become dead letters instead.
 
 use super::context::Context;
+use crate::format::Feature;
 use crate::handle::ReceiptHandle;
 use crate::ids::{PackedName, RequestId};
 use crate::messages::tracked::TrackedMessage;
 use crate::reply::{Delivery, Reply};
-use crate::rules::Rules;
 use crate::slice::dead_lettering::DeadLettering;
 use crate::slice::fifo::Fifo;
 use crate::slice::{Messages, Slice};
@@ -35,14 +35,14 @@ pub(super) fn apply(
         // AWS refuses on a standard queue and answers nothing on a FIFO queue.
         Messages::Standard(_) if room == 0 => return Reply::OverInFlightLimit,
         Messages::Standard(standard) => {
-            standard.receive(context.rules, max, now, visible_at, dead_lettering)
+            standard.receive(context.level, max, now, visible_at, dead_lettering)
         }
         Messages::Fifo(fifo) => {
             if let Some(id) = attempt_id {
                 if repeat(fifo, id, now, visible_at) {
                     return Reply::Received(repeated(slice, id));
                 }
-                if context.rules == Rules::Later && is_spent(fifo, id) {
+                if context.level.supports(Feature::SqsDeliveryRules) && is_spent(fifo, id) {
                     return Reply::AttemptSpent;
                 }
             }

@@ -15,11 +15,11 @@ use super::transfers::Transfer;
 use super::{Hosted, Partition, effects};
 use crate::command::{Command, Operation};
 use crate::descriptor::{QueueKind, Redrive};
+use crate::format::{Feature, FormatLevel};
 use crate::ids::{PackedName, QueueId};
 use crate::messages::tracked::STAMP_MS;
 use crate::messages::transferred::Transferred;
 use crate::reply::Outcome;
-use crate::rules::Rules;
 use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
 use crate::slice::{Messages, Slice};
 
@@ -110,7 +110,7 @@ impl Partition {
     pub(super) fn complete_transfers(&mut self, outcomes: &mut [Outcome]) {
         let pending = std::mem::take(&mut self.transfers.pending);
         let (index, now) = (self.applied.index, self.applied.now);
-        let rules = self.rules();
+        let level = self.format_level();
         for (ordinal, transfer) in (self.transfers.next_ordinal..).zip(pending) {
             let target = transfer.target;
             let Some(Hosted { slice, .. }) = self.slices.get_mut(&target) else {
@@ -124,7 +124,7 @@ impl Partition {
             let name = PackedName::new(index, ordinal);
             match &transfer.source {
                 Some(source) => {
-                    accept_dead_letter(slice, rules, name, now, &transfer.message, source)
+                    accept_dead_letter(slice, level, name, now, &transfer.message, source)
                 }
                 None => accept_redriven(slice, name, now, &transfer.message),
             }
@@ -145,7 +145,7 @@ impl Partition {
 /// several partitions have no order among them, and AWS promises none.
 fn accept_dead_letter(
     slice: &mut Slice,
-    rules: Rules,
+    level: FormatLevel,
     name: PackedName,
     now: u64,
     letter: &RemovedMessage,
@@ -164,9 +164,9 @@ fn accept_dead_letter(
             standard.accept_dead_letter(name, now, letter, transferred, source);
         }
         Messages::Fifo(fifo) => {
-            let sent_at = match rules {
-                Rules::First => now,
-                Rules::Later => sent_at,
+            let sent_at = match level.supports(Feature::SqsDeliveryRules) {
+                false => now,
+                true => sent_at,
             };
             let transferred = Transferred::new(body, now, sent_at, first, count).as_before(before);
             fifo.accept(name, now, letter, transferred, source);

@@ -22,12 +22,12 @@ use crate::applied::Applied;
 use crate::codec::DecodeError;
 use crate::command::{Command, Head, Operation, read_head};
 use crate::descriptor::{Descriptor, QueueState};
+use crate::format::{Feature, FormatLevel};
 use crate::ids::{FIRST_EPOCH, INDEX_LIMIT, Name, PackedName, PartitionId, QueueId, RequestId};
 use crate::messages::live_run::LiveRun;
 use crate::operation::{self, context::Context};
 use crate::reply::{Effects, Outcome, Reply};
 use crate::requests::Requests;
-use crate::rules::Rules;
 use crate::slice::Slice;
 use crate::slice::counts::Counts;
 use crate::slice::peek::{Look, Peeked};
@@ -178,7 +178,7 @@ impl Partition {
             Ok(dead_lettering) => dead_lettering,
             Err(target) => return without_effect(Reply::TargetNeeded { target }),
         };
-        let rules = self.rules();
+        let level = self.format_level();
         let hosted = self.slices.get_mut(&command.queue);
         let hosted = hosted.expect("a queue with a descriptor has a slice");
         let slice = &mut hosted.slice;
@@ -192,7 +192,7 @@ impl Partition {
             request: command.request_id,
             applied: self.applied,
             first_ordinal,
-            rules,
+            level,
         };
         let repeated = repeated_receive(slice, &command.operation, now);
         let requests = &mut self.requests;
@@ -332,15 +332,16 @@ impl Partition {
         self.applied.now
     }
 
-    /// Whether a dated entry was applied. From then on the rules of later releases apply.
+    /// Whether a dated entry was applied.
     pub fn is_dated(&self) -> bool {
         !self.time_of_day.is_empty()
     }
 
-    fn rules(&self) -> Rules {
+    /// The level whose rules apply. A dated entry implies the level that introduced it.
+    pub fn format_level(&self) -> FormatLevel {
         match self.is_dated() {
-            true => Rules::Later,
-            false => Rules::First,
+            true => Feature::WallClockTime.level(),
+            false => FormatLevel::FIRST,
         }
     }
 
@@ -364,7 +365,8 @@ impl Partition {
             .filter(|slice| !slice.descriptor.paused.queue);
         slice.is_some_and(|slice| {
             operation::repeated_receive(slice, attempt_id, now).is_some()
-                || (self.is_dated() && operation::is_refused(slice, attempt_id))
+                || (self.format_level().supports(Feature::SqsDeliveryRules)
+                    && operation::is_refused(slice, attempt_id))
         })
     }
 

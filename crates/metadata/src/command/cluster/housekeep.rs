@@ -1,8 +1,8 @@
 //! Housekeep: drops expired things, a bounded number per entry.
 
-use crate::formats::FIRST_FORMATS;
 use crate::reply::Reply;
 use crate::state::ClusterState;
+use hikyaku_queue::Feature;
 
 /// The most items of each kind that one command drops, so that no entry takes long to apply.
 pub const HOUSEKEEP_LIMIT: usize = 10_000;
@@ -20,9 +20,9 @@ pub(crate) fn item_limit(state: &ClusterState) -> usize {
 }
 
 fn part(state: &ClusterState) -> usize {
-    match state.formats {
-        FIRST_FORMATS => 1,
-        _ => PART,
+    match state.formats.supports(Feature::IncrementalUpdates) {
+        false => 1,
+        true => PART,
     }
 }
 

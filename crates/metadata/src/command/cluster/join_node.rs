@@ -3,9 +3,7 @@
 use crate::coded::{fields, variants};
 use crate::record::node::{NODE_TEXT_BYTES_MAX, NODES_MAX, NodeRecord, NodeState};
 use crate::state::ClusterState;
-
-/// The format level from which on a node may change its certificate's name.
-const RENAMING_FORMATS: u32 = 2;
+use hikyaku_queue::Feature;
 
 /// Adds a node, or updates a known one. A new node is active; a known one keeps its state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,7 +70,8 @@ impl JoinNode {
         }
         self.check_texts()?;
         let pinned = known.and_then(|record| record.certificate_name.as_ref());
-        let renames = state.formats() >= RENAMING_FORMATS && self.certificate_name.is_some();
+        let renames =
+            state.formats().supports(Feature::CertificateRename) && self.certificate_name.is_some();
         if pinned.is_some() && pinned != self.certificate_name.as_ref() && !renames {
             return Err(JoinNodeError::OtherCertificate(self.node));
         }

@@ -1,17 +1,16 @@
 //! RaiseFormats: every member knows a higher format level.
 
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::Coded;
-use crate::formats::read_formats;
+use crate::coded::fields;
 use crate::reply::Reply;
 use crate::state::ClusterState;
+use hikyaku_queue::FormatLevel;
 
 /// Raises the format level if every member of the cluster knows it. A node that joined after the
 /// members were asked keeps the level where it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaiseFormats {
     /// The new level.
-    pub formats: u32,
+    pub formats: FormatLevel,
     /// The nodes that know it.
     pub known_by: Vec<u64>,
 }
@@ -28,16 +27,4 @@ impl RaiseFormats {
     }
 }
 
-impl Coded for RaiseFormats {
-    fn write(&self, writer: &mut Writer) {
-        writer.u32(self.formats);
-        self.known_by.write(writer);
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            formats: read_formats(reader)?,
-            known_by: Vec::read(reader)?,
-        })
-    }
-}
+fields! { RaiseFormats { formats, known_by } }

@@ -1,9 +1,9 @@
 //! SetTimeOfDay: how far the wall clocks are from the group's time.
 
 use crate::coded::fields;
-use crate::formats::FIRST_FORMATS;
 use crate::reply::Reply;
 use crate::state::ClusterState;
+use hikyaku_queue::Feature;
 
 /// Sets how far the time of day is ahead of the group's time. When the difference has changed, this
 /// command comes before another one in the same entry, so that the dates which that one sets are
@@ -17,7 +17,7 @@ pub struct SetTimeOfDay {
 impl SetTimeOfDay {
     pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
         // A checkpoint of the first format level cannot store it.
-        if state.formats > FIRST_FORMATS {
+        if state.formats.supports(Feature::WallClockTime) {
             state.day_offset_ms = self.offset_ms;
         }
         Reply::TimeOfDaySet

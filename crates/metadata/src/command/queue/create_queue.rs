@@ -14,7 +14,8 @@ use crate::record::queue::{IN_FLIGHT_LIMIT, QueueRecord, Settings};
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
 use hikyaku_queue::{
-    DeduplicationScope, Descriptor, PartitionId, Paused, QueueId, QueueKind, QueueState,
+    DeduplicationScope, Descriptor, Feature, FormatLevel, PartitionId, Paused, QueueId, QueueKind,
+    QueueState,
 };
 use std::collections::BTreeMap;
 
@@ -23,12 +24,6 @@ const DEFAULT_RETENTION_MS: u64 = 345_600_000;
 
 /// Sources that get the home partition of their dead-letter queue.
 const SOURCES_AT_HOME: usize = 8;
-
-/// From this level on there are no more than that.
-const SOURCES_AT_HOME_FORMATS: u32 = 4;
-
-/// From this level on a FIFO queue has no more partitions than the cluster has nodes for them.
-const WIDTH_BY_NODES_FORMATS: u32 = 4;
 
 /// Creates a queue on its home partition, or on more if its kind or its owner asks for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -127,15 +122,15 @@ impl CreateQueue {
         let home = target.descriptor.spread.first().copied()?;
         let sources = state.sources.visiting(target, home);
         let is_crowded = sources.take(SOURCES_AT_HOME).count() == SOURCES_AT_HOME;
-        (!is_crowded || state.formats < SOURCES_AT_HOME_FORMATS).then_some(home)
+        (!is_crowded || !state.formats.supports(Feature::SpreadSources)).then_some(home)
     }
 
     /// The number of partitions. Message groups need no more than there are nodes to lead them: each further partition
     /// makes the entries smaller, so that a message costs more.
-    fn width(&self, cluster: &ClusterRecord, formats: u32) -> u32 {
+    fn width(&self, cluster: &ClusterRecord, formats: FormatLevel) -> u32 {
         let asked = self.attributes.spread_width.unwrap_or(0);
         let width = first_width(self.kind(), asked);
-        if !self.fifo || formats < WIDTH_BY_NODES_FORMATS {
+        if !self.fifo || !formats.supports(Feature::FifoWidthByNodes) {
             return width;
         }
         let nodes = cluster.nodes.iter().filter(|it| it.takes_replicas());

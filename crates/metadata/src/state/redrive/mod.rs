@@ -13,21 +13,16 @@
 //! sources: where it has no sends of its own it is a guest. It stays there when the source is
 //! deleted.
 
-use crate::formats::FIRST_FORMATS;
 use crate::record::queue::QueueRecord;
 use crate::record::redrive_permission::admits;
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
-use hikyaku_queue::{PartitionId, QueueId, QueueKind, Redrive};
+use hikyaku_queue::{Feature, PartitionId, QueueId, QueueKind, Redrive};
 
 pub(crate) mod sources;
 pub(crate) mod steps;
 #[cfg(test)]
 mod tests;
-
-/// From this level on a `RedriveAllowPolicy` holds for sources that were there before it. Earlier ones
-/// compare it with new redrive policies only, in the gateway.
-const REDRIVE_PERMISSION_FORMATS: u32 = 3;
 
 /// The most outdated queues that one entry updates: some milliseconds of work. Few in the tests of
 /// this crate, so that some queues are left.
@@ -103,12 +98,12 @@ impl ClusterState {
 
     /// Whether outdated queues are updated in steps; at level 1 one entry updates all of them.
     fn updates_in_steps(&self) -> bool {
-        self.formats > FIRST_FORMATS
+        self.formats.supports(Feature::IncrementalUpdates)
     }
 
     /// Whether dead letters stay in a source that the dead-letter queue does not admit.
     pub(crate) fn checks_redrive_permission(&self) -> bool {
-        self.formats >= REDRIVE_PERMISSION_FORMATS
+        self.formats.supports(Feature::RedrivePermission)
     }
 
     /// Adds a queue to the outdated ones, or removes it, as its record says.

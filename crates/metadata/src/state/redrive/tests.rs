@@ -9,7 +9,6 @@ use crate::command::queue::create_queue::CreateQueue;
 use crate::command::queue::delete_queue::DeleteQueue;
 use crate::command::queue::set_attributes::SetAttributes;
 use crate::entry::{Envelope, encode_entry};
-use crate::formats::KNOWN_FORMATS;
 use crate::machine::Metadata;
 use crate::placement::spread::mix;
 use crate::record::attributes::Attributes;
@@ -17,7 +16,7 @@ use crate::record::cluster::{ClusterRecord, ClusterSettings};
 use crate::record::node::NodeRecord;
 use crate::record::queue::RedriveTarget;
 use crate::record::tenant_id::TenantId;
-use hikyaku_queue::{QueueId, RequestId};
+use hikyaku_queue::{FormatLevel, QueueId, RequestId};
 use std::collections::BTreeMap;
 
 /// The first queue that is created.
@@ -170,7 +169,7 @@ fn anything(draws: &mut u64, metadata: &Metadata) -> Command {
 
 fn raise() -> Command {
     Command::RaiseFormats(RaiseFormats {
-        formats: KNOWN_FORMATS,
+        formats: FormatLevel::LATEST,
         known_by: vec![1],
     })
 }

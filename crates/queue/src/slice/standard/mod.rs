@@ -18,13 +18,13 @@ mod waiting;
 use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::format::{Feature, FormatLevel};
 use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
 use crate::messages::sizes::Sizes;
 use crate::messages::tracked::{STAMP_MS, TRACKED_BYTES, TrackedMessage, TrackedMessages};
 use crate::messages::transferred::{Transferred, TransferredMessages};
 use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange, UntouchedMessages};
-use crate::rules::Rules;
 use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
 use crate::slice::fair::{Candidates, FairGroups, NoisyCounts};
 
@@ -178,18 +178,20 @@ impl Standard {
     /// removed.
     pub fn receive(
         &mut self,
-        rules: Rules,
+        level: FormatLevel,
         max: usize,
         now: u64,
         visible_at: u64,
         dead_lettering: &mut DeadLettering,
     ) -> Vec<(PackedName, TrackedMessage)> {
         let mut taken = Vec::new();
-        if let (Rules::Later, Some(fair)) = (rules, &mut self.fair) {
+        if level.supports(Feature::SqsDeliveryRules)
+            && let Some(fair) = &mut self.fair
+        {
             fair.unmark_quiet(now);
         }
         while taken.len() < max && dead_lettering.has_room(0) {
-            let Some((name, tracked)) = self.take_next(rules, now) else {
+            let Some((name, tracked)) = self.take_next(level, now) else {
                 break;
             };
             if dead_lettering.takes(self.receives_here(name, tracked)) {
@@ -245,12 +247,12 @@ impl Standard {
         }
     }
 
-    fn take_next(&mut self, rules: Rules, now: u64) -> Option<(PackedName, TrackedMessage)> {
+    fn take_next(&mut self, level: FormatLevel, now: u64) -> Option<(PackedName, TrackedMessage)> {
         let candidates = self.candidates(now);
         let is_tracked = match (candidates.tracked, candidates.untouched) {
-            (Some(_), Some(_)) => self.take_turn(rules),
+            (Some(_), Some(_)) => self.take_turn(level),
             (tracked, _) => {
-                if rules == Rules::Later {
+                if level.supports(Feature::SqsDeliveryRules) {
                     self.swapped = false;
                 }
                 tracked.is_some()
@@ -273,12 +275,12 @@ impl Standard {
     }
 
     /// Whether to take a message that became visible again, when there is an untouched one too.
-    fn take_turn(&mut self, rules: Rules) -> bool {
+    fn take_turn(&mut self, level: FormatLevel) -> bool {
         let swapped = self.swapped;
         self.swapped = !swapped;
-        match rules {
-            Rules::First => swapped,
-            Rules::Later => !swapped,
+        match level.supports(Feature::SqsDeliveryRules) {
+            false => swapped,
+            true => !swapped,
         }
     }
 
