@@ -51,6 +51,8 @@ pub struct Server {
     arguments: Vec<String>,
     /// A library that is loaded before all others.
     preloaded: Option<PathBuf>,
+    /// The binary of another release.
+    program: Option<PathBuf>,
     running: Option<Running>,
     starts: u32,
 }
@@ -130,6 +132,11 @@ impl Server {
         self.preloaded = Some(library.to_owned());
     }
 
+    /// Runs this binary from the next start on; `None` for the one under test.
+    pub fn use_binary(&mut self, program: Option<&Path>) {
+        self.program = program.map(Path::to_owned);
+    }
+
     fn new(arguments: Vec<String>) -> anyhow::Result<Self> {
         let mut folder = tempfile::tempdir()?;
         folder.disable_cleanup(env::var_os("HIKYAKU_KEEP").is_some());
@@ -138,6 +145,7 @@ impl Server {
             folder,
             arguments,
             preloaded: None,
+            program: None,
             running: None,
             starts: 0,
         })
@@ -318,7 +326,7 @@ impl Server {
         let [address, admin] = free_addresses()?;
         let log = File::create(self.log_path())?;
         let preloaded = self.preloaded.iter().map(|library| ("LD_PRELOAD", library));
-        let child = Command::new(binary()?)
+        let child = Command::new(self.program.as_deref().unwrap_or(binary()?))
             .envs(preloaded)
             .args(&self.arguments)
             .args(["--listen", &address.to_string()])

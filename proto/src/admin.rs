@@ -24,6 +24,9 @@ pub struct Survey {
     /// the metadata first, then the partitions by number
     #[prost(message, repeated, tag = "6")]
     pub groups: ::prost::alloc::vec::Vec<Group>,
+    /// absent: unknown
+    #[prost(message, optional, tag = "45")]
+    pub format: ::core::option::Option<FormatStatus>,
 }
 /// A fault that a node or router detected in itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -134,6 +137,44 @@ pub struct SetReplicationRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetReplicationResponse {}
+/// The cluster's format level. Finalization is pending while it is below the supported one.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FormatStatus {
+    #[prost(uint32, tag = "1")]
+    pub level: u32,
+    /// the highest level of the responding node
+    #[prost(uint32, tag = "2")]
+    pub supported: u32,
+}
+/// Raises the format level to that of the responding node. Idempotent.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinalizeRequest {
+    /// only finds the blockers
+    #[prost(bool, tag = "1")]
+    pub dry_run: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FinalizeResponse {
+    #[prost(uint32, tag = "1")]
+    pub previous_level: u32,
+    #[prost(uint32, tag = "2")]
+    pub level: u32,
+    #[prost(uint32, tag = "3")]
+    pub target_level: u32,
+    #[prost(message, repeated, tag = "4")]
+    pub blockers: ::prost::alloc::vec::Vec<FinalizeBlocker>,
+}
+/// A member that prevents finalization.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinalizeBlocker {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// absent: the member is unreachable
+    #[prost(uint32, optional, tag = "3")]
+    pub supported_level: ::core::option::Option<u32>,
+}
 /// Stops the node that is asked, in order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopRequest {
@@ -655,6 +696,30 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("hikyaku.admin.v1.Admin", "SetReplication"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn finalize(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FinalizeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinalizeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.admin.v1.Admin/Finalize",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.admin.v1.Admin", "Finalize"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn found(
             &mut self,
             request: impl tonic::IntoRequest<super::FoundRequest>,
@@ -919,6 +984,13 @@ pub mod admin_server {
             tonic::Response<super::SetReplicationResponse>,
             tonic::Status,
         >;
+        async fn finalize(
+            &self,
+            request: tonic::Request<super::FinalizeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinalizeResponse>,
+            tonic::Status,
+        >;
         async fn found(
             &self,
             request: tonic::Request<super::FoundRequest>,
@@ -1172,6 +1244,49 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetReplicationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.admin.v1.Admin/Finalize" => {
+                    #[allow(non_camel_case_types)]
+                    struct FinalizeSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::FinalizeRequest>
+                    for FinalizeSvc<T> {
+                        type Response = super::FinalizeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FinalizeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::finalize(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FinalizeSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

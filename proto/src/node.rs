@@ -21,6 +21,9 @@ pub struct SubmitRequest {
     /// the caller's span, as W3C Trace Context has it; empty: the request is not traced
     #[prost(string, tag = "7")]
     pub traceparent: ::prost::alloc::string::String,
+    /// the sender's highest format level; 0: 4 at most
+    #[prost(uint32, tag = "45")]
+    pub known_formats: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubmitResponse {
@@ -93,6 +96,9 @@ pub struct ParkRequest {
     /// as in SubmitRequest
     #[prost(string, tag = "7")]
     pub traceparent: ::prost::alloc::string::String,
+    /// the sender's highest format level; 0: 4 at most
+    #[prost(uint32, tag = "45")]
+    pub known_formats: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CountsRequest {
@@ -287,6 +293,9 @@ pub struct ControlRequest {
     pub command: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "2")]
     pub budget_ms: u64,
+    /// the sender's highest format level; 0: 4 at most
+    #[prost(uint32, tag = "45")]
+    pub known_formats: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ControlResponse {

@@ -2,8 +2,8 @@
 
 use hikyaku_cluster::ApplyObserver;
 use hikyaku_queue::{
-    Descriptor, Outcome, Partition, Paused, QueueId, QueueKind, QueueState, RequestId, SendMessage,
-    encode_head,
+    Descriptor, Extensions, Outcome, Partition, Paused, QueueId, QueueKind, QueueState, RequestId,
+    SendMessage, encode_head,
 };
 
 use super::*;
@@ -43,6 +43,7 @@ fn watched() -> Watched {
         redrive: None,
         move_order: None,
         paused: Paused::default(),
+        extensions: Extensions::default(),
     }));
     (1..=3).for_each(|number| watched.send(number));
     watched.receive();

@@ -14,8 +14,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use hikyaku_cluster_tests::history::History;
 use hikyaku_queue::{
-    Command, DeduplicationScope, Descriptor, HandleKey, HandleSealer, Name, Operation, Partition,
-    PartitionId, Paused, QueueId, QueueKind, QueueState, Reply, RequestId, decode_head,
+    Command, DeduplicationScope, Descriptor, Extensions, HandleKey, HandleSealer, Name, Operation,
+    Partition, PartitionId, Paused, QueueId, QueueKind, QueueState, Reply, RequestId, decode_head,
     encode_head,
 };
 use http::{Request, Response};
@@ -271,6 +271,7 @@ impl FakeServer {
             redrive: None,
             move_order: None,
             paused: Paused::default(),
+            extensions: Extensions::default(),
         }
     }
 }

@@ -301,6 +301,7 @@ impl Machine {
             memory_bytes: MEMORY_BYTES,
             request_budget: REQUEST_BUDGET,
             grow_spreads: true,
+            auto_finalize: false,
             cooldown_ms: Some(COOLDOWN_MS),
         }
     }

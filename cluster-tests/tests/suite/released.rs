@@ -15,6 +15,7 @@ use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use sha2::{Digest, Sha256};
 
+mod upgrade;
 /// Makes the fixture of a release.
 mod write;
 
@@ -144,9 +145,9 @@ async fn url(connection: &mut Connection, queue: &str) -> anyhow::Result<String>
     Ok(answer["QueueUrl"].as_str().unwrap_or_default().to_owned())
 }
 
-/// Starts the cluster of a fixture from its unpacked volumes and takes everything in it. The volumes know
-/// their founders' addresses, where nothing is, as after a restore on other machines.
-async fn check_cluster(fixture: &str) -> anyhow::Result<Vec<Server>> {
+/// The nodes of a fixture, not yet started. The volumes know their founders' addresses, where nothing is, as
+/// after a restore on other machines.
+fn cluster_of(fixture: &str) -> anyhow::Result<Vec<Server>> {
     let mut servers = Server::cluster(3)?;
     unpack(fixture, servers[0].folder())?;
     let stored = servers[0].folder().join("cluster");
@@ -155,6 +156,12 @@ async fn check_cluster(fixture: &str) -> anyhow::Result<Vec<Server>> {
         server.place(stored.join(format!("node{node}")));
         server.argue(&["--auth-sealing-key-file", &sealing_key]);
     }
+    Ok(servers)
+}
+
+/// Starts the cluster of a fixture and takes everything in it.
+async fn check_cluster(fixture: &str) -> anyhow::Result<Vec<Server>> {
+    let mut servers = cluster_of(fixture)?;
     Server::restart_all(&mut servers).await?;
     check(&mut servers[1].connect().await?).await?;
     Ok(servers)

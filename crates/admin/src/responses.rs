@@ -1,9 +1,9 @@
 //! Converts the cluster's types to messages of the gRPC service.
 
-use hikyaku_cluster::{ClusterStatus, Condition, RecoveredGroup};
+use hikyaku_cluster::{ClusterStatus, Condition, Finalization, RecoveredGroup};
 use hikyaku_metadata::{
-    AccessKeyRecord, AccessKeyState, GroupKey, NodeRecord, NodeState, Replicas, Role, TenantId,
-    TenantRecord, TenantState,
+    AccessKeyRecord, AccessKeyState, FormatLevel, GroupKey, NodeRecord, NodeState, Replicas, Role,
+    TenantId, TenantRecord, TenantState,
 };
 use hikyaku_proto::admin as wire;
 
@@ -17,6 +17,10 @@ pub fn survey(answered_by: u64, survey: &ClusterStatus) -> wire::Survey {
         replication: survey.cluster.replication.into(),
         current: survey.current,
         conditions: survey.conditions.iter().map(condition).collect(),
+        format: survey.current.then_some(wire::FormatStatus {
+            level: survey.format_level.0,
+            supported: FormatLevel::LATEST.0,
+        }),
         nodes: nodes.map(|record| node(survey, record)).collect(),
         groups: groups
             .map(|(key, replicas)| group(survey, *key, replicas))
@@ -61,6 +65,22 @@ fn lag((group, entries): (&GroupKey, &u64)) -> wire::Lag {
     wire::Lag {
         partition: partition(*group),
         entries: *entries,
+    }
+}
+
+/// The result of `cluster finalize`.
+pub fn finalization(result: Finalization) -> wire::FinalizeResponse {
+    let blockers = result.blockers.into_iter();
+    let blockers = blockers.map(|member| wire::FinalizeBlocker {
+        node: member.node,
+        address: member.address,
+        supported_level: member.supported.map(|level| level.0),
+    });
+    wire::FinalizeResponse {
+        previous_level: result.previous.0,
+        level: result.level.0,
+        target_level: FormatLevel::LATEST.0,
+        blockers: blockers.collect(),
     }
 }
 

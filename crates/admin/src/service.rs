@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hikyaku_cluster::{ControlUnavailable, Founding, Node, RecoveryError, RecoveryOrder};
+use hikyaku_cluster::{
+    ControlUnavailable, FinalizeError, Founding, Node, RecoveryError, RecoveryOrder,
+};
 use hikyaku_metadata::{
     Command, Reply, SealingKeys, SetNodeState, SetNodeStateError, SetReplication,
     SetReplicationError,
@@ -154,6 +156,20 @@ impl Admin for AdminService {
         set.map_err(|error| replication_refused(&error))?;
         tracing::info!(replication, "an operator set the replication");
         Ok(Response::new(wire::SetReplicationResponse {}))
+    }
+
+    async fn finalize(
+        &self,
+        request: Request<wire::FinalizeRequest>,
+    ) -> Result<Response<wire::FinalizeResponse>, Status> {
+        let result = self.node()?.finalize(request.into_inner().dry_run).await;
+        let result = result.map_err(|error| match error {
+            FinalizeError::Unavailable(_) | FinalizeError::Unconfirmed => {
+                Status::unavailable(error.to_string())
+            }
+            FinalizeError::OutdatedRouter(_) => Status::failed_precondition(error.to_string()),
+        })?;
+        Ok(Response::new(responses::finalization(result)))
     }
 
     async fn found(

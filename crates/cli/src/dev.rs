@@ -118,6 +118,7 @@ fn preset(data_dir: &Path, operators: SocketAddr) -> Preset {
         values: vec![
             ("admin.listen", operators.to_string()),
             ("auth.accept_any_credentials", true.to_string()),
+            ("cluster.auto_finalize", true.to_string()),
             // A queue does not change with the load, so tests give the same results.
             ("cluster.grow_queues", false.to_string()),
             ("cluster.partitions", PARTITIONS.to_string()),

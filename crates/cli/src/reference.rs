@@ -68,6 +68,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         CLUSTER,
         "hikyaku cluster replication 3",
     ),
+    ("cluster finalize", CLUSTER, "hikyaku cluster finalize"),
     (
         "cluster found",
         "skip=\"for nodes that wait for a lost one\"",

@@ -14,6 +14,7 @@ mod api;
 mod clock;
 mod consumer;
 mod controller;
+mod formats;
 mod founding;
 mod health;
 mod limits;
@@ -34,6 +35,7 @@ pub use api::operating::OperateError;
 pub use api::queues::ControlError;
 pub use api::status::ClusterStatus;
 pub use consumer::Consumer;
+pub use formats::finalize::{Finalization, FinalizeError, MemberSupport};
 pub use founding::{
     AlreadyFounded, Founded, Founding, FoundingSettings, FoundingStage, FoundingVolume,
     KnownCluster, MemberAddress, find_cluster,

@@ -32,6 +32,9 @@ pub enum DecodeError {
     /// A descriptor inside cannot be read.
     #[error("a descriptor cannot be read: {0}")]
     Descriptor(#[from] hikyaku_queue::DecodeError),
+    /// An extension block cannot be read.
+    #[error("invalid extension block: {0}")]
+    Extensions(hikyaku_queue::DecodeError),
     /// Something unique is there twice.
     #[error("a {0} is there twice")]
     Repeated(&'static str),

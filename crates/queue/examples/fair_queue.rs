@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use hikyaku_queue::{
-    Command, Descriptor, MessageId, Name, Operation, Partition, PartitionId, Paused, QueueId,
-    QueueKind, QueueState, ReceiptHandle, Reply, RequestId, SendMessage, encode_head,
+    Command, Descriptor, Extensions, MessageId, Name, Operation, Partition, PartitionId, Paused,
+    QueueId, QueueKind, QueueState, ReceiptHandle, Reply, RequestId, SendMessage, encode_head,
 };
 
 const QUEUE: QueueId = QueueId(1);
@@ -58,6 +58,7 @@ impl Queue {
                 redrive: None,
                 move_order: None,
                 paused: Paused::default(),
+                extensions: Extensions::default(),
             }),
         );
         queue

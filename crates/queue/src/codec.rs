@@ -15,6 +15,11 @@ pub enum DecodeError {
     /// The encoding was written by a version this program does not know.
     #[error("encoding version {0} is not known")]
     UnknownVersion(u8),
+    /// The cluster was finalized by a newer release.
+    #[error(
+        "the cluster writes format level {0}, which this release does not know: upgrade this node"
+    )]
+    NewerLevel(u32),
     /// A choice byte has no meaning.
     #[error("{1} is not a known {0}")]
     UnknownTag(&'static str, u8),

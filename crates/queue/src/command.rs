@@ -6,6 +6,7 @@
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::descriptor::Descriptor;
+use crate::format::{Feature, FormatLevel};
 use crate::handle::ReceiptHandle;
 use crate::ids::{MessageId, MoveTaskId, Name, ORDINAL_LIMIT, QueueId, RequestId};
 
@@ -14,6 +15,9 @@ const HEAD_VERSION: u8 = 1;
 
 /// Adds the time of day after the log time.
 const DATED_HEAD_VERSION: u8 = 2;
+
+/// Adds the format level after the time of day.
+const LEVEL_HEAD_VERSION: u8 = 3;
 
 /// The latest log time an entry may carry, in the 25th century: a message's stamp has 44 bits.
 pub const LATEST_LOG_TIME: u64 = (1 << 44) - (1 << 40);
@@ -37,7 +41,7 @@ pub struct Command {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(
     clippy::large_enum_variant,
-    reason = "a descriptor is 30 bytes beyond the limit, and every partition has few commands at a time"
+    reason = "a descriptor is slightly beyond the limit, and every partition has few commands at a time"
 )]
 pub enum Operation {
     /// Adds messages, in order.
@@ -192,7 +196,7 @@ fields! { VisibilityChange { handle, timeout_ms } }
 /// If the log time is beyond [`LATEST_LOG_TIME`] or there are more messages than an entry can name.
 /// Such a head in the log would be refused by every replica for ever.
 pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
-    write_head(now, None, commands)
+    write_head(now, None, None, commands)
 }
 
 /// Like [`encode_head`], and says how far the time of day is ahead of the log time from this entry
@@ -201,10 +205,32 @@ pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
 /// # Panics
 /// As [`encode_head`].
 pub fn encode_dated_head(now: u64, day_offset_ms: i64, commands: &[Command]) -> Vec<u8> {
-    write_head(now, Some(day_offset_ms), commands)
+    write_head(now, Some(day_offset_ms), None, commands)
 }
 
-fn write_head(now: u64, day_offset_ms: Option<i64>, commands: &[Command]) -> Vec<u8> {
+/// Like [`encode_dated_head`], and raises the partition's format level, starting with these commands.
+///
+/// # Panics
+/// As [`encode_head`], and if partitions of this release cannot store the level.
+pub fn encode_head_with_level(
+    now: u64,
+    day_offset_ms: i64,
+    level: FormatLevel,
+    commands: &[Command],
+) -> Vec<u8> {
+    assert!(
+        level.supports(Feature::PartitionLevel) && level <= FormatLevel::LATEST,
+        "a leader logs only a level that it can apply"
+    );
+    write_head(now, Some(day_offset_ms), Some(level), commands)
+}
+
+fn write_head(
+    now: u64,
+    day_offset_ms: Option<i64>,
+    level: Option<FormatLevel>,
+    commands: &[Command],
+) -> Vec<u8> {
     assert!(
         now <= LATEST_LOG_TIME,
         "the partition's clock stays below the latest log time"
@@ -215,11 +241,15 @@ fn write_head(now: u64, day_offset_ms: Option<i64>, commands: &[Command]) -> Vec
     );
     let mut writer = Writer::versioned(match day_offset_ms {
         None => HEAD_VERSION,
+        Some(_) if level.is_some() => LEVEL_HEAD_VERSION,
         Some(_) => DATED_HEAD_VERSION,
     });
     writer.number(now);
     if let Some(offset_ms) = day_offset_ms {
         writer.signed(offset_ms);
+    }
+    if let Some(level) = level {
+        level.write(&mut writer);
     }
     writer.length(commands.len());
     commands
@@ -234,30 +264,36 @@ pub(crate) struct Head {
     pub now: u64,
     /// The time of day minus log time, milliseconds, when it changes with this entry.
     pub day_offset_ms: Option<i64>,
+    /// The format level, when it rises with this entry.
+    pub level: Option<FormatLevel>,
     pub commands: Vec<Command>,
 }
 
-/// Reads what [`encode_head`] or [`encode_dated_head`] wrote, without the bodies.
+/// Reads the log time and the commands of a head of any version.
 pub fn decode_head(head: &[u8]) -> Result<(u64, Vec<Command>), DecodeError> {
     let head = read_head(head)?;
     Ok((head.now, head.commands))
 }
 
-/// Whether [`encode_dated_head`] wrote this head.
+/// Whether this head sets the time of day.
 pub fn is_dated_head(head: &[u8]) -> bool {
-    head.first() == Some(&DATED_HEAD_VERSION)
+    head.first() >= Some(&DATED_HEAD_VERSION)
 }
 
 pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
     let version = head.first().copied().unwrap_or(HEAD_VERSION);
-    let known = version.clamp(HEAD_VERSION, DATED_HEAD_VERSION);
+    let known = version.clamp(HEAD_VERSION, LEVEL_HEAD_VERSION);
     let mut reader = Reader::versioned(head, known)?;
     let now = reader.number("log time")?;
     if now > LATEST_LOG_TIME {
         return Err(DecodeError::Impossible("log time"));
     }
     let day_offset_ms = match known {
-        DATED_HEAD_VERSION => Some(reader.signed("time of day")?),
+        DATED_HEAD_VERSION.. => Some(reader.signed("time of day")?),
+        _ => None,
+    };
+    let level = match known {
+        LEVEL_HEAD_VERSION => Some(FormatLevel::read(&mut reader, "format level")?),
         _ => None,
     };
     let commands = Vec::read(&mut reader, "command")?;
@@ -268,6 +304,7 @@ pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
     Ok(Head {
         now,
         day_offset_ms,
+        level,
         commands,
     })
 }

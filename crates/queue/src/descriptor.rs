@@ -5,6 +5,8 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
+use crate::extensions::Extensions;
+use crate::format::{Feature, FormatLevel};
 use crate::ids::{MoveTaskId, PartitionId, QueueId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +24,9 @@ const MOVE_VERSION: u8 = 4;
 
 /// Adds what is paused.
 const PAUSED_VERSION: u8 = 5;
+
+/// Adds the extension block. New fields go there, not into another version.
+const EXTENDED_VERSION: u8 = 6;
 
 /// One version of a queue's configuration in the data plane.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,6 +65,8 @@ pub struct Descriptor {
     pub move_order: Option<MoveOrder>,
     /// What is not handed out until an operator resumes it.
     pub paused: Paused,
+    /// Fields of format level 5 and above.
+    pub extensions: Extensions,
 }
 
 /// What receives do not hand out. Messages in flight can still be deleted or given another visibility
@@ -154,6 +161,7 @@ impl Descriptor {
             redrive: None,
             move_order: None,
             paused: Paused::default(),
+            extensions: Extensions::default(),
         }
     }
 
@@ -177,9 +185,19 @@ impl Descriptor {
         }
     }
 
+    /// Removes what a router of this level cannot decode. It need not know what is paused: partitions do.
+    pub fn downgrade(&mut self, level: FormatLevel) {
+        if !level.supports(Feature::Pause) {
+            self.paused = Paused::default();
+        }
+        self.extensions.downgrade(level);
+    }
+
     /// The stored and sent form, in the lowest version that has room for everything.
     pub fn encode(&self) -> Vec<u8> {
-        let version = if !self.paused.is_nothing() {
+        let version = if !self.extensions.is_empty() {
+            EXTENDED_VERSION
+        } else if !self.paused.is_nothing() {
             PAUSED_VERSION
         } else if self.move_order.is_some() {
             MOVE_VERSION
@@ -211,13 +229,16 @@ impl Descriptor {
             let groups = self.paused.message_groups.iter();
             groups.for_each(|group| writer.text(group));
         }
+        if version >= EXTENDED_VERSION {
+            writer.blob(&self.extensions.encode());
+        }
         writer.finish()
     }
 
     /// Reads what [`Descriptor::encode`] wrote.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let version = bytes.first().copied().unwrap_or(VERSION);
-        let known = version.clamp(VERSION, PAUSED_VERSION);
+        let known = version.clamp(VERSION, EXTENDED_VERSION);
         let mut reader = Reader::versioned(bytes, known)?;
         let mut descriptor = Self::read_first(&mut reader)?;
         if version >= DRAINING_VERSION {
@@ -235,6 +256,9 @@ impl Descriptor {
                 queue: reader.flag("paused")?,
                 message_groups: read_groups(&mut reader)?,
             };
+        }
+        if version >= EXTENDED_VERSION {
+            descriptor.extensions = Extensions::decode(reader.blob("extensions")?)?;
         }
         reader.finish()?;
         Ok(descriptor)
@@ -288,6 +312,7 @@ impl Descriptor {
             redrive: None,
             move_order: None,
             paused: Paused::default(),
+            extensions: Extensions::default(),
         })
     }
 }

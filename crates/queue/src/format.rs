@@ -8,6 +8,9 @@
 
 use std::fmt;
 
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::Coded;
+
 /// A format level. It may be above [`FormatLevel::LATEST`] when a newer release reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FormatLevel(pub u32);
@@ -54,11 +57,18 @@ features! {
     4 MessageOperations: "Operators can delete and move single messages.",
     4 SpreadSources: "The sources of one dead-letter queue are spread over partitions.",
     4 FifoWidthByNodes: "A new FIFO queue gets no more partitions than there are nodes.",
+    5 PartitionLevel: "Each partition stores the format level in its log and checkpoints.",
+    5 Extensions: "Queue descriptors and tenants can have a block of tagged fields.",
+    5 VolumeLevel: "Each volume records the format level, so that an older release does not open it.",
 }
 
 impl FormatLevel {
     /// The level of the first release, which reports none.
     pub const FIRST: Self = Self(1);
+
+    /// The highest level that a cluster reaches without being finalized. Releases up to this level raise it by
+    /// themselves.
+    pub const LAST_AUTOMATIC: Self = Self(4);
 
     /// The highest level that this release supports.
     pub const LATEST: Self = Feature::ALL[Feature::ALL.len() - 1].level();
@@ -66,6 +76,30 @@ impl FormatLevel {
     /// Whether the feature may be used at this level.
     pub const fn supports(self, feature: Feature) -> bool {
         self.0 >= feature.level().0
+    }
+
+    /// The version that introduced the level; `None` for a level that this release does not know.
+    pub const fn first_version(self) -> Option<&'static str> {
+        match self.0 {
+            1..=4 => Some("0.1.0"),
+            5 => Some("0.2.0"),
+            _ => None,
+        }
+    }
+}
+
+/// As a partition stores it. An unknown level is an error: entries that this release cannot apply would follow.
+impl Coded for FormatLevel {
+    fn write(&self, writer: &mut Writer) {
+        writer.number(self.0.into());
+    }
+
+    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        match Self(reader.small(what)?) {
+            level if level > Self::LATEST => Err(DecodeError::NewerLevel(level.0)),
+            level if level.supports(Feature::PartitionLevel) => Ok(level),
+            _ => Err(DecodeError::Impossible(what)),
+        }
     }
 }
 

@@ -15,6 +15,7 @@ mod codec;
 mod coded;
 mod command;
 mod descriptor;
+mod extensions;
 mod format;
 mod handle;
 mod ids;
@@ -29,11 +30,12 @@ pub use applied::Applied;
 pub use codec::DecodeError;
 pub use command::{
     ChosenMessage, Command, LATEST_LOG_TIME, Operation, SendMessage, VisibilityChange, decode_head,
-    encode_dated_head, encode_head, is_dated_head,
+    encode_dated_head, encode_head, encode_head_with_level, is_dated_head,
 };
 pub use descriptor::{
     DeduplicationScope, Descriptor, MoveOrder, Paused, QueueKind, QueueState, Redrive,
 };
+pub use extensions::{ExtensionTag, Extensions};
 pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId};

@@ -18,6 +18,7 @@ use crate::shutdown::{Shutdown, StopReason, stop_requested};
 use crate::storage_metrics;
 use crate::traces::Exporter;
 use crate::volume::catalogue_store::SledCopy;
+use crate::volume::level_marker::LevelMarker;
 use crate::volume::membership::Membership;
 use crate::volume::node_id;
 use crate::volume::permissions;
@@ -184,6 +185,7 @@ async fn run_storage(
     }
     let process = entropy.draw_nonzero_u64();
     let founding = Arc::new(founding(&config, id, process, &membership, &entropy)?);
+    let mut level_marker = LevelMarker::new(Arc::clone(&disk));
     let time_notes = VolumeTime::new(Arc::clone(&disk));
     let storage = config.storage.clone();
     // A node without peers cannot get lost replicas back from others.
@@ -257,12 +259,14 @@ async fn run_storage(
     let reason = tokio::select! {
         reason = stop_requested(stop_signal, operators.stop_orders()) => reason,
         refusal = node.refused() => StopReason::Refused(refusal),
+        never = level_marker.follow(&node) => match never {},
         error = groups_founded => return Err(error),
     };
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
     shutdown.transfer_leaderships(&node).await;
     node.stop().await;
+    level_marker.update(&node).await;
     log.close().await;
     traces.stop().await;
     shutdown.finish().map_err(RunError::Refused)
@@ -360,6 +364,7 @@ fn node_settings(
         placement: placement_limits(config.cluster.replace_after_ms),
         request_budget: Duration::from_millis(config.limits.request_budget_ms),
         grow_spreads: config.cluster.grow_queues,
+        auto_finalize: config.cluster.auto_finalize,
         cooldown_ms: config.cluster.cooldown_ms,
     }
 }

@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_queue::{
-    ChosenMessage, Command, DeduplicationScope, Descriptor, LATEST_LOG_TIME, MessageId, MoveOrder,
-    MoveTaskId, Name, Operation, Partition, PartitionId, Paused, QueueId, QueueKind, QueueState,
-    ReceiptHandle, Reply, RequestId, SendMessage, VisibilityChange, decode_head, encode_head,
+    ChosenMessage, Command, DeduplicationScope, Descriptor, Extensions, LATEST_LOG_TIME, MessageId,
+    MoveOrder, MoveTaskId, Name, Operation, Partition, PartitionId, Paused, QueueId, QueueKind,
+    QueueState, ReceiptHandle, Reply, RequestId, SendMessage, VisibilityChange, decode_head,
+    encode_head,
 };
 
 use crate::memory::Bound;
@@ -176,6 +177,7 @@ fn descriptor(id: QueueId, kind: QueueKind) -> Descriptor {
         redrive: None,
         move_order: None,
         paused: Paused::default(),
+        extensions: Extensions::default(),
     }
 }
 

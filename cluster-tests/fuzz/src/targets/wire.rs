@@ -150,6 +150,7 @@ fn seeds() -> Vec<Vec<u8>> {
     let submit = node::SubmitRequest {
         partition: 1,
         command: Bytes::from_static(b"command"),
+        known_formats: 5,
         bodies: vec![Bytes::from_static(b"body")],
         budget_ms: 20_000,
         room_bytes: 1 << 20,
@@ -170,6 +171,7 @@ fn seeds() -> Vec<Vec<u8>> {
     };
     let control = node::ControlRequest {
         command: Bytes::from_static(b"command"),
+        known_formats: 5,
         budget_ms: 1,
     };
     let member = founding::Standing {

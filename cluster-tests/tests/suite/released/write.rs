@@ -13,7 +13,9 @@ use anyhow::{Context, ensure};
 use hikyaku_cluster_tests::client::{Connection, Outgoing, Wanted};
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_metadata::FormatLevel;
 
+use super::upgrade::healthy_at;
 use super::{DELAYED, body, url};
 
 /// Every seventh message is of one group.
@@ -158,6 +160,7 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
         ]);
     }
     Server::restart_all(&mut servers).await?;
+    healthy_at(&servers[0], FormatLevel::LATEST.0).await?;
 
     let key = operate(&[servers[0].admin()], &["key", "create", "000000000000"]).await?;
     let key = key.well()?;

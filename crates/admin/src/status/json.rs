@@ -13,6 +13,8 @@ pub fn cluster(survey: &wire::Survey, problems: &[String]) -> serde_json::Value 
         "answered_by": names::id(survey.answered_by),
         "current": survey.current,
         "replication": survey.replication,
+        "format_level": survey.format.map(|it| it.level),
+        "finalize_pending": survey.format.map(|it| it.level < it.supported),
         "nodes": survey.nodes.iter().filter(|it| is_member(it)).count(),
         "groups": survey.groups.len(),
         "led": survey.groups.iter().filter(|it| it.leader.is_some()).count(),

@@ -232,6 +232,7 @@ mod tests {
             replication: 3,
             current: true,
             conditions: Vec::new(),
+            format: None,
             nodes: (1..=3).map(|it| node(it, NodeState::Active)).collect(),
             groups: vec![group(0, &[1, 2, 3]), group(1, &[2, 3, 1])],
         }

@@ -1,6 +1,7 @@
 //! `hikyaku cluster`: the status and the settings of the cluster.
 
 use super::connection::Connection;
+use super::finalize::{Finalize, describe_level};
 use super::recover::Recover;
 use super::table::Table;
 use super::{ConnectionArgs, Unhealthy, block_on, names, note};
@@ -30,6 +31,12 @@ enum Command {
         /// 1 to 7; more than there are nodes waits for more nodes.
         replicas: u32,
     },
+    /// Finalize an upgrade: enable the new release's formats. This cannot be undone.
+    ///
+    /// Until then every node can be rolled back to the previous release. All members must be upgraded and reachable;
+    /// otherwise the command lists those that are not, changes nothing and exits with 3. Routers may be older. It asks
+    /// for confirmation only on a terminal, and is safe to repeat.
+    Finalize(Finalize),
     /// Found a cluster of one waiting node alone, when the others will never all be there.
     ///
     /// Nodes found their cluster by themselves when all of `cluster.peers` are there; this is for when one
@@ -56,6 +63,7 @@ impl Cluster {
     pub fn run(self) -> anyhow::Result<()> {
         match self.command {
             Command::Status => block_on(status(&self.args)),
+            Command::Finalize(finalize) => block_on(finalize.run(&self.args)),
             Command::Found { force } => block_on(found(&self.args, force)),
             Command::Recover(recover) => block_on(recover.run(&self.args)),
             Command::Replication { replicas } => block_on(replication(&self.args, replicas)),
@@ -143,6 +151,9 @@ fn page(survey: &wire::Survey, problems: &[String]) -> Table {
         &format!("{groups}: {led} led, {moving} with a move under way"),
     );
     line("replication", &survey.replication.to_string());
+    if let Some(format) = survey.format {
+        line("format", &describe_level(format));
+    }
     line(
         "may fail",
         match may_fail(survey) {

@@ -250,6 +250,13 @@ impl Connection {
         Ok(self.answered(answer).await?.groups)
     }
 
+    /// Finalizes an upgrade, or only checks whether that is possible.
+    pub async fn finalize(&mut self, dry_run: bool) -> anyhow::Result<wire::FinalizeResponse> {
+        let request = wire::FinalizeRequest { dry_run };
+        let response = self.client.finalize(request).await;
+        self.answered(response).await
+    }
+
     /// Sets the number of replicas of each group.
     pub async fn set_replication(&mut self, replication: u32) -> anyhow::Result<()> {
         let request = wire::SetReplicationRequest { replication };

@@ -12,6 +12,7 @@ pub mod context;
 pub mod doctor;
 pub mod drain;
 mod endpoint;
+mod finalize;
 pub mod key;
 pub mod message;
 mod names;

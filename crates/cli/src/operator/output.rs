@@ -86,15 +86,17 @@ pub fn note(text: &str) {
     let _ = writeln!(stderr(), "{text}");
 }
 
+/// Whether a prompt can be shown and answered.
+pub fn is_interactive() -> bool {
+    stdin().is_terminal() && stderr().is_terminal()
+}
+
 /// Asks before something is lost: on a terminal it waits for a yes, elsewhere `--yes` has to say it.
 pub fn confirm(what: &str, yes: bool) -> anyhow::Result<()> {
     if yes {
         return Ok(());
     }
-    ensure!(
-        stdin().is_terminal() && stderr().is_terminal(),
-        "to {what}, give --yes"
-    );
+    ensure!(is_interactive(), "to {what}, give --yes");
     // If standard error is closed there is no question, and no answer either.
     let _ = write!(stderr(), "{what}? [y/N] ");
     let mut answer = String::new();

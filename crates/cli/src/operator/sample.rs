@@ -23,6 +23,7 @@ pub fn healthy() -> wire::Survey {
         replication: 3,
         current: true,
         conditions: Vec::new(),
+        format: None,
         nodes: nodes
             .map(|id| wire::Node {
                 node: id,

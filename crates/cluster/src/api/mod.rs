@@ -1,5 +1,6 @@
 //! The methods of [`Node`](crate::Node) that the gateway and the admin port call.
 
+mod finalize;
 pub mod inspection;
 pub mod messages;
 pub mod operating;

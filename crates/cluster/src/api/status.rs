@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use hikyaku_metadata::{ClusterRecord, GroupKey, Replicas, Role};
+use hikyaku_metadata::{ClusterRecord, FormatLevel, GroupKey, Replicas, Role};
 use hikyaku_proto::node as wire;
 use hikyaku_raft::{DiskSpace, space_from_wire};
 
@@ -34,6 +34,8 @@ const ASKED_AT_ONCE: usize = 64;
 pub struct ClusterStatus {
     /// Whether the metadata are certainly the newest.
     pub current: bool,
+    /// The format level. It may be too low unless `current` is set.
+    pub format_level: FormatLevel,
     /// The cluster and its nodes.
     pub cluster: ClusterRecord,
     /// Every group with its replicas, the metadata's first. Replicas that their node found to be old copies
@@ -132,6 +134,7 @@ impl Node {
         let releases = releases.collect();
         Some(ClusterStatus {
             current,
+            format_level: self.catalogue().formats(),
             cluster,
             groups,
             conditions: self.merge_conditions(&answers),

@@ -12,8 +12,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::{
     AbandonMove, Command, FormatLevel, GroupKey, Metadata, NodeState, Observed, PlacementLimits,
-    RaiseFormats, ReplicaId, ReplicaPromoted, ReplicaRemoved, Replicas, Reply, Role, SetNodeState,
-    StartMove, Step, plan,
+    ReplicaId, ReplicaPromoted, ReplicaRemoved, Replicas, Reply, Role, SetNodeState, StartMove,
+    Step, plan,
 };
 use hikyaku_proto::node as wire;
 use tokio::time::Instant;
@@ -62,7 +62,6 @@ impl ReplicaBalancer {
                         Some(_) | None => Instant::now(),
                     };
                     leading = Some((term, since));
-                    self.raise_formats().await;
                     self.plan(since).await;
                     for (group, replicas) in self.moving() {
                         if groups_under_way.insert(group) {
@@ -82,33 +81,6 @@ impl ReplicaBalancer {
             } else if moves_under_way.is_empty() {
                 tokio::time::sleep(INTERVAL).await;
             }
-        }
-    }
-
-    /// Allows newer formats once every member has told that it knows them.
-    async fn raise_formats(&self) {
-        let asked = self.view.control.with_metadata(|metadata| {
-            let members: Vec<u64> = metadata.members().collect();
-            (metadata.formats(), members)
-        });
-        let Some((formats, members)) = asked.filter(|(_, members)| !members.is_empty()) else {
-            return;
-        };
-        let known = members
-            .iter()
-            .map(|node| self.dissemination.known_formats(*node));
-        // A member that has not answered yet counts as one of the first release.
-        let known_by_all = known
-            .min()
-            .flatten()
-            .map_or(FormatLevel::FIRST, FormatLevel);
-        if known_by_all > formats {
-            let raise = RaiseFormats {
-                formats: known_by_all,
-                known_by: members,
-            };
-            self.execute(Command::RaiseFormats(raise)).await;
-            tracing::info!(formats = %known_by_all, "every member knows newer formats");
         }
     }
 
@@ -141,8 +113,11 @@ impl ReplicaBalancer {
             if node == self.view.node {
                 return Some(0);
             }
+            // An older node that joined just as the level rose counts as down: it must get no replicas.
+            let supported = FormatLevel(self.dissemination.known_formats(node).unwrap_or(0));
+            let is_usable = supported.max(FormatLevel::FIRST) >= metadata.formats();
             silence(
-                self.dissemination.heard(node),
+                self.dissemination.heard(node).filter(|_| is_usable),
                 since,
                 self.limits.alive_within_ms,
             )

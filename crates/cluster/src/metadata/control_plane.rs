@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hikyaku_metadata::{Command, Envelope, Metadata, Reply, SetTimeOfDay, encode_entry};
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Descriptor, Feature, QueueId, RequestId};
+use hikyaku_queue::{Descriptor, Feature, FormatLevel, QueueId, RequestId};
 use hikyaku_raft::{Group, Peers, ProposeError};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -222,6 +222,7 @@ impl ControlPlane {
         let limit = ATTEMPT_LIMIT.min(deadline.saturating_duration_since(Instant::now()));
         let request = wire::ControlRequest {
             command: envelope.encode().into(),
+            known_formats: FormatLevel::LATEST.0,
             budget_ms: millis(limit),
         };
         match self.peers.control(leader, request, limit).await {

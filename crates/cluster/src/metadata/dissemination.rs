@@ -10,11 +10,10 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use hikyaku_metadata::{
-    ClusterRecord, DecodeError, Feature, FormatLevel, GroupKey, QueueRecord, Replicas, Role,
-    TenantRecord,
+    ClusterRecord, DecodeError, FormatLevel, GroupKey, QueueRecord, Replicas, Role, TenantRecord,
 };
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Paused, QueueId};
+use hikyaku_queue::QueueId;
 use hikyaku_raft::{DiskSpace, RaftNode, space_to_wire};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -349,13 +348,13 @@ impl Dissemination {
     }
 }
 
-/// The change in forms of this level. Routers of earlier releases do not count for the level of the cluster, and
-/// need not know what is paused: partitions do.
+/// The change in forms of this level. Routers of earlier releases do not count for the level of the cluster.
 fn readable_at(formats: u32, mut change: Change) -> Change {
-    if !FormatLevel(formats).supports(Feature::Pause) {
-        for record in &mut change.changed {
-            record.descriptor.paused = Paused::default();
-        }
+    for record in &mut change.changed {
+        record.descriptor.downgrade(FormatLevel(formats));
+    }
+    for record in &mut change.tenants {
+        record.extensions.downgrade(FormatLevel(formats));
     }
     change
 }

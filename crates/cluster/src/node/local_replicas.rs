@@ -25,6 +25,7 @@ use tokio::task::JoinSet;
 use crate::controller::redrive_runner::RedriveRunner;
 use crate::controller::replica_balancer::ReplicaBalancer;
 use crate::controller::{Controller, NewCluster};
+use crate::formats::raiser::LevelRaiser;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
 use crate::metadata::cluster_view::ClusterView;
@@ -405,6 +406,12 @@ impl LocalReplicas {
             limits: self.settings.placement,
         };
         open.run(balancer.run());
+        let raiser = LevelRaiser {
+            dissemination: Arc::clone(&self.dissemination),
+            auto_finalize: self.settings.auto_finalize,
+            bootstraps: self.settings.founds_groups,
+        };
+        open.run(raiser.run());
         Ok(())
     }
 

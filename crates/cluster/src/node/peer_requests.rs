@@ -13,9 +13,10 @@ use hikyaku_raft::NodeCalls;
 use tokio::time::Instant;
 
 use crate::consumer::Consumer;
+use crate::formats::older_peers::{reject_join, router_supports_queue};
 use crate::limits::body_memory::BodyPermit;
 use crate::metadata::cluster_view::ClusterView;
-use crate::metadata::control_plane::NotHere;
+use crate::metadata::control_plane::{ControlUnavailable, NotHere};
 use crate::metadata::dissemination::Dissemination;
 use crate::partition::{NoRoom, SubmitError};
 use crate::router::counts::counts_to_wire;
@@ -51,7 +52,7 @@ impl PeerRequestHandler {
         partition: u32,
         command: &[u8],
         bodies: Vec<Bytes>,
-        (consumer, room_bytes): (&str, u64),
+        (consumer, room_bytes, known_formats): (&str, u64, u32),
         wait: Duration,
         budget: Duration,
     ) -> SubmitResult {
@@ -67,6 +68,17 @@ impl PeerRequestHandler {
             Ok(_) => return malformed("the number of bodies"),
             Err(error) => return malformed(error),
         };
+        match router_supports_queue(&self.view, &handle, &command, known_formats).await {
+            Ok(true) => {}
+            Ok(false) => {
+                tracing::warn!(
+                    queue = command.queue.0,
+                    "rejected a router that is too old for the queue; upgrade it"
+                );
+                return refused(wire::Reason::Unspecified, 0);
+            }
+            Err(ControlUnavailable) => return retry(None, true),
+        }
         let memory = self.view.router.body_memory();
         // Small bodies get memory even while large ones wait for the disks.
         let Some(_permit) = memory.take(body_bytes) else {
@@ -175,7 +187,7 @@ impl NodeCalls for PeerRequestHandler {
                 request.partition,
                 &request.command,
                 request.bodies,
-                (&request.consumer, request.room_bytes),
+                (&request.consumer, request.room_bytes, request.known_formats),
                 Duration::ZERO,
                 budget,
             );
@@ -194,7 +206,7 @@ impl NodeCalls for PeerRequestHandler {
                 request.partition,
                 &request.command,
                 Vec::new(),
-                (&request.consumer, request.room_bytes),
+                (&request.consumer, request.room_bytes, request.known_formats),
                 wait,
                 budget,
             );
@@ -274,7 +286,15 @@ impl NodeCalls for PeerRequestHandler {
     ) -> BoxFuture<'_, wire::ControlResponse> {
         use wire::control_response::Result as Answer;
         Box::pin(async move {
-            let result = match Envelope::decode(&request.command) {
+            let envelope = Envelope::decode(&request.command);
+            if let Ok(envelope) = &envelope
+                && let Some(rejection) =
+                    reject_join(&self.view, envelope, request.known_formats).await
+            {
+                let result = Some(Answer::Answer(rejection));
+                return wire::ControlResponse { result };
+            }
+            let result = match envelope {
                 Ok(envelope) if speaks_for_another(&envelope, sender) => {
                     let sender = format_args!("{sender:016x}");
                     tracing::error!(sender, "a node tried to change the address of another one");

@@ -47,6 +47,8 @@ pub struct NodeSettings {
     pub request_budget: Duration,
     /// Whether standard queues get more partitions under load, unless their owner has set the number.
     pub grow_spreads: bool,
+    /// Whether this node, as metadata leader, finalizes an upgrade as soon as all members run it.
+    pub auto_finalize: bool,
     /// For the whole cluster, in ms: how long the name of a deleted queue cannot be used again, and how long
     /// after a purge the next one is refused. Replaces what other nodes have set; `None` keeps it.
     pub cooldown_ms: Option<u64>,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use hikyaku_queue::{Command, encode_dated_head, encode_head};
+use hikyaku_queue::{Command, FormatLevel, encode_dated_head, encode_head, encode_head_with_level};
 
 use super::call::Call;
 
@@ -26,6 +26,8 @@ pub struct EntryTime {
     pub day_offset_ms: i64,
     /// Whether the entry has to set that difference in the machine.
     pub sets_day: bool,
+    /// The format level, if the entry has to raise it in the machine.
+    pub sets_level: Option<FormatLevel>,
 }
 
 /// One entry, and the calls that it answers.
@@ -64,7 +66,9 @@ pub fn next_batch(waiting: &mut VecDeque<Call>, time: EntryTime) -> Option<Batch
         .map(|body| stamp(body, sent_at_ms))
         .collect();
     let commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
-    let head = if time.sets_day {
+    let head = if let Some(level) = time.sets_level {
+        encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
+    } else if time.sets_day {
         encode_dated_head(time.now_ms, time.day_offset_ms, &commands)
     } else {
         encode_head(time.now_ms, &commands)
@@ -103,6 +107,7 @@ mod tests {
         now_ms: 5,
         day_offset_ms: 0,
         sets_day: false,
+        sets_level: None,
     };
 
     type Waiting = oneshot::Receiver<Result<Answered, SubmitError>>;

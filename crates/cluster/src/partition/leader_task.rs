@@ -12,7 +12,8 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_queue::{
-    Command, Descriptor, Feature, Operation, Outcome, PartitionId, QueueId, QueueKind, RequestId,
+    Command, Descriptor, Feature, FormatLevel, Operation, Outcome, PartitionId, QueueId, QueueKind,
+    RequestId,
 };
 use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode};
 use tokio::sync::{mpsc, watch};
@@ -499,17 +500,24 @@ impl LeaderTask {
     /// far from the wall clocks.
     fn entry_time(&self) -> EntryTime {
         let now_ms = self.now_ms();
-        let (known_ms, is_dated) = self.group.with_machine(|machine| {
+        let (known_ms, logged) = self.group.with_machine(|machine| {
             let machine = &machine.0;
-            (machine.day_offset_ms(u64::MAX), machine.is_dated())
+            (machine.day_offset_ms(u64::MAX), machine.format_level())
         });
         let wanted_ms = self.clock.day_offset_ms();
         let is_far = known_ms.abs_diff(wanted_ms) > DAY_TOLERANCE_MS;
+        let level = self.catalogue.formats().min(FormatLevel::LATEST);
+        if logged > level {
+            // The catalogue lags, or the metadata was recovered from a replica that missed the raise.
+            self.catalogue.formats_raised(logged.0);
+        }
+        let is_dated = logged.supports(Feature::WallClockTime);
+        let raises = level > logged && level.supports(Feature::PartitionLevel);
         EntryTime {
             now_ms,
             day_offset_ms: if is_far { wanted_ms } else { known_ms },
-            sets_day: (is_far || !is_dated)
-                && self.catalogue.formats().supports(Feature::WallClockTime),
+            sets_day: (is_far || !is_dated) && level.supports(Feature::WallClockTime),
+            sets_level: raises.then_some(level),
         }
     }
 

@@ -23,7 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::submit_response::Result as WireResult;
-use hikyaku_queue::{Command, Operation, PartitionId, QueueId, Reply, RequestId};
+use hikyaku_queue::{Command, FormatLevel, Operation, PartitionId, QueueId, Reply, RequestId};
 use hikyaku_raft::Peers;
 use opentelemetry::Context;
 use tokio::sync::mpsc;
@@ -372,6 +372,7 @@ impl Router {
                 room_bytes,
                 consumer,
                 traceparent,
+                known_formats: FormatLevel::LATEST.0,
             };
             self.peers.submit(leader, request, limit).await
         } else {
@@ -383,6 +384,7 @@ impl Router {
                 room_bytes,
                 consumer,
                 traceparent,
+                known_formats: FormatLevel::LATEST.0,
             };
             self.peers.park(leader, request, limit).await
         };

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod entries;
+mod formats;
 mod full_disks;
 mod health;
 mod membership;
@@ -77,6 +78,7 @@ fn settings(node: u64, founders: Vec<(u64, String)>) -> NodeSettings {
         memory_bytes: 1 << 30,
         request_budget: Duration::from_secs(20),
         grow_spreads: true,
+        auto_finalize: false,
         cooldown_ms: None,
     }
 }

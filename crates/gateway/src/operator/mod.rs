@@ -61,7 +61,7 @@ fn of_operation(error: OperateError) -> SqsError {
         OperateError::EarlierMember => SqsError::new(
             ErrorCode::UnsupportedOperation,
             "A member of the cluster is of an earlier release that does not know this command. Upgrade it, or \
-             decommission it if it is gone; `hikyaku node list` shows the members.",
+             decommission it if it is gone; `hikyaku cluster finalize --dry-run` lists such members.",
         ),
         OperateError::Control(ControlError::Refused(refusal)) => match refusal {
             PauseQueueError::NoSuchQueue(_) => SqsError::queue_does_not_exist(),

@@ -130,6 +130,7 @@ impl TestServer {
             memory_bytes: setup.memory_bytes,
             request_budget: Duration::from_secs(20),
             grow_spreads: true,
+            auto_finalize: false,
             cooldown_ms: setup.cooldown_ms,
         };
         let parts = NodeParts {

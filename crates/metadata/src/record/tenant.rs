@@ -8,9 +8,11 @@
 //! Invariants: no two tenants that are not deleted have the same name; an access key belongs to one
 //! tenant; a tenant that is being deleted has no keys, and a deleted one has no queues either.
 
-use crate::coded::{fields, variants, versioned};
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::{Coded, fields, variants};
 use crate::record::sealed_secret::SealedSecret;
 use crate::record::tenant_id::TenantId;
+use hikyaku_queue::Extensions;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -40,6 +42,12 @@ pub const SEALED_BYTES_MAX: usize = 144;
 /// What the default tenant is called.
 pub const DEFAULT_TENANT_NAME: &str = "default";
 
+/// A record without extensions, which every release reads.
+const VERSION: u8 = 1;
+
+/// Adds the extension block. New fields go there, not into another version.
+const EXTENDED_VERSION: u8 = 2;
+
 /// One tenant with its access keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TenantRecord {
@@ -55,6 +63,8 @@ pub struct TenantRecord {
     pub keys: BTreeMap<String, AccessKeyRecord>,
     /// The metadata revision of the last change of this record.
     pub revision: u64,
+    /// Fields of format level 5 and above.
+    pub extensions: Extensions,
 }
 
 /// The state that an operator wants for a tenant.
@@ -134,10 +144,50 @@ impl TenantRecord {
             created_at_ms,
             keys: BTreeMap::new(),
             revision: 0,
+            extensions: Extensions::default(),
         }
     }
+
+    /// Encodes the record for catalogue copies, in the lowest version that can hold it.
+    pub fn encode(&self) -> Vec<u8> {
+        let extended = !self.extensions.is_empty();
+        let mut writer = Writer::versioned(if extended { EXTENDED_VERSION } else { VERSION });
+        self.write(&mut writer, extended);
+        writer.finish()
+    }
+
+    /// Reads what [`TenantRecord::encode`] wrote.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let (mut reader, version) = Reader::up_to(bytes, EXTENDED_VERSION)?;
+        let record = Self::read(&mut reader, version == EXTENDED_VERSION)?;
+        reader.finish()?;
+        Ok(record)
+    }
+
+    pub(crate) fn write(&self, writer: &mut Writer, extended: bool) {
+        self.tenant.write(writer);
+        self.name.write(writer);
+        self.state.write(writer);
+        self.created_at_ms.write(writer);
+        self.keys.write(writer);
+        self.revision.write(writer);
+        if extended {
+            writer.bytes(&self.extensions.encode());
+        }
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>, extended: bool) -> Result<Self, DecodeError> {
+        Ok(Self {
+            tenant: Coded::read(reader)?,
+            name: Coded::read(reader)?,
+            state: Coded::read(reader)?,
+            created_at_ms: Coded::read(reader)?,
+            keys: Coded::read(reader)?,
+            revision: Coded::read(reader)?,
+            extensions: match extended {
+                true => Extensions::decode(reader.bytes()?).map_err(DecodeError::Extensions)?,
+                false => Extensions::default(),
+            },
+        })
+    }
 }
-
-versioned!(TenantRecord, 1);
-
-fields! { TenantRecord { tenant, name, state, created_at_ms, keys, revision } }

@@ -21,7 +21,7 @@ const WITHOUT_REPLICAS: u8 = 2;
 const WITHOUT_TENANTS: u8 = 4;
 
 /// Adds the format level and the time of day. Written only at higher levels, when every member can
-/// read it.
+/// read it. From here on the level decides what follows.
 const WITH_LEVEL: u8 = 7;
 
 impl ClusterState {
@@ -42,7 +42,7 @@ impl ClusterState {
             self.formats.write(&mut writer);
             writer.i64(self.day_offset_ms);
         }
-        self.tenants.write(&mut writer);
+        self.tenants.write(&mut writer, self.formats);
         writer.count(self.queues.len());
         for record in self.queues.values() {
             record.write(&mut writer, version);
@@ -67,7 +67,7 @@ impl ClusterState {
             state.day_offset_ms = reader.i64()?;
         }
         if version > WITHOUT_TENANTS {
-            state.tenants = Tenants::read(&mut reader)?;
+            state.tenants = Tenants::read(&mut reader, state.formats)?;
         }
         for _ in 0..reader.count()? {
             state.restore(QueueRecord::read(&mut reader, version)?)?;

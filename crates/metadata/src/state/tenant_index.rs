@@ -1,9 +1,9 @@
 //! All tenants that have a record, with indexes to find them.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::Coded;
 use crate::record::tenant::{DEFAULT_TENANT_NAME, TenantRecord, TenantState};
 use crate::record::tenant_id::TenantId;
+use hikyaku_queue::{Feature, FormatLevel};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -78,17 +78,17 @@ impl Tenants {
         self.records.insert(tenant, record);
     }
 
-    pub(crate) fn write(&self, writer: &mut Writer) {
+    pub(crate) fn write(&self, writer: &mut Writer, level: FormatLevel) {
         writer.count(self.records.len());
         for record in self.records.values() {
-            record.write(writer);
+            record.write(writer, level.supports(Feature::Extensions));
         }
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    pub(crate) fn read(reader: &mut Reader<'_>, level: FormatLevel) -> Result<Self, DecodeError> {
         let mut tenants = Self::default();
         for _ in 0..reader.count()? {
-            let record = TenantRecord::read(reader)?;
+            let record = TenantRecord::read(reader, level.supports(Feature::Extensions))?;
             if tenants.records.contains_key(&record.tenant) {
                 return Err(DecodeError::Repeated("tenant"));
             }

@@ -326,8 +326,8 @@ fn a_newer_version_is_refused_by_name() {
         DecodeError::UnknownVersion(7)
     );
     assert_eq!(
-        TenantRecord::decode(&[2]).unwrap_err(),
-        DecodeError::UnknownVersion(2)
+        TenantRecord::decode(&[3]).unwrap_err(),
+        DecodeError::UnknownVersion(3)
     );
 }
 

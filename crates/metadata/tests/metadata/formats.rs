@@ -3,9 +3,11 @@
 use crate::harness::{Cluster, SECOND, create};
 use crate::samples::{cluster, queues};
 use hikyaku_metadata::{
-    Attributes, Command, DecodeError, FormatLevel, Found, JoinNode, Metadata, NodeState,
-    RaiseFormats, Reply, SetNodeState, SetTimeOfDay, encode_entry,
+    Attributes, Command, DecodeError, Feature, FormatLevel, Found, JoinNode, Metadata, NodeState,
+    RaiseFormats, Reply, SetNodeState, SetTimeOfDay, TenantId, TenantRecord, TenantState,
+    encode_entry,
 };
+use hikyaku_queue::{ExtensionTag, Extensions};
 
 fn join(node: u64) -> Command {
     Command::JoinNode(JoinNode {
@@ -140,4 +142,26 @@ fn a_level_that_this_release_does_not_know_is_named() {
         refused,
         Err(DecodeError::NewerFormats(FormatLevel::LATEST.0 + 1))
     );
+}
+
+#[test]
+fn a_tenant_is_downgraded_to_the_layout_that_a_router_reads() {
+    let mut record = TenantRecord {
+        tenant: TenantId::DEFAULT,
+        name: "acme".to_owned(),
+        state: TenantState::Active,
+        created_at_ms: 1,
+        keys: [].into(),
+        revision: 2,
+        extensions: Extensions::default(),
+    };
+    let plain = record.encode();
+    let tag = ExtensionTag::new(Feature::Extensions, 2);
+    record.extensions.set(tag, Some(vec![42]));
+    let extended = [&[2], &plain[1..], &[6, 0, 0, 0, 1, 1, 5, 2, 1, 42]].concat();
+    for (level, bytes) in [(5, extended), (4, plain)] {
+        record.extensions.downgrade(FormatLevel(level));
+        assert_eq!(record.encode(), bytes);
+        assert_eq!(TenantRecord::decode(&bytes).as_ref(), Ok(&record));
+    }
 }

@@ -9,7 +9,9 @@ use super::time_of_day::TimeOfDay;
 use super::{Hosted, Partition, Tombstone};
 use crate::applied::Applied;
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::Coded;
 use crate::command::LATEST_LOG_TIME;
+use crate::format::FormatLevel;
 use crate::ids::{INDEX_LIMIT, QueueId};
 use crate::messages::live_run::LiveRun;
 use crate::messages::sizes::Sizes;
@@ -36,6 +38,9 @@ const SIZES_VERSION: u8 = 5;
 /// Adds the time of day, once it differs from the log time.
 const DAY_VERSION: u8 = 6;
 
+/// Adds the format level, right after the version. From here on the level decides what follows.
+const LEVEL_VERSION: u8 = 7;
+
 /// In debug builds a partition is checked after each entry while it uses less memory than this.
 const SMALL_BYTES: usize = 32 * 1024;
 
@@ -46,7 +51,7 @@ impl Partition {
     /// Writes the state in the lowest version that has room for it: 1; 2 with transferred messages;
     /// 3 with message groups of a standard queue; 4 with a move task, or messages that one has
     /// moved; 5 with messages whose size is counted; 6 once the time of day differs from the log
-    /// time.
+    /// time; 7 once an entry has carried the format level.
     pub fn encode(&self) -> Vec<u8> {
         let slices = || self.slices.values().map(|hosted| &hosted.slice);
         let with_transferred: Vec<&Slice> =
@@ -60,6 +65,7 @@ impl Partition {
                 .iter()
                 .any(|slice| slice.transferred().has_redriven());
         let version = match (with_transferred.is_empty(), with_fair.is_empty()) {
+            _ if self.logged_level.is_some() => LEVEL_VERSION,
             _ if !self.time_of_day.is_empty() => DAY_VERSION,
             _ if !with_sizes.is_empty() => SIZES_VERSION,
             _ if redriven => MOVE_TASK_VERSION,
@@ -69,6 +75,9 @@ impl Partition {
         };
         let redriven = version >= MOVE_TASK_VERSION;
         let mut writer = Writer::versioned(version);
+        if let Some(level) = self.logged_level {
+            level.write(&mut writer);
+        }
         writer.partition(self.id);
         writer.byte(self.epoch);
         writer.number(self.applied.index);
@@ -117,9 +126,14 @@ impl Partition {
     /// Reads what [`Partition::encode`] wrote, and checks it as [`Partition::validate`] does.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let version = bytes.first().copied().unwrap_or(VERSION);
-        let known = version.clamp(VERSION, DAY_VERSION);
+        let known = version.clamp(VERSION, LEVEL_VERSION);
         let mut reader = Reader::versioned(bytes, known)?;
+        let logged_level = match version {
+            LEVEL_VERSION => Some(FormatLevel::read(&mut reader, "format level")?),
+            _ => None,
+        };
         let mut partition = Self::new(reader.partition()?);
+        partition.logged_level = logged_level;
         partition.epoch = reader.byte("epoch")?;
         partition.applied = Applied {
             index: reader.number("applied index")?,

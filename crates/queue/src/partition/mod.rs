@@ -64,6 +64,8 @@ pub struct Partition {
     epoch: u8,
     applied: Applied,
     time_of_day: TimeOfDay,
+    /// The highest level that an entry has carried; `None` below [`Feature::PartitionLevel`].
+    logged_level: Option<FormatLevel>,
     requests: Requests,
     slices: BTreeMap<QueueId, Hosted>,
     tombstones: BTreeMap<QueueId, Tombstone>,
@@ -82,6 +84,7 @@ impl Partition {
             epoch: FIRST_EPOCH,
             applied: Applied::default(),
             time_of_day: TimeOfDay::default(),
+            logged_level: None,
             requests: Requests::default(),
             slices: BTreeMap::new(),
             tombstones: BTreeMap::new(),
@@ -100,6 +103,7 @@ impl Partition {
         let Head {
             now,
             day_offset_ms,
+            level,
             commands,
         } = read_head(head)?;
         assert!(
@@ -114,6 +118,7 @@ impl Partition {
         if let Some(offset_ms) = day_offset_ms {
             self.time_of_day.set(self.applied.now, offset_ms);
         }
+        self.logged_level = self.logged_level.max(level);
         let mut budget = commands.len() * REQUESTS_FORGOTTEN_PER_COMMAND;
         self.requests.forget_expired(self.applied.now, &mut budget);
         let bodies: usize = commands.iter().map(Command::message_count).sum();
@@ -337,11 +342,13 @@ impl Partition {
         !self.time_of_day.is_empty()
     }
 
-    /// The level whose rules apply. A dated entry implies the level that introduced it.
+    /// The level whose rules apply. Levels 2 to 4 are not logged: they have the same rules, which the
+    /// first dated entry enables.
     pub fn format_level(&self) -> FormatLevel {
-        match self.is_dated() {
-            true => Feature::WallClockTime.level(),
-            false => FormatLevel::FIRST,
+        match self.logged_level {
+            Some(level) => level,
+            None if self.is_dated() => Feature::WallClockTime.level(),
+            None => FormatLevel::FIRST,
         }
     }
 

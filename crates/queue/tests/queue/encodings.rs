@@ -3,9 +3,9 @@
 
 use hikyaku_queue::{
     ChangeVisibilityError, Command, DecodeError, DeduplicationScope, DeleteError, Delivery,
-    Descriptor, HandleKey, HandleSealer, LATEST_LOG_TIME, MessageId, MoveObstacle, MoveOrder,
-    MoveTaskId, Name, Operation, Origin, Partition, PartitionId, Paused, QueueId, QueueKind,
-    QueueState, ReceiptHandle, Redrive, Reply, RequestId, SendError, SendMessage, Sent,
+    Descriptor, Extensions, HandleKey, HandleSealer, LATEST_LOG_TIME, MessageId, MoveObstacle,
+    MoveOrder, MoveTaskId, Name, Operation, Origin, Partition, PartitionId, Paused, QueueId,
+    QueueKind, QueueState, ReceiptHandle, Redrive, Reply, RequestId, SendError, SendMessage, Sent,
     VisibilityChange, decode_head, encode_head,
 };
 use proptest::prelude::*;
@@ -55,6 +55,7 @@ fn fifo_descriptor() -> Descriptor {
         redrive: None,
         move_order: None,
         paused: Paused::default(),
+        extensions: Extensions::default(),
     }
 }
 
@@ -425,10 +426,10 @@ fn checkpoints_that_keep_all_answers_are_read() {
 #[test]
 fn unknown_versions_are_refused() {
     let mut bytes = partition().encode();
-    bytes[0] = 7;
+    bytes[0] = 8;
     assert_eq!(
         Partition::decode(&bytes).unwrap_err(),
-        DecodeError::UnknownVersion(7)
+        DecodeError::UnknownVersion(8)
     );
 }
 

@@ -9,6 +9,7 @@ mod dead_letters;
 mod encodings;
 mod fair;
 mod fifo;
+mod formats;
 mod memory;
 mod model;
 mod moves;

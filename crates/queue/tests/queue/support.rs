@@ -1,9 +1,9 @@
 //! A partition with one queue, driven a command at a time.
 
 use hikyaku_queue::{
-    Command, Counts, DeduplicationScope, Delivery, Descriptor, Effects, MessageId, Name, Operation,
-    Partition, PartitionId, Paused, QueueId, QueueKind, QueueState, ReceiptHandle, Reply,
-    RequestId, SendMessage, Sent, VisibilityChange, encode_dated_head, encode_head,
+    Command, Counts, DeduplicationScope, Delivery, Descriptor, Effects, Extensions, MessageId,
+    Name, Operation, Partition, PartitionId, Paused, QueueId, QueueKind, QueueState, ReceiptHandle,
+    Reply, RequestId, SendMessage, Sent, VisibilityChange, encode_dated_head, encode_head,
 };
 
 pub const QUEUE: QueueId = QueueId(7);
@@ -32,6 +32,7 @@ pub fn descriptor(id: QueueId, kind: QueueKind) -> Descriptor {
         redrive: None,
         move_order: None,
         paused: Paused::default(),
+        extensions: Extensions::default(),
     }
 }
 

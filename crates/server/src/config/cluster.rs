@@ -22,6 +22,8 @@ pub struct ClusterConfig {
     /// Whether standard queues get more partitions under load. `false`: a queue keeps the partitions of its creation, or has as
     /// many as its attributes say.
     pub grow_queues: bool,
+    /// Whether an upgrade is finalized as soon as all members run it. The metadata leader's value counts.
+    pub auto_finalize: bool,
     /// How long the name of a deleted queue cannot be used again, and how long after a purge the next one is refused, in ms; 0
     /// for test suites. The value belongs to the cluster: a node with another value changes it at its start, so the last node to
     /// start decides. `None`: the cluster keeps its value, which is SQS's 60 s at first.
@@ -85,6 +87,7 @@ impl Default for ClusterConfig {
         Self {
             partitions: 32,
             grow_queues: true,
+            auto_finalize: false,
             cooldown_ms: None,
             peer_listen: None,
             advertise: None,

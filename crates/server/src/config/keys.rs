@@ -44,6 +44,8 @@ keys! {
     data_dir => "The directory of everything the node keeps";
     roles => "storage,router: keeps replicas and takes requests; router: takes requests alone";
     cluster.partitions => "Partitions a new cluster is founded with";
+    cluster.auto_finalize =>
+        "Whether an upgrade is finalized as soon as all members run it, which rules out a rollback";
     cluster.grow_queues => "Whether standard queues get more partitions when their load asks for it";
     cluster.cooldown_ms =>
         "How long a deleted queue's name stays taken and a purge rules out the next, in ms, on all nodes; the last \

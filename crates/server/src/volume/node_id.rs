@@ -3,6 +3,7 @@
 
 use crate::volume::small_file;
 use hikyaku_cluster::Entropy;
+use hikyaku_metadata::FormatLevel;
 use hikyaku_storage::Disk;
 use std::io;
 
@@ -11,6 +12,9 @@ const FILE: &str = "node";
 
 /// First line of the file; the id follows in 16 hexadecimal digits.
 const FORM: &str = "hikyaku node 1\n";
+
+/// First line of version 2, which adds a line with the format level.
+const FORM_WITH_LEVEL: &str = "hikyaku node 2\n";
 
 /// Why the id cannot be read or created.
 #[derive(Debug, thiserror::Error)]
@@ -21,21 +25,54 @@ pub enum IdentityError {
     /// The file is not what this program writes.
     #[error("the file `{FILE}` in the volume does not hold a node id: {0:?}")]
     Malformed(String),
+    /// The cluster was finalized by a newer release.
+    #[error(
+        "the cluster writes format level {0}, which this release does not know: upgrade this node"
+    )]
+    NewerLevel(FormatLevel),
 }
 
 /// Reads the node id of a volume; a new volume gets one.
 pub fn of_volume(disk: &dyn Disk, entropy: &dyn Entropy) -> Result<u64, IdentityError> {
     if let Some(text) = small_file::read(disk, FILE)? {
-        let id = text
-            .strip_prefix(FORM)
-            .and_then(|rest| rest.strip_suffix('\n'));
-        let id = id.and_then(|digits| u64::from_str_radix(digits, 16).ok());
-        return id.ok_or(IdentityError::Malformed(text));
+        return match parse(&text) {
+            Some((_, level)) if level > FormatLevel::LATEST => {
+                Err(IdentityError::NewerLevel(level))
+            }
+            Some((node, _)) => Ok(node),
+            None => Err(IdentityError::Malformed(text)),
+        };
     }
     let node = entropy.draw_nonzero_u64();
     small_file::replace(disk, FILE, &format!("{FORM}{node:016x}\n"))?;
     tracing::info!(node = format_args!("{node:016x}"), "new volume, new node");
     Ok(node)
+}
+
+/// Prevents releases below this level from opening the volume. Never lowers the recorded level.
+pub fn require_level(disk: &dyn Disk, level: FormatLevel) -> Result<(), IdentityError> {
+    let text = small_file::read(disk, FILE)?.unwrap_or_default();
+    let (node, recorded) = parse(&text).ok_or(IdentityError::Malformed(text))?;
+    if recorded >= level {
+        return Ok(());
+    }
+    // Version 0.1.0 quotes the file in its error, so the text tells the operator what to do.
+    let version = level.first_version().unwrap_or("of that level");
+    let advice = format!("the cluster is finalized; run hikyaku {version} or later");
+    let text = format!("{FORM_WITH_LEVEL}{node:016x}\nformat level {level}: {advice}\n");
+    Ok(small_file::replace(disk, FILE, &text)?)
+}
+
+fn parse(text: &str) -> Option<(u64, FormatLevel)> {
+    let text = text.strip_suffix('\n')?;
+    let (id, level) = match text.strip_prefix(FORM_WITH_LEVEL) {
+        Some(rest) => {
+            let (id, rest) = rest.split_once("\nformat level ")?;
+            (id, FormatLevel(rest.split_once(':')?.0.parse().ok()?))
+        }
+        None => (text.strip_prefix(FORM)?, FormatLevel::FIRST),
+    };
+    Some((u64::from_str_radix(id, 16).ok()?, level))
 }
 
 #[cfg(test)]
@@ -50,6 +87,21 @@ mod tests {
         let minted = of_volume(&disk, &SystemEntropy).unwrap();
         let disk = disk.crash(CrashKind::PowerCut);
         assert_eq!(of_volume(&disk, &SystemEntropy).unwrap(), minted);
+    }
+
+    #[test]
+    fn a_volume_opens_only_up_to_the_latest_level() {
+        let disk = SimDisk::new(1);
+        let id = of_volume(&disk, &SystemEntropy).unwrap();
+        require_level(&disk, FormatLevel::LATEST).unwrap();
+        assert_eq!(of_volume(&disk, &SystemEntropy).unwrap(), id);
+        let text = small_file::read(&disk, FILE).unwrap().unwrap();
+        assert!((0..text.len()).all(|length| parse(&text[..length]).is_none()));
+
+        require_level(&disk, FormatLevel(FormatLevel::LATEST.0 + 1)).unwrap();
+        require_level(&disk, FormatLevel::LATEST).unwrap();
+        let error = of_volume(&disk, &SystemEntropy).unwrap_err();
+        assert!(matches!(error, IdentityError::NewerLevel(_)), "{error}");
     }
 
     #[test]

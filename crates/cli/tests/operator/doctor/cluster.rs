@@ -28,6 +28,7 @@ fn healthy() -> wire::Survey {
         replication: 3,
         current: true,
         conditions: Vec::new(),
+        format: None,
         nodes: (1..=3).map(node).collect(),
         groups: vec![wire::Group {
             partition: Some(0),

@@ -58,6 +58,11 @@ pub enum JoinNodeError {
     /// The address, the zone or the certificate name is too long.
     #[error("a text of {0} bytes is longer than {NODE_TEXT_BYTES_MAX}")]
     TextTooLong(u32),
+    /// The node does not support the cluster's format level. The leader checks this before it proposes.
+    #[error(
+        "the cluster writes format level {0}, which this release does not know: upgrade this node"
+    )]
+    ReleaseTooOld(u32),
 }
 
 impl JoinNode {
@@ -128,4 +133,5 @@ variants!(JoinNodeError, "error of joining", {
     4 => HasReplicas { node, replicas },
     5 => TooManyNodes,
     6 => TextTooLong(length),
+    7 => ReleaseTooOld(level),
 });

@@ -14,8 +14,8 @@ use crate::record::queue::{IN_FLIGHT_LIMIT, QueueRecord, Settings};
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
 use hikyaku_queue::{
-    DeduplicationScope, Descriptor, Feature, FormatLevel, PartitionId, Paused, QueueId, QueueKind,
-    QueueState,
+    DeduplicationScope, Descriptor, Extensions, Feature, FormatLevel, PartitionId, Paused, QueueId,
+    QueueKind, QueueState,
 };
 use std::collections::BTreeMap;
 
@@ -156,6 +156,7 @@ impl CreateQueue {
             redrive: None,
             move_order: None,
             paused: Paused::default(),
+            extensions: Extensions::default(),
         };
         let mut settings = Settings::default();
         self.attributes.apply(&mut settings, &mut descriptor);

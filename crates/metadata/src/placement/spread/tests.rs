@@ -2,7 +2,7 @@ use super::{
     FIFO_SPREAD, MESSAGE_GROUP_SLOTS, home_partition, message_group_partition, message_group_slot,
     mix, respread, spread,
 };
-use hikyaku_queue::{Descriptor, PartitionId, Paused, QueueId, QueueKind, QueueState};
+use hikyaku_queue::{Descriptor, Extensions, PartitionId, Paused, QueueId, QueueKind, QueueState};
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, any, prop_assert, prop_assert_eq, proptest};
 use std::collections::BTreeSet;
@@ -118,6 +118,7 @@ fn descriptor(queue: QueueId, partitions: u32) -> Descriptor {
         redrive: None,
         move_order: None,
         paused: Paused::default(),
+        extensions: Extensions::default(),
     }
 }
 

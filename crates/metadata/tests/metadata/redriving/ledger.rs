@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_queue::{
-    Command, Delivery, Descriptor, MoveTaskId, Name, Operation, Partition, Paused, QueueId,
-    QueueKind, QueueState, Reply, RequestId, SendMessage, encode_head,
+    Command, Delivery, Descriptor, Extensions, MoveTaskId, Name, Operation, Partition, Paused,
+    QueueId, QueueKind, QueueState, Reply, RequestId, SendMessage, encode_head,
 };
 
 const HOUR: u64 = 60 * 60 * 1_000;
@@ -56,6 +56,7 @@ pub fn look(partition: &Partition, now: u64) -> Contents {
             redrive: None,
             move_order: None,
             paused: Paused::default(),
+            extensions: Extensions::default(),
             retention_ms: FOR_EVER,
             delay_ms: 0,
             ..held

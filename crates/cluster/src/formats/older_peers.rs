@@ -1,0 +1,83 @@
+//! Rejects requests that the sender's release is too old for.
+//!
+//! Routers do not count for the format level, and a node of any release may try to join. So forwarded commands
+//! carry the sender's level.
+
+use std::time::Duration;
+
+use hikyaku_metadata::{self as metadata, Envelope, FormatLevel, JoinNodeError, Reply};
+use hikyaku_proto::node as wire;
+use hikyaku_queue::{Command, Descriptor};
+
+use crate::metadata::cluster_view::ClusterView;
+use crate::metadata::control_plane::ControlUnavailable;
+use crate::partition::PartitionHandle;
+
+/// Delays the rejection of a 0.1.0 node, which retries at once. Shorter than its timeout.
+const REJECTION_DELAY: Duration = Duration::from_secs(3);
+
+/// The level in a request. Version 0.1.0 sends none.
+fn sender_level(known_formats: u32) -> FormatLevel {
+    FormatLevel(known_formats).max(FormatLevel::LAST_AUTOMATIC)
+}
+
+/// Whether the router that forwarded a command knows all fields of the queue. Its catalogue lacks the others, so
+/// it would ignore what they require.
+pub async fn router_supports_queue(
+    view: &ClusterView,
+    partition: &PartitionHandle,
+    command: &Command,
+    known_formats: u32,
+) -> Result<bool, ControlUnavailable> {
+    let level = sender_level(known_formats);
+    if level >= FormatLevel::LATEST {
+        return Ok(true);
+    }
+    let queue = command.queue;
+    let supports = |it: &Descriptor| it.extensions.required_level() <= level;
+    let if_current =
+        |it: &Descriptor| (it.version >= command.descriptor_version).then(|| supports(it));
+    let local = partition
+        .group()
+        .with_machine(|machine| if_current(machine.0.descriptor(queue)?))
+        .or_else(|| if_current(&view.catalogue.get(queue)?.descriptor));
+    if let Some(supported) = local {
+        return Ok(supported);
+    }
+    // Boxed, so that this rare path does not enlarge the future of every forwarded command.
+    let descriptor = Box::pin(view.control.describe(queue)).await?;
+    Ok(descriptor.as_ref().is_none_or(supports))
+}
+
+/// The response to a node that tries to join below the cluster's level; `None` for every other command.
+pub async fn reject_join(
+    view: &ClusterView,
+    envelope: &Envelope,
+    known_formats: u32,
+) -> Option<wire::ControlAnswer> {
+    let metadata::Command::JoinNode(join) = &envelope.command else {
+        return None;
+    };
+    let level = view.catalogue.formats();
+    if sender_level(known_formats) >= level {
+        return None;
+    }
+    tracing::warn!(
+        node = format_args!("{:016x}", join.node),
+        address = join.address,
+        required_version = level.first_version(),
+        "rejected a node that does not support the cluster's format level; upgrade it"
+    );
+    let reply = if known_formats == 0 {
+        // Version 0.1.0 has no error for this. Given the level as the reply's version byte, it logs the
+        // cause: "format version 5 is unknown".
+        tokio::time::sleep(REJECTION_DELAY).await;
+        vec![u8::try_from(level.0).unwrap_or(u8::MAX)]
+    } else {
+        Reply::NodeJoined(Err(JoinNodeError::ReleaseTooOld(level.0))).encode()
+    };
+    Some(wire::ControlAnswer {
+        reply: reply.into(),
+        index: 0,
+    })
+}

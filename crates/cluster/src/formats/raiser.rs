@@ -1,0 +1,69 @@
+//! Raises the format level where no operator has to agree: up to [`FormatLevel::LAST_AUTOMATIC`], in a new
+//! cluster, and with `cluster.auto_finalize`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_metadata::FormatLevel;
+use tokio::time::Instant;
+
+use super::finalize::raise;
+use crate::metadata::dissemination::Dissemination;
+
+/// How often the members' levels are compared with the cluster's.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a cluster counts as new. A member that first responds later may have been upgraded meanwhile.
+const BOOTSTRAP_WINDOW: Duration = Duration::from_secs(60);
+
+/// Runs on every node with a replica of the metadata, and acts only on the leader.
+pub struct LevelRaiser {
+    /// Knows the level that each member last reported.
+    pub dissemination: Arc<Dissemination>,
+    /// Whether upgrades are finalized without an operator.
+    pub auto_finalize: bool,
+    /// Whether this process bootstraps the cluster.
+    pub bootstraps: bool,
+}
+
+impl LevelRaiser {
+    /// Runs until it is dropped.
+    pub async fn run(mut self) {
+        let view = Arc::clone(&self.dissemination.view);
+        let started = Instant::now();
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            let Some((current, common)) = self.levels() else {
+                continue;
+            };
+            // Once an older member was part of the cluster, replacing it is an upgrade.
+            self.bootstraps &= current == FormatLevel::FIRST
+                && common == FormatLevel::LATEST
+                && started.elapsed() < BOOTSTRAP_WINDOW;
+            let allowed = if self.auto_finalize || self.bootstraps {
+                FormatLevel::LATEST
+            } else {
+                // Recovered metadata may be behind a level that partitions already use.
+                view.catalogue.formats().max(FormatLevel::LAST_AUTOMATIC)
+            };
+            let target = common.min(allowed);
+            if target > current
+                && let Err(error) = raise(&view, target, false).await
+            {
+                tracing::warn!(%error, "failed to raise the format level; retrying");
+            }
+        }
+    }
+
+    /// The metadata's level and the highest that all members support; `None` unless this node leads and every
+    /// member has responded.
+    fn levels(&self) -> Option<(FormatLevel, FormatLevel)> {
+        let control = &self.dissemination.view.control;
+        control.leads()?;
+        let (current, members): (_, Vec<u64>) =
+            control.with_metadata(|metadata| (metadata.formats(), metadata.members().collect()))?;
+        let supported = |node| self.dissemination.known_formats(node);
+        let common = members.into_iter().map(supported).min().flatten()?;
+        Some((current, FormatLevel(common)))
+    }
+}

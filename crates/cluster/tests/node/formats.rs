@@ -1,0 +1,158 @@
+//! When the format level rises, and how a cluster treats peers of older releases.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::Node;
+use hikyaku_metadata::{self as metadata, Envelope, JoinNode, JoinNodeError, Reply};
+use hikyaku_proto::node as wire;
+use hikyaku_queue::{Command, ExtensionTag, Feature, FormatLevel, Operation, RequestId};
+use hikyaku_raft::{Identity, Peers};
+use tokio::time::sleep;
+
+use super::network::Wires;
+use super::three_nodes::{Start, address, cluster, disks};
+use super::{message, queue, send};
+
+const SETTLE: Duration = Duration::from_secs(10);
+
+/// The id of a peer that is no member.
+const OUTSIDER: u64 = 9;
+
+/// A new cluster, and connections to it on which a test writes the requests of another release.
+async fn cluster_and_outsider() -> (Vec<Arc<Node>>, Peers) {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    sleep(SETTLE).await;
+    let identity = Identity::new(OUTSIDER);
+    identity.belongs_to(nodes[0].cluster_id()).expect("is new");
+    let addresses = (1..=3).map(|node| (node, address(node)));
+    (nodes, Peers::new(Arc::new(wires), identity, addresses))
+}
+
+/// The level in a partition's own state after a send.
+async fn level_after_send(node: &Node) -> FormatLevel {
+    let orders = queue(node, "orders", false).await;
+    send(node, &orders, vec![message(1)]).await;
+    sleep(SETTLE).await;
+    let partition = node.router().partition(orders.descriptor.spread[0]);
+    let partition = partition.expect("hosted");
+    partition.group().with_machine(|it| it.0.format_level())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_cluster_needs_no_finalization() {
+    let (nodes, _) = cluster_and_outsider().await;
+    assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_level_is_held_until_it_is_finalized_with_all_members() {
+    let (wires, disks) = (Wires::default(), disks());
+    let start = |node: u64| {
+        let start = Start {
+            announces: None,
+            founds_groups: true,
+        };
+        start.node(&wires, node, &disks[node as usize - 1])
+    };
+    let nodes = [start(1).await, start(2).await];
+    // By then the cluster is no longer new.
+    sleep(Duration::from_secs(90)).await;
+    let blocked = nodes[0].finalize(false).await.expect("has a leader");
+    let blockers = blocked.blockers.iter().map(|it| (it.node, it.supported));
+    assert_eq!(blockers.collect::<Vec<_>>(), [(3, None)]);
+
+    let late = start(3).await;
+    sleep(SETTLE).await;
+    let held = FormatLevel::LAST_AUTOMATIC;
+    let checked = late.finalize(true).await.expect("has a leader");
+    assert_eq!((checked.level, checked.blockers), (held, vec![]));
+    assert!(level_after_send(&nodes[0]).await <= held);
+
+    for previous in [held, FormatLevel::LATEST] {
+        let done = late.finalize(false).await.expect("has a leader");
+        assert_eq!((done.previous, done.level), (previous, FormatLevel::LATEST));
+    }
+    sleep(SETTLE).await;
+    assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_node_cannot_join_a_finalized_cluster() {
+    let (nodes, outsider) = cluster_and_outsider().await;
+    let leader = nodes.iter().find(|it| it.control().leads().is_some());
+    let leader = leader.expect("elected");
+    let envelope = Envelope {
+        request_id: RequestId(1),
+        not_after: u64::MAX,
+        command: metadata::Command::JoinNode(JoinNode {
+            node: OUTSIDER,
+            address: address(OUTSIDER),
+            zone: String::new(),
+            certificate_name: None,
+            storage: true,
+        }),
+    };
+    let level = FormatLevel::LATEST.0;
+    let replies = [
+        (0, Err(metadata::DecodeError::UnknownVersion(level as u8))),
+        (4, Ok(Err(JoinNodeError::ReleaseTooOld(level)))),
+        (level, Ok(Ok(metadata::Joined::New))),
+    ];
+    for (known_formats, expected) in replies {
+        let request = wire::ControlRequest {
+            command: envelope.encode().into(),
+            known_formats,
+            ..Default::default()
+        };
+        let response = outsider.control(leader.id(), request, SETTLE).await;
+        let result = response.expect("responds").result;
+        let Some(wire::control_response::Result::Answer(answer)) = result else {
+            panic!("{result:?}");
+        };
+        assert_eq!(
+            Reply::decode(&answer.reply),
+            expected.map(Reply::NodeJoined)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_router_is_rejected_only_for_queues_with_newer_fields() {
+    use wire::submit_response::Result::{Answer, Refused};
+    let (nodes, outsider) = cluster_and_outsider().await;
+    let mut descriptor = queue(&nodes[0], "orders", false).await.descriptor.clone();
+    let (queue, partition) = (descriptor.id, descriptor.spread[0]);
+    let handle = nodes[0].router().partition(partition).expect("hosted");
+    let submit = async |id, operation, known_formats| {
+        let command = Command {
+            request_id: RequestId(id),
+            not_after: u64::MAX,
+            queue,
+            descriptor_version: 1,
+            operation,
+        };
+        let request = wire::SubmitRequest {
+            partition: partition.0,
+            command: command.encode().into(),
+            budget_ms: 5_000,
+            known_formats,
+            ..Default::default()
+        };
+        let leader = handle.leadership().leader_node.expect("elected");
+        let response = outsider.submit(leader, request, SETTLE).await;
+        response.expect("responds").result.expect("has a result")
+    };
+    assert!(matches!(submit(1, Operation::AskEmpty, 0).await, Answer(_)));
+
+    descriptor.version += 1;
+    let tag = ExtensionTag::new(Feature::Extensions, 1);
+    descriptor.extensions.set(tag, Some(Vec::new()));
+    submit(2, Operation::PutDescriptor(descriptor), 5).await;
+    assert!(matches!(
+        submit(3, Operation::AskEmpty, 0).await,
+        Refused(_)
+    ));
+    assert!(matches!(submit(4, Operation::AskEmpty, 5).await, Answer(_)));
+}
