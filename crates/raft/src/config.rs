@@ -8,6 +8,9 @@ use openraft::{Config, SnapshotPolicy};
 /// The default of [`RaftConfig::message_bytes_max`], and the limit in every release so far.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 
+/// How long a transfer of entries or of a snapshot may make no progress. Its total duration is not limited.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Settings shared by all groups of a node. Times in milliseconds.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
@@ -19,9 +22,7 @@ pub struct RaftConfig {
     pub election_max_ms: u64,
     /// Deadline of one request to another node, other than a snapshot.
     pub rpc_timeout_ms: u64,
-    /// Deadline of one whole snapshot transfer.
-    pub snapshot_timeout_ms: u64,
-    /// Most bytes of bodies that this node sends in snapshots, per second.
+    /// Most bytes that this node sends in snapshots, per second.
     pub snapshot_bytes_per_second: u64,
     /// Largest message sent to or accepted from a peer, in bytes; the same on all nodes. Batch, page and piece sizes
     /// derive from it. One command, and the response to it, must fit into half of it.
@@ -42,7 +43,6 @@ impl Default for RaftConfig {
             election_min_ms: 600,
             election_max_ms: 1_000,
             rpc_timeout_ms: 1_000,
-            snapshot_timeout_ms: 600_000,
             snapshot_bytes_per_second: 64 << 20,
             message_bytes_max: MESSAGE_BYTES_MAX,
             append_bytes: 1 << 20,
@@ -92,10 +92,6 @@ impl RaftConfig {
         Duration::from_millis(self.election_min_ms)
     }
 
-    pub(crate) fn snapshot_timeout(&self) -> Duration {
-        Duration::from_millis(self.snapshot_timeout_ms)
-    }
-
     pub(crate) fn maintenance_interval(&self) -> Duration {
         Duration::from_millis(self.maintenance_interval_ms)
     }
@@ -133,7 +129,6 @@ impl RaftConfig {
             election_timeout_min: self.election_min_ms,
             election_timeout_max: self.election_max_ms,
             enable_pre_vote: Some(true),
-            install_snapshot_timeout: self.snapshot_timeout_ms,
             // Checkpoints and purges are ours (`group::maintenance`): openraft's own purge may overtake a
             // queued apply (openraft#2116).
             snapshot_policy: SnapshotPolicy::Never,

@@ -39,6 +39,7 @@ pub use members::view::{Members, Replica};
 pub use members::{MembersError, TransferError};
 pub use node::RaftNode;
 pub use recovery::Survivor;
+pub use snapshot::failures::SnapshotFailure;
 pub use transport::certificate::{PeerCertificate, certificate_name};
 pub use transport::clocks::WallClock;
 pub use transport::founding::{FoundingCalls, FoundingError, FoundingPeers};

@@ -28,6 +28,7 @@ use crate::old_copy::Checker;
 use crate::old_copy::participation::CopyStatus;
 use crate::old_copy::remembered::RememberedReplicas;
 use crate::recovery::{self, Survivor};
+use crate::snapshot::failures::SnapshotFailure;
 use crate::snapshot::send::Sender;
 use crate::transport::admission::Admission;
 use crate::transport::clocks::{Clocks, WallClock};
@@ -62,6 +63,7 @@ pub struct RaftNode {
     settings: RaftConfig,
     directory: Directory,
     sessions: Sessions,
+    snapshots: Sender,
     fetcher: BodyFetcher,
     /// What other nodes' replicas had confirmed.
     remembered: RememberedReplicas,
@@ -91,7 +93,7 @@ impl RaftNode {
             config,
             settings: settings.clone(),
             sessions: sessions.clone(),
-            snapshots,
+            snapshots: snapshots.clone(),
             fetcher: fetcher.clone(),
             work,
         };
@@ -103,6 +105,7 @@ impl RaftNode {
             settings,
             directory,
             sessions,
+            snapshots,
             fetcher,
             remembered,
             beats: AtomicBool::new(false),
@@ -346,6 +349,11 @@ impl RaftNode {
     pub fn is_receiving_snapshot(&self, group: u64) -> bool {
         let core = self.directory.group(group);
         core.is_some_and(|core| core.incoming.partial.try_lock().is_err())
+    }
+
+    /// The snapshots that this node repeatedly fails to send.
+    pub fn failing_snapshots(&self) -> Vec<SnapshotFailure> {
+        self.snapshots.failures()
     }
 
     /// What was sent to peers.

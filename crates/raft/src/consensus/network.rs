@@ -172,8 +172,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let manifest = snapshot::manifest(self.group, self.target, &vote, &snapshot.meta);
-        let send = self.snapshots.send(self.node, manifest, snapshot.snapshot);
         let link = self.clone();
+        let send = self.snapshots.send(self.node, manifest, snapshot.snapshot);
         let send = async {
             // It may be full of what was deleted since, which a snapshot frees. But it may not.
             let given_up = Instant::now() + PAUSED_SNAPSHOT_INTERVAL;

@@ -9,7 +9,9 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 use tonic::Status;
 
-/// How long what came of an interrupted transfer is kept: it holds disk space.
+use super::state_pieces::ReceivedState;
+
+/// How long what came of an interrupted transfer is kept: it holds disk space and memory.
 const KEPT: Duration = Duration::from_secs(300);
 
 /// A group's snapshot that is not complete yet, if there is one. The transfer that writes to it holds the
@@ -23,11 +25,12 @@ pub struct Incoming {
 
 /// What has come of a snapshot.
 pub struct Partial {
-    /// The manifest, but for the vote: a new leader may send the same snapshot.
+    /// The manifest, without vote and state summary: a new leader may send the same snapshot.
     pub name: wire::SnapshotManifest,
     pub install: Install,
     /// Bodies before this one are here.
     pub next: (u64, u32),
+    pub state: ReceivedState,
     pub touched: Instant,
 }
 
@@ -66,6 +69,6 @@ impl Incoming {
 }
 
 /// The answer to a sender that should not try again.
-pub fn refused(what: &'static str) -> Status {
-    Status::failed_precondition(what)
+pub fn refused(what: impl ToString) -> Status {
+    Status::failed_precondition(what.to_string())
 }

@@ -1,13 +1,16 @@
-//! A checkpoint on its way to another replica: manifest, live bodies as cold records, state.
+//! A checkpoint on its way to another replica: manifest, live bodies as cold records, state, all in pieces.
 //!
 //! The receiver makes the bodies durable first; nothing of the snapshot is in force before openraft has
 //! accepted it; the order is in `checkpoint/install.rs`. A transfer that was interrupted goes on where it
 //! stopped: the sender holds the checkpoint and the bodies of it until it gives up, the receiver keeps
 //! what it has for a while.
 
+pub mod failures;
 pub mod incoming;
 pub mod receive;
 pub mod send;
+mod source;
+mod state_pieces;
 
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{LeaderId, LogId};
@@ -28,6 +31,7 @@ pub fn manifest(
         vote: Some(codec::vote_to_wire(vote)),
         last: meta.last_log_id.as_ref().map(codec::log_id_to_wire),
         membership: Some(codec::stored_membership_to_wire(&meta.last_membership)),
+        state: None,
     }
 }
 

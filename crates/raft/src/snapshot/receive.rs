@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::snapshot_chunk::Part;
 use hikyaku_proto::node::snapshot_progress::Progress;
-use hikyaku_storage::{Checkpoint, CheckpointError, LeaderId, LiveRun};
+use hikyaku_storage::CheckpointError;
 use openraft::storage::Snapshot;
 use prost::Message;
 use tokio::sync::OwnedMutexGuard;
@@ -23,15 +23,14 @@ use tonic::{Status, Streaming};
 
 use super::incoming::{Partial, refused};
 use super::log_id;
+use super::state_pieces::ReceivedState;
 use crate::blocking::{all_durable, on_disk};
+use crate::config::STALL_TIMEOUT;
 use crate::consensus::codec;
 use crate::consensus::state_machine::{MachineSnapshot, ReceivedSnapshot, SnapshotData};
 use crate::consensus::types::{SnapshotMeta, Vote};
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
-
-/// How long the sender may be silent.
-const STALL: Duration = Duration::from_secs(10);
 
 /// How often the sender is told that the snapshot is still being installed.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
@@ -48,21 +47,28 @@ pub fn receive(
         let (stage, mut chunks) = state?;
         match stage.next(&mut chunks).await {
             Ok((progress, next)) => {
-                let progress = Some(progress);
                 let next = next.map(|stage| (stage, chunks));
-                Some((Ok(wire::SnapshotProgress { progress }), next))
+                Some((Ok(progress), next))
             }
-            Err(status) => Some((Err(status), None)),
+            Err(status) => {
+                if status.code() == tonic::Code::Internal {
+                    tracing::warn!(cause = status.message(), "cannot store a received snapshot");
+                }
+                Some((Err(status), None))
+            }
         }
     })
 }
 
+/// The progress to report, and the next stage unless the snapshot is installed.
+type Step = Result<(wire::SnapshotProgress, Option<Stage>), Status>;
+
 enum Stage {
     Start(Directory),
-    Bodies(Receiving),
+    Pieces(Receiving),
     Installing {
         installed: BoxFuture<'static, Result<wire::Vote, Status>>,
-        next: (u64, u32),
+        progress: wire::SnapshotProgress,
     },
 }
 
@@ -71,53 +77,68 @@ struct Receiving {
     slot: Slot,
     vote: wire::Vote,
     meta: SnapshotMeta,
-    next: (u64, u32),
+    progress: wire::SnapshotProgress,
 }
 
 impl Stage {
     /// Goes on until there is progress to report; gives the stage after it, if there is one.
-    async fn next(
-        self,
-        chunks: &mut Streaming<wire::SnapshotChunk>,
-    ) -> Result<(Progress, Option<Self>), Status> {
+    async fn next(self, chunks: &mut Streaming<wire::SnapshotChunk>) -> Step {
         match self {
             Self::Start(directory) => {
                 let Part::Manifest(manifest) = part(chunks).await? else {
                     return Err(refused("a snapshot starts with its manifest"));
                 };
                 let receiving = Receiving::begin(&directory, manifest).await?;
-                let next = receiving.next;
-                Ok((progress(next), Some(Self::Bodies(receiving))))
+                Ok((receiving.progress, Some(Self::Pieces(receiving))))
             }
-            Self::Bodies(receiving) => match receiving.next_part(chunks).await? {
+            Self::Pieces(receiving) => match receiving.next_part(chunks).await? {
                 Part::Manifest(_) => Err(refused("a second manifest")),
-                Part::Bodies(bodies) => {
-                    let receiving = receiving.add(bodies).await?;
-                    Ok((progress(receiving.next), Some(Self::Bodies(receiving))))
+                Part::Bodies(bodies) => receiving.add(|partial| partial.add_bodies(bodies)).await,
+                Part::StatePiece(piece) => {
+                    receiving
+                        .add(|partial| partial.state.add(piece).map_err(refused))
+                        .await
                 }
                 Part::State(state) => {
-                    let next = receiving.next;
+                    let progress = receiving.progress;
                     let installed = Box::pin(receiving.install(state));
-                    Ok((progress(next), Some(Self::Installing { installed, next })))
+                    Ok((
+                        progress,
+                        Some(Self::Installing {
+                            installed,
+                            progress,
+                        }),
+                    ))
                 }
             },
             Self::Installing {
                 mut installed,
-                next,
+                progress,
             } => match tokio::time::timeout(SIGN_OF_LIFE, &mut installed).await {
-                Ok(vote) => Ok((Progress::Installed(vote?), None)),
-                Err(_) => Ok((progress(next), Some(Self::Installing { installed, next }))),
+                Ok(vote) => {
+                    let progress = Some(Progress::Installed(vote?));
+                    Ok((
+                        wire::SnapshotProgress {
+                            progress,
+                            state: None,
+                        },
+                        None,
+                    ))
+                }
+                Err(_) => Ok((
+                    progress,
+                    Some(Self::Installing {
+                        installed,
+                        progress,
+                    }),
+                )),
             },
         }
     }
 }
 
-fn progress((index, ordinal): (u64, u32)) -> Progress {
-    Progress::Next(wire::BodyName { index, ordinal })
-}
-
 async fn part(chunks: &mut Streaming<wire::SnapshotChunk>) -> Result<Part, Status> {
-    match tokio::time::timeout(STALL, chunks.message()).await {
+    match tokio::time::timeout(STALL_TIMEOUT, chunks.message()).await {
         Ok(Ok(Some(chunk))) => chunk.part.ok_or_else(|| refused("a chunk without a part")),
         Ok(Ok(None)) => Err(Status::aborted("the snapshot ended before its state")),
         Ok(Err(status)) => Err(status),
@@ -141,6 +162,7 @@ impl Receiving {
             .vote
             .take()
             .ok_or_else(|| refused("a manifest without a vote"))?;
+        let announced = manifest.state.take();
         let last = manifest
             .last
             .ok_or_else(|| refused("a manifest without a log id"))?;
@@ -157,7 +179,9 @@ impl Receiving {
         let slot = async {
             let slot = Arc::clone(&core.incoming.partial).lock_owned();
             let busy = |_| Status::aborted("another snapshot of the group is being received");
-            tokio::time::timeout(STALL, slot).await.map_err(busy)
+            tokio::time::timeout(STALL_TIMEOUT, slot)
+                .await
+                .map_err(busy)
         };
         let mut slot = core.incoming.unless_closed(slot).await?;
         let resumes = slot
@@ -171,14 +195,18 @@ impl Receiving {
                 name: manifest,
                 install,
                 next: (0, 0),
+                state: ReceivedState::default(),
                 touched: Instant::now(),
             });
         }
-        let next = slot.as_ref().map_or((0, 0), |partial| partial.next);
+        let partial = slot.as_mut().expect("resumed or just begun");
+        partial.state.begin(announced).map_err(refused)?;
+        let progress = partial.progress();
         tracing::info!(
             group = core.id,
             index = last.index,
-            ?next,
+            next = ?partial.next,
+            state_bytes = announced.and_then(|it| it.size).map(|it| it.bytes),
             "receiving a snapshot"
         );
         Ok(Self {
@@ -186,7 +214,7 @@ impl Receiving {
             slot,
             vote,
             meta,
-            next,
+            progress,
         })
     }
 
@@ -195,16 +223,20 @@ impl Receiving {
     }
 
     /// Writes a piece. A connection that is lost meanwhile loses nothing of it.
-    async fn add(self, bodies: wire::SnapshotBodies) -> Result<Self, Status> {
+    async fn add(
+        self,
+        add: impl FnOnce(&mut Partial) -> Result<(), Status> + Send + 'static,
+    ) -> Step {
         let work = self.core.work;
         let mut receiving = self;
         on_disk(work, move || {
             let partial = receiving.slot.as_mut();
             let partial = partial.ok_or_else(|| internal("no transfer under way"))?;
-            match partial.add(bodies) {
+            match add(partial) {
                 Ok(()) => {
-                    receiving.next = partial.next;
-                    Ok(receiving)
+                    partial.touched = Instant::now();
+                    receiving.progress = partial.progress();
+                    Ok((receiving.progress, Some(Stage::Pieces(receiving))))
                 }
                 Err(status) => {
                     // What is half written is of no use.
@@ -220,11 +252,7 @@ impl Receiving {
         let partial = self.slot.take();
         let partial = partial.ok_or_else(|| internal("no transfer under way"))?;
         drop(self.slot);
-        let checkpoint = checkpoint_of(partial.name, state)?;
-        let received = ReceivedSnapshot {
-            install: partial.install,
-            checkpoint,
-        };
+        let received = on_disk(self.core.work, move || partial.finish(state)).await?;
         let snapshot = Snapshot {
             meta: self.meta,
             snapshot: SnapshotData::Received(Box::new(received)),
@@ -244,7 +272,25 @@ async fn put(core: &GroupCore, vote: Vote, snapshot: MachineSnapshot) -> io::Res
 }
 
 impl Partial {
-    fn add(&mut self, bodies: wire::SnapshotBodies) -> Result<(), Status> {
+    fn progress(&self) -> wire::SnapshotProgress {
+        let (index, ordinal) = self.next;
+        wire::SnapshotProgress {
+            progress: Some(Progress::Next(wire::BodyName { index, ordinal })),
+            state: Some(self.state.size()),
+        }
+    }
+
+    fn finish(self, piece: wire::SnapshotState) -> Result<ReceivedSnapshot, Status> {
+        let last = self.name.last.expect("checked when the transfer began");
+        let meta = Bytes::from(self.name.membership.unwrap_or_default().encode_to_vec());
+        let checkpoint = self.state.finish(piece, log_id(last), meta);
+        Ok(ReceivedSnapshot {
+            install: self.install,
+            checkpoint: checkpoint.map_err(refused)?,
+        })
+    }
+
+    fn add_bodies(&mut self, bodies: wire::SnapshotBodies) -> Result<(), Status> {
         for body in bodies.bodies {
             let entry = body.entry.ok_or_else(|| refused("a body without a name"))?;
             let name = (entry.index, body.ordinal);
@@ -255,40 +301,8 @@ impl Partial {
             added.map_err(|error: CheckpointError| internal(error))?;
             self.next = (name.0, name.1.saturating_add(1));
         }
-        self.touched = Instant::now();
         Ok(())
     }
-}
-
-fn checkpoint_of(
-    name: wire::SnapshotManifest,
-    state: wire::SnapshotState,
-) -> Result<Checkpoint, Status> {
-    let last = name
-        .last
-        .ok_or_else(|| refused("a manifest without a log id"))?;
-    let meta: Bytes = name.membership.unwrap_or_default().encode_to_vec().into();
-    let leader = |term| LeaderId { term, node: 0 };
-    let starts = state.terms.into_iter();
-    let leaders = starts.map(|start| (start.first_index, leader(start.term)));
-    let live = state.live.into_iter().map(|run| LiveRun {
-        first_index: run.first_index,
-        entries: run.entries,
-        ordinal: run.ordinal,
-        count: run.count,
-    });
-    let id = log_id(last);
-    let live: Vec<LiveRun> = live.collect();
-    if !live.iter().all(|run| run.is_up_to(id)) {
-        return Err(refused("a run of bodies that was not applied"));
-    }
-    Ok(Checkpoint {
-        id,
-        meta,
-        leaders: leaders.collect(),
-        live,
-        state: state.state,
-    })
 }
 
 #[cfg(test)]

@@ -3,18 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_client::PeerClient;
 use hikyaku_proto::node::snapshot_chunk::Part;
 use hikyaku_proto::node::snapshot_progress::Progress;
-use hikyaku_storage::{Checkpoint, LogId, ReadError, SnapshotPin, Work};
+use hikyaku_storage::Work;
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
-use crate::blocking::on_disk;
-use crate::config::RaftConfig;
+use super::failures::{Failures, SnapshotFailure};
+use super::source::{Position, Source, SourceError};
+use crate::config::{RaftConfig, STALL_TIMEOUT};
 use crate::consensus::state_machine::SnapshotData;
 use crate::transport::connection::ConnectError;
 use crate::transport::peers::Peers;
@@ -22,13 +21,12 @@ use crate::transport::peers::Peers;
 /// Pieces read ahead of the connection.
 const PIECES_AHEAD: usize = 2;
 
-/// A piece ends after so many bytes or bodies. Of what is lost, no more than the pieces on their way
-/// must be sent again.
+/// The size at which a piece is closed. After an interruption, only the pieces in flight are sent again.
 const PIECE_BYTES: usize = 256 << 10;
-const PIECE_BODIES: usize = 1_024;
 
-/// How long the receiver may be silent; it answers after each piece, and while it installs.
-const STALL: Duration = Duration::from_secs(10);
+/// openraft reads the checkpoint again after each failure, and the group applies nothing meanwhile. The pause after a
+/// failure keeps these reads below this rate.
+const REREAD_BYTES_PER_SECOND: f64 = 32e6;
 
 /// The rest before a lost transfer goes on.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -42,9 +40,9 @@ pub struct Sender {
     peers: Peers,
     work: Work,
     timeout: Duration,
-    limit: Duration,
     bytes_per_second: u64,
     turn: Arc<Semaphore>,
+    failures: Failures,
 }
 
 /// Why a snapshot was not installed.
@@ -52,18 +50,18 @@ pub struct Sender {
 pub enum SendError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    #[error("the receiver refused: {0}")]
+    #[error("no connection within {0:?}")]
+    ConnectTimeout(Duration),
+    #[error("the receiver rejected it: {}", .0.message())]
     Refused(Status),
-    #[error("the transfer was lost: {0}")]
+    #[error("the transfer was interrupted: {}", .0.message())]
     Lost(Status),
     #[error("the receiver ended the transfer")]
     Ended,
-    #[error("the receiver said nothing for {0:?}")]
-    Silent(Duration),
-    #[error("the transfer took more than {0:?}")]
-    Late(Duration),
-    #[error("a live body cannot be read: {0}")]
-    Unreadable(#[from] ReadError),
+    #[error("no progress for {0:?}")]
+    Stalled(Duration),
+    #[error(transparent)]
+    Source(#[from] SourceError),
     #[error("a snapshot that is being received cannot be sent")]
     NotOurs,
 }
@@ -72,9 +70,17 @@ impl SendError {
     /// Whether another attempt may go better.
     fn may_pass(&self) -> bool {
         match self {
-            Self::Connect(_) | Self::Lost(_) | Self::Ended | Self::Silent(_) => true,
-            Self::Refused(_) | Self::Late(_) | Self::Unreadable(_) | Self::NotOurs => false,
+            Self::Connect(_)
+            | Self::ConnectTimeout(_)
+            | Self::Lost(_)
+            | Self::Ended
+            | Self::Stalled(_) => true,
+            Self::Refused(_) | Self::Source(_) | Self::NotOurs => false,
         }
+    }
+
+    fn is_unreachable(&self) -> bool {
+        matches!(self, Self::Connect(_) | Self::ConnectTimeout(_))
     }
 }
 
@@ -85,15 +91,20 @@ impl Sender {
             peers,
             work,
             timeout: settings.rpc_timeout(),
-            limit: settings.snapshot_timeout(),
             bytes_per_second: settings.snapshot_bytes_per_second,
             turn: Arc::new(Semaphore::new(1)),
+            failures: Failures::default(),
         }
+    }
+
+    /// The snapshots that this sender and its clones repeatedly fail to send.
+    pub fn failures(&self) -> Vec<SnapshotFailure> {
+        self.failures.all()
     }
 
     /// Sends `data` to `node` until it is installed there; gives the receiver's vote.
     pub async fn send(
-        &self,
+        &mut self,
         node: u64,
         manifest: wire::SnapshotManifest,
         data: SnapshotData,
@@ -103,52 +114,68 @@ impl Sender {
             SnapshotData::Empty => None,
             SnapshotData::Received(_) => return Err(SendError::NotOurs),
         };
+        let state_bytes = pin.as_ref().map_or(0, |pin| pin.checkpoint().state.len());
         let source = Source {
             pin,
             work: self.work,
             bytes_per_second: self.bytes_per_second,
+            piece_bytes: PIECE_BYTES.min(self.peers.batch_bytes()),
+            message_bytes_max: self.peers.message_bytes_max(),
         };
-        let _turn = self.turn.acquire().await;
-        // From here on it is this transfer alone that takes its time.
-        tokio::time::timeout(self.limit, self.persist(node, &manifest, &source))
-            .await
-            .unwrap_or(Err(SendError::Late(self.limit)))
+        let group = manifest.group;
+        let sent = self.persist(node, manifest, source).await;
+        if let Err(error) = &sent {
+            self.report(group, node, error);
+            let pause = Duration::from_secs_f64(state_bytes as f64 / REREAD_BYTES_PER_SECOND);
+            tokio::time::sleep(pause.max(PAUSE)).await;
+        }
+        sent
+    }
+
+    fn report(&mut self, group: u64, node: u64, error: &SendError) {
+        let cause = error.to_string();
+        let failure = (!error.is_unreachable()).then_some(SnapshotFailure { group, node, cause });
+        let failures = self.failures.record(failure);
+        // A lasting failure must not fill the log.
+        if failures.is_power_of_two() {
+            tracing::warn!(group, node = format_args!("{node:016x}"), failures, %error, "cannot send a snapshot");
+        }
     }
 
     /// Attempts again after a loss, as long as attempts get further.
     async fn persist(
         &self,
         node: u64,
-        manifest: &wire::SnapshotManifest,
-        source: &Source,
+        mut manifest: wire::SnapshotManifest,
+        source: Source,
     ) -> Result<wire::Vote, SendError> {
-        let mut furthest = (0, 0);
+        // An unreachable node must not take the turn from the others.
+        drop(self.connect(node).await?);
+        let _turn = self.turn.acquire().await;
+        manifest.state = source.summary().await;
+        let mut furthest = Position::default();
         let mut failures = 0;
         loop {
-            let mut reached = (0, 0);
-            let attempt = self.attempt(node, manifest, source, &mut reached);
+            let mut reached = Position::default();
+            let attempt = self.attempt(node, &manifest, &source, &mut reached);
             let error = match attempt.await {
                 Ok(vote) => return Ok(vote),
                 Err(error) => error,
             };
-            let progressed = reached > furthest;
-            furthest = furthest.max(reached);
-            failures = if progressed { 1 } else { failures + 1 };
+            if reached.is_after(furthest) {
+                (furthest, failures) = (reached, 0);
+            }
+            failures += 1;
             if !error.may_pass() || failures == FAILURES_MAX {
                 return Err(error);
             }
-            tracing::info!(group = manifest.group, node = format_args!("{node:016x}"), %error, "snapshot transfer interrupted");
+            tracing::info!(group = manifest.group, node = format_args!("{node:016x}"), %error, "resuming a snapshot transfer");
             tokio::time::sleep(PAUSE).await;
         }
     }
 
-    async fn attempt(
-        &self,
-        node: u64,
-        manifest: &wire::SnapshotManifest,
-        source: &Source,
-        reached: &mut BodyName,
-    ) -> Result<wire::Vote, SendError> {
+    /// Opens a stream on a connection of its own.
+    async fn connect(&self, node: u64) -> Result<(mpsc::Sender<Part>, Reports), SendError> {
         let (pieces, outbound) = mpsc::channel(PIECES_AHEAD);
         let opening = async {
             let channel = self.peers.connect(node).await?;
@@ -159,144 +186,69 @@ impl Sender {
             let mut client = PeerClient::new(channel)
                 .max_decoding_message_size(self.peers.message_bytes_max())
                 .max_encoding_message_size(self.peers.message_bytes_max());
-            let answer = client.snapshot(outbound).await;
-            Ok(answer.map_err(SendError::Refused)?.into_inner())
+            let response = client.snapshot(outbound).await;
+            Ok((pieces, response.map_err(SendError::Refused)?.into_inner()))
         };
-        let mut progress: Streaming<wire::SnapshotProgress> =
-            tokio::time::timeout(self.timeout, opening)
-                .await
-                .unwrap_or(Err(SendError::Silent(self.timeout)))?;
+        let opened = tokio::time::timeout(self.timeout, opening).await;
+        opened.unwrap_or(Err(SendError::ConnectTimeout(self.timeout)))
+    }
+
+    async fn attempt(
+        &self,
+        node: u64,
+        manifest: &wire::SnapshotManifest,
+        source: &Source,
+        reached: &mut Position,
+    ) -> Result<wire::Vote, SendError> {
+        let (pieces, mut reports) = self.connect(node).await?;
         let manifest = Part::Manifest(manifest.clone());
         pieces.send(manifest).await.map_err(|_| SendError::Ended)?;
-        let from = match heard(&mut progress).await? {
-            Progress::Next(name) => (name.index, name.ordinal),
-            Progress::Installed(vote) => return Ok(vote),
-        };
-        *reached = from;
-        let mut feed = std::pin::pin!(source.feed(from, pieces));
+        if let Some(vote) = next_report(&mut reports, reached).await? {
+            return Ok(vote);
+        }
+        let mut feed = std::pin::pin!(source.feed(*reached, pieces));
         let mut fed = false;
         loop {
             // Losing the feed ends the attempt; losing a wait for progress loses none.
             tokio::select! {
-                result = &mut feed, if !fed => match result {
-                    Ok(()) => fed = true,
-                    Err(error) => return Err(error),
-                },
-                progress = heard(&mut progress) => match progress {
-                    Ok(Progress::Next(name)) => *reached = (name.index, name.ordinal),
-                    Ok(Progress::Installed(vote)) => return Ok(vote),
-                    Err(error) => return Err(error),
-                },
+                result = &mut feed, if !fed => {
+                    result?;
+                    fed = true;
+                }
+                installed = next_report(&mut reports, reached) => {
+                    if let Some(vote) = installed? {
+                        return Ok(vote);
+                    }
+                }
             }
         }
     }
 }
 
-async fn heard(progress: &mut Streaming<wire::SnapshotProgress>) -> Result<Progress, SendError> {
-    match tokio::time::timeout(STALL, progress.message()).await {
-        Ok(Ok(Some(wire::SnapshotProgress { progress }))) => progress.ok_or(SendError::Ended),
-        Ok(Ok(None)) => Err(SendError::Ended),
+/// The receiver reports after each piece, and periodically while it installs.
+type Reports = Streaming<wire::SnapshotProgress>;
+
+/// Updates `reached` from the next report. Returns the receiver's vote once the snapshot is installed.
+async fn next_report(
+    reports: &mut Reports,
+    reached: &mut Position,
+) -> Result<Option<wire::Vote>, SendError> {
+    let report = match tokio::time::timeout(STALL_TIMEOUT, reports.message()).await {
+        Ok(Ok(report)) => report.ok_or(SendError::Ended),
         Ok(Err(status)) if status.code() == tonic::Code::FailedPrecondition => {
             Err(SendError::Refused(status))
         }
         Ok(Err(status)) => Err(SendError::Lost(status)),
-        Err(_) => Err(SendError::Silent(STALL)),
-    }
-}
-
-/// What is sent, and how fast.
-struct Source {
-    /// `None` for the state before the first entry.
-    pin: Option<Arc<SnapshotPin>>,
-    work: Work,
-    bytes_per_second: u64,
-}
-
-/// (log index, ordinal)
-type BodyName = (u64, u32);
-type Body = (LogId, u32, Bytes);
-
-impl Source {
-    /// Reads bodies from a name on, and the state, into the connection.
-    async fn feed(&self, from: BodyName, pieces: mpsc::Sender<Part>) -> Result<(), SendError> {
-        let Some(pin) = &self.pin else {
-            let state = Part::State(wire::SnapshotState::default());
-            return pieces.send(state).await.map_err(|_| SendError::Ended);
-        };
-        let began = Instant::now();
-        let mut sent = 0_u64;
-        let mut next = from;
-        loop {
-            let held = Arc::clone(pin);
-            let bodies = on_disk(self.work, move || read_piece(&held, next)).await?;
-            let Some((last, ordinal, _)) = bodies.last() else {
-                break;
+        Err(_) => Err(SendError::Stalled(STALL_TIMEOUT)),
+    }?;
+    match report.progress.ok_or(SendError::Ended)? {
+        Progress::Installed(vote) => Ok(Some(vote)),
+        Progress::Next(name) => {
+            *reached = Position {
+                body: (name.index, name.ordinal),
+                state: report.state,
             };
-            next = (last.index, ordinal + 1);
-            sent += bodies
-                .iter()
-                .map(|(_, _, body)| body.len() as u64)
-                .sum::<u64>();
-            let bodies = bodies.into_iter().map(body_to_wire).collect();
-            let piece = Part::Bodies(wire::SnapshotBodies { bodies });
-            pieces.send(piece).await.map_err(|_| SendError::Ended)?;
-            let at_the_earliest = sent as f64 / self.bytes_per_second as f64;
-            tokio::time::sleep_until(began + Duration::from_secs_f64(at_the_earliest)).await;
+            Ok(None)
         }
-        let state = Part::State(state_of(pin.checkpoint()));
-        pieces.send(state).await.map_err(|_| SendError::Ended)
-    }
-}
-
-/// The next bodies from a name on, about a piece of them; none when all were read.
-fn read_piece(pin: &SnapshotPin, (index, ordinal): BodyName) -> Result<Vec<Body>, ReadError> {
-    let mut piece = Vec::new();
-    let mut bytes = 0;
-    for body in pin.bodies(index, ordinal) {
-        let body = body?;
-        bytes += body.2.len();
-        piece.push(body);
-        if bytes >= PIECE_BYTES || piece.len() >= PIECE_BODIES {
-            break;
-        }
-    }
-    Ok(piece)
-}
-
-fn body_to_wire((entry, ordinal, body): Body) -> wire::SnapshotBody {
-    let entry = Some(wire::LogId {
-        term: entry.leader.term,
-        index: entry.index,
-    });
-    wire::SnapshotBody {
-        entry,
-        ordinal,
-        body,
-    }
-}
-
-fn state_of(checkpoint: &Checkpoint) -> wire::SnapshotState {
-    let terms = checkpoint
-        .leaders
-        .iter()
-        .map(|(first_index, leader)| wire::TermStart {
-            first_index: *first_index,
-            term: leader.term,
-        })
-        .collect();
-    let live = checkpoint
-        .live
-        .iter()
-        .map(|run| wire::LiveRun {
-            first_index: run.first_index,
-            entries: run.entries,
-            ordinal: run.ordinal,
-            count: run.count,
-        })
-        .collect();
-    wire::SnapshotState {
-        terms,
-        live,
-        state: checkpoint.state.clone(),
     }
 }
