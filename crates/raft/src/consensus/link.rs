@@ -29,6 +29,8 @@ pub struct Link {
     pub session: Session,
     pub snapshots: Sender,
     pub clock: Arc<dyn GroupClock>,
+    /// How long a request on the append stream waits while that stream makes no progress.
+    pub stall_timeout: Duration,
     pub space: Arc<GroupSpace>,
     /// Deadline of a request.
     pub rpc_timeout: Duration,

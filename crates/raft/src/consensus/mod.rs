@@ -3,6 +3,7 @@
 pub mod codec;
 pub mod leaders;
 pub mod link;
+pub mod log_match;
 pub mod log_store;
 pub mod network;
 pub mod pipeline;

@@ -18,8 +18,7 @@ use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable}
 use openraft::network::{RPCOption, RPCTypes};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
 use openraft::{AnyError, RaftNetworkFactory, RaftNetworkV2};
@@ -27,7 +26,8 @@ use tokio::time::Instant;
 
 use crate::consensus::codec;
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
-use crate::consensus::pipeline::Pipeline;
+use crate::consensus::log_match;
+use crate::consensus::pipeline::{Appended, Pipeline};
 use crate::consensus::state_machine::SnapshotData;
 use crate::consensus::types::{CommittedLeaderId, Placement, TypeConfig, Vote};
 use crate::machine::GroupClock;
@@ -45,6 +45,7 @@ pub struct Links {
     pub sessions: Sessions,
     pub snapshots: Sender,
     pub clock: Arc<dyn GroupClock>,
+    pub stall_timeout: Duration,
     /// Whose disks may be filled.
     pub space: Arc<GroupSpace>,
     pub rpc_timeout: Duration,
@@ -62,6 +63,7 @@ impl RaftNetworkFactory<TypeConfig> for Links {
             session: self.sessions.with(placement.node),
             snapshots: self.snapshots.clone(),
             clock: Arc::clone(&self.clock),
+            stall_timeout: self.stall_timeout,
             space: Arc::clone(&self.space),
             rpc_timeout: self.rpc_timeout,
         }
@@ -113,8 +115,6 @@ impl Link {
     }
 }
 
-type Appended = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
-
 impl RaftNetworkV2<TypeConfig> for Link {
     type SnapshotData = SnapshotData;
 
@@ -143,8 +143,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        let answers: BoxStream<'s, Appended> =
-            Box::pin(Pipeline::new(self.clone(), input).answers());
+        let answers: BoxStream<'s, Appended> = Box::pin(log_match::replicate(self.clone(), input));
         Box::pin(async move { Ok(answers) })
     }
 

@@ -59,11 +59,16 @@ const HELD_MAX: Duration = Duration::from_secs(10);
 /// What an entry costs beside its head and bodies, about.
 const ENTRY_OVERHEAD: usize = 64;
 
+/// The outcome of one append request.
+pub type Appended = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+
 /// An append request that was sent.
 struct UnderWay {
     prev: Option<LogId>,
     last: Option<LogId>,
-    deadline: Instant,
+    began: Instant,
+    /// Whether it went over the control stream.
+    control: bool,
     bytes: usize,
     waiting: PendingAnswer,
     /// Given back with the answer, or when it is not waited for any more.
@@ -109,10 +114,7 @@ where
 
     /// The answers, in the order of the requests. Ends with the input, or after the first answer that
     /// is not a success.
-    pub fn answers(
-        self,
-    ) -> impl Stream<Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>> + Send
-    {
+    pub fn answers(self) -> impl Stream<Item = Appended> + Send {
         futures_util::stream::unfold(Some(self), |state| async move {
             let mut pipeline = state?;
             let answer = pipeline.next().await?;
@@ -121,9 +123,7 @@ where
         })
     }
 
-    async fn next(
-        &mut self,
-    ) -> Option<Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>> {
+    async fn next(&mut self) -> Option<Appended> {
         loop {
             if self.gives_up_held() {
                 return Some(Err(self.link.paused().into()));
@@ -137,7 +137,7 @@ where
             // No branch holds what is lost with it: the answer, the request and the input stay here.
             tokio::select! {
                 biased;
-                answer = answer_of(self.under_way.front_mut()), if !self.under_way.is_empty() => {
+                answer = answer_of(&self.link, self.under_way.front_mut()), if !self.under_way.is_empty() => {
                     let sent = self.under_way.pop_front().expect("the one that was answered");
                     self.bytes -= sent.bytes;
                     self.started = true;
@@ -207,11 +207,7 @@ where
         self.entering = Some(Box::pin(self.link.clone().send_append(request, control)));
     }
 
-    fn judge(
-        &self,
-        sent: UnderWay,
-        answer: Result<Answered, NoAnswer>,
-    ) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
+    fn judge(&self, sent: UnderWay, answer: Result<Answered, NoAnswer>) -> Appended {
         let answered = match answer {
             Ok(answered) => answered,
             Err(NoAnswer::Late) => return Err(self.link.late(RPCTypes::AppendEntries)),
@@ -247,12 +243,13 @@ enum NoAnswer {
     Lost(Lost),
 }
 
-async fn answer_of(sent: Option<&mut UnderWay>) -> Result<Answered, NoAnswer> {
+async fn answer_of(link: &Link, sent: Option<&mut UnderWay>) -> Result<Answered, NoAnswer> {
     let sent = sent.expect("polled only while a request is under way");
-    match tokio::time::timeout_at(sent.deadline, sent.waiting.answer()).await {
-        Ok(answer) => answer.map_err(NoAnswer::Lost),
-        Err(_) => Err(NoAnswer::Late),
-    }
+    let response = link.in_time(sent.began, sent.control, sent.waiting.answer());
+    response
+        .await
+        .ok_or(NoAnswer::Late)?
+        .map_err(NoAnswer::Lost)
 }
 
 async fn entered(entering: &mut Option<BoxFuture<'static, Sent>>) -> Sent {
@@ -269,9 +266,28 @@ fn malformed(what: &'static str) -> RPCError<TypeConfig> {
 }
 
 impl Link {
+    /// Waits for a step of a request; `None` after its deadline. Entries may be queued behind those of all other groups,
+    /// so they wait as long as their stream makes progress. The queue is finite, and the peer limits its own part.
+    async fn in_time<T>(
+        &self,
+        began: Instant,
+        control: bool,
+        step: impl Future<Output = T>,
+    ) -> Option<T> {
+        if control {
+            return tokio::time::timeout_at(began + self.rpc_timeout, step)
+                .await
+                .ok();
+        }
+        let progress = self.session.append.progress();
+        progress
+            .unless_stalled(began, self.stall_timeout, step)
+            .await
+    }
+
     /// Waits for room and hands the request to its stream.
     async fn send_append(self, request: AppendEntriesRequest<TypeConfig>, control: bool) -> Sent {
-        let deadline = Instant::now() + self.rpc_timeout;
+        let began = Instant::now();
         let bytes: usize = request.entries.iter().map(cost).sum();
         let prev = request.prev_log_id;
         let last = request
@@ -297,17 +313,18 @@ impl Link {
             let waiting = self.send(stream, content).await;
             waiting.map(|waiting| (waiting, permit))
         };
-        match tokio::time::timeout_at(deadline, sending).await {
-            Ok(Ok((waiting, permit))) => Ok(UnderWay {
+        match self.in_time(began, control, sending).await {
+            Some(Ok((waiting, permit))) => Ok(UnderWay {
                 prev,
                 last,
-                deadline,
+                began: Instant::now(),
+                control,
                 bytes,
                 waiting,
                 _permit: permit,
             }),
-            Ok(Err(lost)) => Err(Unreachable::new(&lost).into()),
-            Err(_) => Err(self.late(RPCTypes::AppendEntries)),
+            Some(Err(lost)) => Err(Unreachable::new(&lost).into()),
+            None => Err(self.late(RPCTypes::AppendEntries)),
         }
     }
 
@@ -329,7 +346,7 @@ impl Link {
 }
 
 /// Bytes that an entry takes on its way.
-fn cost(entry: &crate::consensus::types::Entry) -> usize {
+pub fn cost(entry: &crate::consensus::types::Entry) -> usize {
     let data = match &entry.payload {
         openraft::EntryPayload::Normal(data) => {
             data.head.len() + data.bodies.iter().map(bytes::Bytes::len).sum::<usize>()

@@ -28,7 +28,7 @@ pub struct BodyFetcher {
 }
 
 impl BodyFetcher {
-    /// Each node is given so much time to answer.
+    /// A node that sends nothing for `timeout` is skipped.
     pub fn new(peers: Peers, work: Work, timeout: Duration) -> Self {
         Self {
             peers,
@@ -121,21 +121,24 @@ impl BodyFetcher {
             }),
             ordinal: *ordinal,
         });
-        let mut request = Request::new(wire::BodiesRequest {
+        let request = Request::new(wire::BodiesRequest {
             group,
             wanted: wanted.collect(),
         });
-        request.set_timeout(self.timeout);
         let mut client = PeerClient::new(channel)
             .max_decoding_message_size(self.peers.message_bytes_max())
             .max_encoding_message_size(self.peers.message_bytes_max());
-        match tokio::time::timeout(self.timeout, client.bodies(request)).await {
-            Ok(Ok(answer)) => Some(answer.into_inner()),
-            Ok(Err(error)) => {
+        let response = client.bodies(request);
+        match self
+            .peers
+            .while_receiving(node, self.timeout, response)
+            .await?
+        {
+            Ok(answer) => Some(answer.into_inner()),
+            Err(error) => {
                 tracing::debug!(node = format_args!("{node:016x}"), %error, "no bodies");
                 None
             }
-            Err(_) => None,
         }
     }
 }

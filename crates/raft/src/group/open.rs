@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::blocking::{all_durable, on_disk};
-use crate::config::{RaftConfig, RaftConfigError};
+use crate::config::{RaftConfig, RaftConfigError, STALL_TIMEOUT};
 use crate::consensus::Raft;
 use crate::consensus::log_store::LogStore;
 use crate::consensus::network::Links;
@@ -330,6 +330,7 @@ impl Opener {
             own_replica: parts.spec.replica,
             sessions: self.sessions.clone(),
             snapshots: self.snapshots.clone(),
+            stall_timeout: STALL_TIMEOUT,
             clock: Arc::clone(&parts.spec.clock),
             space: Arc::clone(&parts.space),
             rpc_timeout: self.settings.rpc_timeout(),

@@ -12,13 +12,18 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
 use tonic::transport::Endpoint;
 use tonic::transport::server::Connected;
 
 use super::certificate::PeerCertificate;
+use super::progress::Progress;
 
 /// How long a connection attempt to a peer may take.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Reading this many bytes counts as progress; keep-alive messages alone do not.
+const PROGRESS_BYTES: usize = 16 << 10;
 
 /// Opens and accepts byte streams between nodes.
 pub trait Net: Send + Sync + 'static {
@@ -40,6 +45,8 @@ pub struct BoxedStream {
     bytes: Box<dyn ByteStream>,
     /// Read already, and read again before the rest.
     put_back: Bytes,
+    /// Where progress is recorded, and the bytes read since it last was.
+    progress: Option<(Progress, usize)>,
     certificate: Option<PeerCertificate>,
 }
 
@@ -49,6 +56,7 @@ impl BoxedStream {
         Self {
             bytes: Box::new(stream),
             put_back: Bytes::new(),
+            progress: None,
             certificate: None,
         }
     }
@@ -61,8 +69,15 @@ impl BoxedStream {
         Self {
             bytes: Box::new(stream),
             put_back: Bytes::new(),
+            progress: None,
             certificate: Some(certificate),
         }
+    }
+
+    /// Records in `progress` when data arrives.
+    pub(crate) fn recording(mut self, progress: Option<Progress>) -> Self {
+        self.progress = progress.map(|progress| (progress, 0));
+        self
     }
 
     /// Takes back the first bytes that were read from it.
@@ -87,7 +102,16 @@ impl AsyncRead for BoxedStream {
             buf.put_slice(&self.put_back.split_to(length));
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut self.bytes).poll_read(cx, buf)
+        let before = buf.filled().len();
+        let read = Pin::new(&mut self.bytes).poll_read(cx, buf);
+        if let Some((progress, bytes)) = &mut self.progress {
+            *bytes += buf.filled().len() - before;
+            if *bytes >= PROGRESS_BYTES {
+                *bytes = 0;
+                progress.record(Instant::now());
+            }
+        }
+        read
     }
 }
 

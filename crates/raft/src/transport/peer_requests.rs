@@ -19,10 +19,16 @@ use super::connection::PeerChannel;
 use super::identity::Sender;
 use super::peers::Peers;
 
+/// Waits for a response. For a `large` one the limit counts from the last data received.
+macro_rules! wait {
+    (($peers:expr, $($argument:expr),+)) => { within($($argument),+) };
+    (large ($peers:expr, $($argument:expr),+)) => { $peers.unless_stalled($($argument),+) };
+}
+
 /// Declares the requests that nodes answer for each other: the trait that answers them, the methods that ask, and the
 /// gRPC service between the two.
 macro_rules! node_requests {
-    ($($(#[$doc:meta])+ $name:ident($request:ident) -> $response:ident;)*) => {
+    ($($(#[$doc:meta])+ $name:ident($request:ident) -> $response:ident $(, $size:ident)?;)*) => {
         /// What a node does for other nodes. Failures are part of the responses: an answer always comes.
         pub trait NodeCalls: Send + Sync + 'static {
             /// Runs a command on a partition this node leads.
@@ -53,7 +59,8 @@ macro_rules! node_requests {
                     request: wire::$request,
                     limit: Duration,
                 ) -> Result<wire::$response, PeerError> {
-                    within(node, limit, self.node_client(node)?.$name(request)).await
+                    let mut client = self.node_client(node)?;
+                    wait!($($size)? (self, node, limit, client.$name(request))).await
                 }
             )*
         }
@@ -90,10 +97,10 @@ node_requests! {
     queue_counts(CountsRequest) -> CountsResponse;
 
     /// Shows the oldest messages of a queue's slice; this node should lead its partition.
-    peek(PeekRequest) -> PeekResponse;
+    peek(PeekRequest) -> PeekResponse, large;
 
     /// Says what the queues of a tenant have in the partitions that this node leads.
-    queue_numbers(QueueNumbersRequest) -> QueueNumbersResponse;
+    queue_numbers(QueueNumbersRequest) -> QueueNumbersResponse, large;
 
     /// Says how many bytes each tenant has stored in the partitions that this node leads.
     stored_bytes(StoredBytesRequest) -> StoredBytesResponse;
@@ -102,7 +109,7 @@ node_requests! {
     barrier(BarrierRequest) -> BarrierResponse;
 
     /// Answers with what this node leads and what changed in the metadata, as soon as something did.
-    watch(WatchRequest) -> WatchResponse;
+    watch(WatchRequest) -> WatchResponse, large;
 
     /// Waits until all partitions of a queue obey a version of its descriptor; this node should lead the metadata.
     delivered(DeliveredRequest) -> DeliveredResponse;
@@ -142,6 +149,15 @@ impl Peers {
         Ok(NodeClient::new(channel)
             .max_decoding_message_size(self.message_bytes_max())
             .max_encoding_message_size(self.message_bytes_max()))
+    }
+
+    async fn unless_stalled<T>(
+        &self,
+        node: u64,
+        limit: Duration,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, PeerError> {
+        outcome(node, self.while_receiving(node, limit, call).await)
     }
 
     /// Asks `node` to run a command.
@@ -204,13 +220,16 @@ pub async fn within<T>(
     limit: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, PeerError> {
-    match tokio::time::timeout(limit, call).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(PeerError::Failed {
+    outcome(node, tokio::time::timeout(limit, call).await.ok())
+}
+
+fn outcome<T>(node: u64, response: Option<Result<Response<T>, Status>>) -> Result<T, PeerError> {
+    match response.ok_or(PeerError::TimedOut(node))? {
+        Ok(response) => Ok(response.into_inner()),
+        Err(status) => Err(PeerError::Failed {
             node,
             message: status.to_string(),
         }),
-        Err(_) => Err(PeerError::TimedOut(node)),
     }
 }
 

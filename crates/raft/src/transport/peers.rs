@@ -26,6 +26,7 @@ use super::identity::{Identity, Process, Sender};
 use super::net::{BoxedStream, CONNECT_TIMEOUT, FarEnd, Net, endpoint};
 use super::plain::{self, OpenError};
 use super::processes::Processes;
+use super::progress::Progress;
 use super::request_stream::{RequestStream, StreamSettings};
 use super::stats::{StreamCounters, StreamStats};
 use crate::config::MESSAGE_BYTES_MAX;
@@ -37,6 +38,9 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a stream of commands may take to open, or to respond to a probe.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The longest wait for one large response. Other traffic on the channel must not extend a wait indefinitely.
+const LARGE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Larger batches save no work, and delay what is queued behind them.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -112,6 +116,8 @@ struct Peer {
     space: Option<DiskSpace>,
     /// For requests that are not Raft's. It connects on first use and again after a failure.
     channel: Option<Channel>,
+    /// When data last arrived on `channel`.
+    received: Progress,
     /// For commands to partitions that it leads.
     forward: Option<RequestStream>,
     /// Dropped with the peer, which ends the streams to it.
@@ -185,6 +191,7 @@ impl Peers {
                     reached: None,
                     space: None,
                     channel: None,
+                    received: Progress::default(),
                     forward: None,
                     known: watch::Sender::new(()),
                 };
@@ -331,11 +338,29 @@ impl Peers {
                 .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
                 .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
                 .keep_alive_while_idle(true)
-                .connect_with_connector_lazy(self.connector(node, peer.address.clone()))
+                .connect_with_connector_lazy(self.connector(
+                    node,
+                    peer.address.clone(),
+                    Some(peer.received.clone()),
+                ))
         });
         let channel = channel.clone();
         drop(known);
         Some(self.with_head(node, channel))
+    }
+
+    /// Waits for a response on the shared channel that may be large: for `limit`, and beyond it while data arrives.
+    pub(crate) async fn while_receiving<T>(
+        &self,
+        node: u64,
+        limit: Duration,
+        response: impl Future<Output = T>,
+    ) -> Option<T> {
+        let received = self.lock().get(&node)?.received.clone();
+        let response = received.unless_stalled(Instant::now(), limit, response);
+        tokio::time::timeout(limit.max(LARGE_RESPONSE_TIMEOUT), response)
+            .await
+            .ok()?
     }
 
     /// The stream of commands to `node`; `None` when its address is not known.
@@ -420,7 +445,7 @@ impl Peers {
     pub(crate) async fn connect(&self, node: u64) -> Result<PeerChannel, ConnectError> {
         let address = self.lock().get(&node).map(|peer| peer.address.clone());
         let address = address.ok_or(ConnectError::Unknown(node))?;
-        let connector = self.connector(node, address.clone());
+        let connector = self.connector(node, address.clone(), None);
         match endpoint().connect_with_connector(connector).await {
             Ok(channel) => Ok(self.with_head(node, channel)),
             Err(error) => Err(ConnectError::Failed {
@@ -439,6 +464,7 @@ impl Peers {
         &self,
         node: u64,
         address: String,
+        progress: Option<Progress>,
     ) -> impl tower::Service<
         Uri,
         Response = TokioIo<BoxedStream>,
@@ -451,9 +477,9 @@ impl Peers {
         let peers = self.downgrade();
         tower::service_fn(move |_: Uri| -> Connecting {
             let connecting = net.connect(address.clone());
-            let peers = peers.clone();
+            let (peers, progress) = (peers.clone(), progress.clone());
             Box::pin(async move {
-                let stream = connecting.await?;
+                let stream = connecting.await?.recording(progress);
                 let gone = || io::Error::from(io::ErrorKind::NotConnected);
                 let peers = peers.upgrade().ok_or_else(gone)?;
                 peers.checked(stream, node).map(TokioIo::new)

@@ -8,7 +8,8 @@
 //!
 //! A peer that lost its power, or a network that drops all packets, breaks no connection. So the task sends a
 //! probe while anything waits, and closes the connection when no answer comes. A slow replica is not
-//! mistaken for that: the peer's transport answers probes by itself.
+//! mistaken for that: the peer's transport answers probes by itself. Nor is a slow link: while a large message
+//! arrives in either direction, the task receives messages without responses (`plain::frames`).
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -27,6 +28,8 @@ use tonic::Status;
 
 use super::clocks::Clocks;
 use super::connection::{ConnectError, Destination, PeerStream, StreamKind};
+use super::progress::Progress;
+use super::send_window::SendWindow;
 use super::space::space_from_wire;
 use super::stats::StreamCounters;
 
@@ -46,6 +49,9 @@ pub const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Upper bound of the encoded size of a cancellation.
 const CANCEL_BYTES: usize = 16;
+
+/// An append request that was queued for longer goes without its log time, which would set the follower's clock back.
+const STAMP_AGE_MAX: Duration = Duration::from_millis(100);
 
 /// How a stream behaves.
 #[derive(Clone, Copy, Debug)]
@@ -90,6 +96,7 @@ pub struct RequestStream {
     queue: mpsc::Sender<TaskMessage>,
     /// Numbers requests, over all connections.
     numbers: Arc<AtomicU64>,
+    progress: Progress,
 }
 
 /// A message to the task.
@@ -104,6 +111,8 @@ enum TaskMessage {
 struct Outgoing {
     request: wire::PeerRequest,
     reply: oneshot::Sender<Answered>,
+    /// Set for an append request, which carries the log time of that moment.
+    stamped_at: Option<Instant>,
 }
 
 impl RequestStream {
@@ -117,6 +126,7 @@ impl RequestStream {
         counters: StreamCounters,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (queue, messages) = mpsc::channel(QUEUE);
+        let progress = Progress::default();
         let task = Task {
             node,
             kind,
@@ -125,12 +135,14 @@ impl RequestStream {
             clocks,
             counters,
             messages,
+            progress: progress.clone(),
         };
         let numbers = Arc::default();
         let stream = Self {
             node,
             queue,
             numbers,
+            progress,
         };
         (stream, task.run())
     }
@@ -159,6 +171,11 @@ impl RequestStream {
         answered
     }
 
+    /// When an append stream last delivered entries or responses.
+    pub fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
     fn number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -170,6 +187,7 @@ impl RequestStream {
         target: u64,
         content: Content,
     ) -> Result<PendingAnswer, Lost> {
+        let stamped_at = matches!(content, Content::Append(_)).then(Instant::now);
         let (reply, answer) = oneshot::channel();
         let request = wire::PeerRequest {
             sequence,
@@ -177,7 +195,11 @@ impl RequestStream {
             target,
             request: Some(content),
         };
-        let message = TaskMessage::Send(Outgoing { request, reply });
+        let message = TaskMessage::Send(Outgoing {
+            request,
+            reply,
+            stamped_at,
+        });
         let node = self.node;
         match self.queue.send(message).await {
             Ok(()) => Ok(PendingAnswer { node, answer }),
@@ -230,6 +252,7 @@ struct Task {
     clocks: Option<Clocks>,
     counters: StreamCounters,
     messages: mpsc::Receiver<TaskMessage>,
+    progress: Progress,
 }
 
 impl Task {
@@ -237,6 +260,7 @@ impl Task {
         let mut pause = PAUSE_MIN;
         let mut reported = false;
         while let Some(first) = self.messages.recv().await {
+            let began = Instant::now();
             let broken = match self.open().await {
                 Ok(stream) => {
                     if reported {
@@ -248,7 +272,7 @@ impl Task {
                         self.destination.reached();
                     }
                     let removal = self.destination.removal();
-                    let conversation = Conversation::new(&self);
+                    let conversation = Conversation::new(&self, began.elapsed());
                     // Dropping the conversation ends it: requests that wait for an answer fail.
                     let ended = tokio::select! {
                         ended = conversation.run(stream, first, &mut self.messages) => ended,
@@ -313,10 +337,13 @@ struct Conversation {
     next_probe_at: Instant,
     next_probe: u64,
     heard_at: Instant,
+    /// Only an append stream has one.
+    send_window: Option<SendWindow>,
+    progress: Progress,
 }
 
 impl Conversation {
-    fn new(task: &Task) -> Self {
+    fn new(task: &Task, opening: Duration) -> Self {
         let now = Instant::now();
         Self {
             kind: task.kind,
@@ -334,6 +361,8 @@ impl Conversation {
             next_probe_at: now,
             next_probe: 1,
             heard_at: now,
+            send_window: (task.kind == StreamKind::Append).then(|| SendWindow::new(opening)),
+            progress: task.progress.clone(),
         }
     }
 
@@ -348,8 +377,10 @@ impl Conversation {
         let mut unwritten = false;
         loop {
             let has_something = self.gathered.probe != 0 || !self.gathered.requests.is_empty();
-            let due = has_something && (self.is_full() || Instant::now() >= self.flush_at);
-            let wake_at = self.wake_at(has_something && !due);
+            let window = self.send_window.as_ref();
+            let can_send = has_something && window.is_none_or(|it| it.admits(self.gathered_bytes));
+            let due = can_send && (self.is_full() || Instant::now() >= self.flush_at);
+            let wake_at = self.wake_at(can_send && !due);
             let outbound = &mut stream.outbound;
             let written = poll_fn(|context| match due {
                 true => outbound.poll_ready_unpin(context),
@@ -369,6 +400,7 @@ impl Conversation {
                     taken?;
                     unwritten = due;
                     if due {
+                        self.count_in_window();
                         self.gathered_bytes = 0;
                         self.flush_at = Instant::now() + self.settings.window;
                         self.counters.sent(self.gathered.requests.len());
@@ -386,13 +418,33 @@ impl Conversation {
         }
     }
 
+    /// Counts the gathered message as sent, and adds a probe to it if the window needs a receipt.
+    fn count_in_window(&mut self) {
+        let probe = match self.gathered.probe {
+            0 => self.next_probe,
+            probe => probe,
+        };
+        if let Some(window) = &mut self.send_window
+            && window.send(self.gathered_bytes, probe)
+        {
+            self.gathered.probe = probe;
+            self.next_probe += 1;
+        }
+    }
+
     fn is_full(&self) -> bool {
+        let window = self.send_window.as_ref();
         self.gathered_bytes >= self.settings.batch_bytes
+            || window.is_some_and(|it| it.closes_message(self.gathered_bytes))
             || self.gathered.requests.len() >= REQUESTS_AT_ONCE
     }
 
     fn gather(&mut self, message: TaskMessage) {
-        let Outgoing { request, reply } = match message {
+        let Outgoing {
+            mut request,
+            reply,
+            stamped_at,
+        } = match message {
             TaskMessage::Send(outgoing) => outgoing,
             TaskMessage::Cancel(number) => return self.cancel(number),
             TaskMessage::Wake => return,
@@ -402,7 +454,12 @@ impl Conversation {
             return;
         }
         self.gathered_bytes += request.encoded_len();
-        match &request.request {
+        match &mut request.request {
+            Some(Content::Append(append))
+                if stamped_at.is_some_and(|at| at.elapsed() > STAMP_AGE_MAX) =>
+            {
+                (append.leader_time_ms, append.leader_day_ms) = (0, 0);
+            }
             Some(Content::Append(_) | Content::Submit(_) | Content::Park(_)) => {}
             Some(Content::Vote(_) | Content::Transfer(_) | Content::GivenUp(_)) | None => {
                 self.flush_at = Instant::now();
@@ -443,6 +500,17 @@ impl Conversation {
 
     fn take_answers(&mut self, answers: wire::Answers) {
         self.heard_at = Instant::now();
+        // The response to an ordinary probe shows that the peer runs, not that entries advance.
+        if let Some(window) = &mut self.send_window
+            && (answers.probe == 0
+                || window.confirm(answers.probe, self.heard_at)
+                || !answers.answers.is_empty())
+        {
+            self.progress.record(self.heard_at);
+        }
+        if answers.probe == 0 && answers.answers.is_empty() {
+            return;
+        }
         let wall_clock_ms = answers.wall_clock_ms;
         self.note_space(answers.space);
         if self

@@ -81,7 +81,8 @@ impl Sessions {
                     batch_bytes: shared.peers.batch_bytes(),
                 },
                 shared.peers.destination(node),
-                Some(shared.clocks.clone()),
+                // A probe that is queued behind entries would skew the reading.
+                (kind == StreamKind::Control).then(|| shared.clocks.clone()),
                 counters.clone(),
             );
             tasks.spawn(task);

@@ -29,6 +29,7 @@ use super::heartbeat_answers;
 use super::peer_requests::HandlerSlot;
 use super::plain::server::{AnswerMessages, RequestMessages};
 use super::space::space_to_wire;
+use crate::config::STALL_TIMEOUT;
 use crate::consensus::codec::{self, CodecError};
 use crate::group::GroupCore;
 use crate::group::directory::{Directory, NoSuchReplica};
@@ -118,6 +119,8 @@ impl Conversation {
             // Both branches take one thing out of a queue: losing one loses nothing.
             tokio::select! {
                 requests = self.requests.next(), if !self.ended => match requests {
+                    // A large message is still arriving. An empty response shows the peer that the stream works.
+                    Some(Ok(requests)) if requests == wire::Requests::default() => break,
                     Some(Ok(requests)) => self.begin(requests),
                     None => self.ended = true,
                     Some(Err(status)) => return Some(Err(status)),
@@ -243,8 +246,13 @@ fn failure(reason: Reason, detail: impl Into<String>) -> Answer {
 
 async fn answer(server: RequestServer, request: wire::PeerRequest) -> Done {
     let sequence = request.sequence;
+    let timeout = match &request.request {
+        // The leader would only send the entries again.
+        Some(Content::Append(append)) if !append.entries.is_empty() => STALL_TIMEOUT,
+        Some(_) | None => server.timeout,
+    };
     let put = put(&server.directory, request);
-    let answer = match tokio::time::timeout(server.timeout, put).await {
+    let answer = match tokio::time::timeout(timeout, put).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(refusal)) => refusal.into(),
         Err(_) => failure(Reason::Slow, "the replica did not answer in time"),

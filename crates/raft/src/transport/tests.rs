@@ -262,6 +262,7 @@ async fn link(sessions: &Sessions, group: u64) -> Link {
         space: Arc::default(),
         group,
         own_replica: 1,
+        stall_timeout: TIMEOUT,
         sessions: sessions.clone(),
         snapshots: Sender::new(sessions.peers().clone(), Work::Task, &RaftConfig::default()),
         clock: Arc::new(Still),

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::marker::PhantomData;
+use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
 use prost::Message;
+use tokio::time::Instant;
 use tokio_util::codec::{Decoder, Encoder};
 
 const LENGTH_BYTES: usize = 4;
@@ -12,9 +14,15 @@ const LENGTH_BYTES: usize = 4;
 /// A larger buffer is let go when it is empty: there are as many as streams.
 const BUFFER_BYTES_KEPT: usize = 64 << 10;
 
+/// How often an incomplete message is reported while its bytes arrive: well within the timeout of a probe.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
 /// Reads messages of one kind, and writes any.
 pub struct FrameCodec<Received> {
     bytes_max: usize,
+    reports_progress: bool,
+    /// When the incomplete message began to arrive, or was last reported.
+    reported_at: Option<Instant>,
     received: PhantomData<fn() -> Received>,
 }
 
@@ -23,8 +31,26 @@ impl<Received> FrameCodec<Received> {
     pub fn up_to(bytes_max: usize) -> Self {
         Self {
             bytes_max,
+            reports_progress: false,
+            reported_at: None,
             received: PhantomData,
         }
+    }
+
+    /// Also yields empty messages while a large one arrives, so that a slow link is not taken for a silent one.
+    pub fn reporting_progress(mut self) -> Self {
+        self.reports_progress = true;
+        self
+    }
+
+    fn is_report_due(&mut self) -> bool {
+        let now = Instant::now();
+        let reported_at = self.reported_at.get_or_insert(now);
+        let is_due = self.reports_progress && now - *reported_at >= PROGRESS_INTERVAL;
+        if is_due {
+            *reported_at = now;
+        }
+        is_due
     }
 
     fn too_large(&self, bytes: usize, kind: io::ErrorKind) -> io::Error {
@@ -49,8 +75,9 @@ impl<Received: Message + Default> Decoder for FrameCodec<Received> {
         let end = LENGTH_BYTES + length;
         if buffer.len() < end {
             buffer.reserve(end - buffer.len());
-            return Ok(None);
+            return Ok(self.is_report_due().then(Received::default));
         }
+        self.reported_at = None;
         buffer.advance(LENGTH_BYTES);
         // Bodies stay where they are, and are not copied.
         let message = buffer.split_to(length).freeze();

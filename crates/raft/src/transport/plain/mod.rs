@@ -60,7 +60,8 @@ pub async fn open(
     if !refusal.is_empty() {
         return Err(OpenError::Refused(refusal));
     }
-    let stream = stream.map_codec(|_| FrameCodec::<wire::Answers>::up_to(message_bytes_max));
+    let stream = stream
+        .map_codec(|_| FrameCodec::<wire::Answers>::up_to(message_bytes_max).reporting_progress());
     let (outbound, inbound) = stream.split::<wire::Requests>();
     Ok(Some(PeerStream {
         outbound: Box::pin(outbound.sink_map_err(lost)),

@@ -131,7 +131,8 @@ impl PlainServer {
         if refused {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        let stream = stream.map_codec(|_| FrameCodec::up_to(self.peers.message_bytes_max()));
+        let stream = stream
+            .map_codec(|_| FrameCodec::up_to(self.peers.message_bytes_max()).reporting_progress());
         Ok(Begun::Plain(stream))
     }
 }
