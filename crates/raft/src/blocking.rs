@@ -1,6 +1,7 @@
 //! Waiting for the disk without holding other tasks up.
 
 use std::io;
+use std::ops::Deref;
 
 use hikyaku_storage::{Done, GroupLog, Work};
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -21,11 +22,50 @@ pub async fn on_disk<T: Send + 'static>(work: Work, job: impl FnOnce() -> T + Se
 /// Runs something short that may have to wait for another thread. The other tasks of this thread go on in another
 /// one meanwhile: it may be the only one that heartbeats are answered in.
 pub fn in_place<T>(job: impl FnOnce() -> T) -> T {
-    let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
-    if matches!(flavor, Ok(RuntimeFlavor::MultiThread)) {
+    if has_threads() {
         block_in_place(job)
     } else {
         job()
+    }
+}
+
+/// False in a simulation and outside a runtime.
+fn has_threads() -> bool {
+    Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread)
+}
+
+/// A value that is freed on a blocking thread, because it may consist of millions of allocations.
+pub struct DropInBackground<T> {
+    value: Option<T>,
+    /// Keeps the bounds of `spawn_blocking` off this type and those that contain it.
+    free: fn(T),
+}
+
+impl<T: Send + 'static> DropInBackground<T> {
+    pub fn new(value: T) -> Self {
+        Self {
+            value: Some(value),
+            // The runtime waits for the task when it shuts down.
+            free: |value| drop(tokio::task::spawn_blocking(move || drop(value))),
+        }
+    }
+}
+
+impl<T> Deref for DropInBackground<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        self.value.as_ref().expect("taken only when dropped")
+    }
+}
+
+impl<T> Drop for DropInBackground<T> {
+    fn drop(&mut self) {
+        if let Some(value) = self.value.take()
+            && has_threads()
+        {
+            (self.free)(value);
+        }
     }
 }
 

@@ -7,8 +7,7 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
@@ -22,7 +21,7 @@ use prost::Message;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
 
-use crate::blocking::{in_place, on_disk};
+use crate::blocking::{DropInBackground, in_place, on_disk};
 use crate::consensus::codec;
 use crate::consensus::leaders::Leaders;
 use crate::consensus::types::{
@@ -45,9 +44,12 @@ const SUPERSEDED: &str = "the group was opened again";
 
 /// A machine and what belongs to it at the same entry.
 pub struct HostedMachine<M> {
-    state: Mutex<HostedState<M>>,
+    state: DropInBackground<Mutex<HostedState<M>>>,
     /// A checkpoint is encoded, which takes longer the more messages there are.
-    is_encoding: AtomicBool,
+    is_encoding: watch::Sender<bool>,
+    /// Read-locked by threads that block on `state`, write-locked during an encoding. So no runtime thread is blocked
+    /// behind an encoding, not even one that began to wait before it.
+    short_waits: RwLock<()>,
     /// Held while something on the disk beside the log is changed, so that a core that was replaced ends
     /// what it has begun before the next one reads it.
     turn: Mutex<()>,
@@ -93,8 +95,9 @@ impl<M: Machine> HostedMachine<M> {
             generation: 0,
         };
         Self {
-            state: Mutex::new(state),
-            is_encoding: AtomicBool::new(false),
+            state: DropInBackground::new(Mutex::new(state)),
+            is_encoding: watch::Sender::new(false),
+            short_waits: RwLock::default(),
             turn: Mutex::default(),
             applied: watch::Sender::default(),
             make,
@@ -103,6 +106,13 @@ impl<M: Machine> HostedMachine<M> {
 
     pub fn with_machine<R>(&self, read: impl FnOnce(&M) -> R) -> R {
         read(&self.lock().machine)
+    }
+
+    pub async fn wait_for_encoding(&self) {
+        if *self.is_encoding.borrow() {
+            // The sender is held here, so the wait cannot fail.
+            self.is_encoding.subscribe().wait_for(|it| !it).await.ok();
+        }
     }
 
     fn put(&self, generation: u64, checkpoint: Option<&Checkpoint>) -> io::Result<()> {
@@ -126,8 +136,10 @@ impl<M: Machine> HostedMachine<M> {
             .applied
             .as_ref()
             .map_or(AppliedPoint::default(), point_of);
-        *self.lock() = fresh;
+        let replaced = std::mem::replace(&mut *self.lock(), fresh);
         self.applied.send_replace(point);
+        // Outside the lock: freeing a large state takes long.
+        drop(replaced);
         Ok(())
     }
 
@@ -137,10 +149,12 @@ impl<M: Machine> HostedMachine<M> {
     }
 
     fn lock(&self) -> MutexGuard<'_, HostedState<M>> {
-        let locked = if self.is_encoding.load(Ordering::Relaxed) {
-            in_place(|| self.state.lock())
-        } else {
-            self.state.lock()
+        if let Ok(state) = self.state.try_lock() {
+            return state;
+        }
+        let locked = match self.short_waits.try_read() {
+            Ok(_short) => self.state.lock(),
+            Err(_) => in_place(|| self.state.lock()),
         };
         locked.expect("a machine that panicked is not used again before it is reset")
     }
@@ -169,7 +183,8 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
     fn reset(&self, checkpoint: Option<&Checkpoint>) -> io::Result<u64> {
         let _turn = self.turn();
         self.state.clear_poison();
-        self.is_encoding.store(false, Ordering::Relaxed);
+        self.short_waits.clear_poison();
+        self.is_encoding.send_replace(false);
         let generation = self.lock().generation + 1;
         self.put(generation, checkpoint)?;
         Ok(generation)
@@ -237,10 +252,10 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
     }
 
     fn checkpoint(&self) -> Option<Checkpoint> {
-        let mut state = self.lock();
-        self.is_encoding.store(true, Ordering::Relaxed);
-        let checkpoint = state.checkpoint();
-        self.is_encoding.store(false, Ordering::Relaxed);
+        self.is_encoding.send_replace(true);
+        let _long = self.short_waits.write();
+        let checkpoint = self.lock().checkpoint();
+        self.is_encoding.send_replace(false);
         checkpoint
     }
 
@@ -485,16 +500,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn other_tasks_run_while_one_waits_for_a_checkpoint() {
-        let (begun, begins) = channel();
-        let (ran, other_ran) = channel();
-        let parts = Mutex::new(Some(Slow { begun, other_ran }));
-        let take = move || parts.lock().expect("no panic").take().expect("made once");
-        let machine = Arc::new(HostedMachine::new(Box::new(take)));
-        let entry = Entry {
-            log_id: LogId::new(CommittedLeaderId::new(1), 1),
-            payload: EntryPayload::Blank,
-        };
-        machine.apply(0, &entry).expect("applied");
+        let (machine, begins, ran) = slow_machine();
         let encoded = Arc::clone(&machine);
         let encoded = tokio::task::spawn_blocking(move || encoded.checkpoint());
         let waiting = tokio::spawn(async move {
@@ -505,5 +511,34 @@ mod tests {
         });
         waiting.await.expect("no panic");
         assert!(encoded.await.expect("no panic").is_some());
+    }
+
+    #[tokio::test]
+    async fn a_task_can_do_other_work_while_it_waits_for_a_checkpoint() {
+        let (machine, begins, ran) = slow_machine();
+        let encoded = Arc::clone(&machine);
+        let encoded = tokio::task::spawn_blocking(move || encoded.checkpoint());
+        begins.recv().expect("a checkpoint is encoded");
+        let read = async {
+            machine.wait_for_encoding().await;
+            machine.with_machine(|_| ());
+        };
+        futures_util::future::join(read, async { ran.send(()).expect("awaited") }).await;
+        assert!(encoded.await.expect("no panic").is_some());
+    }
+
+    /// A machine with one entry, the signal that its encoding began, and the signal that lets it finish.
+    fn slow_machine() -> (Arc<HostedMachine<Slow>>, Receiver<()>, Sender<()>) {
+        let (begun, begins) = channel();
+        let (ran, other_ran) = channel();
+        let parts = Mutex::new(Some(Slow { begun, other_ran }));
+        let take = move || parts.lock().expect("no panic").take().expect("made once");
+        let machine = Arc::new(HostedMachine::new(Box::new(take)));
+        let entry = Entry {
+            log_id: LogId::new(CommittedLeaderId::new(1), 1),
+            payload: EntryPayload::Blank,
+        };
+        machine.apply(0, &entry).expect("applied");
+        (machine, begins, ran)
     }
 }

@@ -341,6 +341,12 @@ impl<M: Machine> Group<M> {
         self.hosted.with_machine(read)
     }
 
+    /// Waits while a checkpoint is encoded. [`Group::with_machine`] blocks its whole task meanwhile, so a task that also
+    /// serves other groups calls this first.
+    pub async fn wait_for_encoding(&self) {
+        self.hosted.wait_for_encoding().await;
+    }
+
     /// The bodies of applied messages by index and ordinal, from memory or by one checked read each;
     /// all that must go to the disk go there in one job. What is damaged here comes from another
     /// replica, and is written here again.
@@ -356,6 +362,7 @@ impl<M: Machine> Group<M> {
         names: &[(u64, u32)],
         mut admit: impl FnMut(usize) -> Option<P> + Send + 'static,
     ) -> BodiesRead<P> {
+        self.wait_for_encoding().await;
         let log = self.core.log.clone();
         let cached = names.iter().all(|(index, _)| log.body_cached(*index));
         let wanted: Vec<(LogId, u32)> = names

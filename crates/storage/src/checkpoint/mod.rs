@@ -32,6 +32,9 @@ const PARTS: usize = 4;
 const HEADER_BYTES: usize = 48 + PARTS * 12;
 const TEMPORARY: &str = "new.tmp";
 
+/// A large state is synced in steps of this size, so that a sync of the log never queues behind all of it.
+const SYNC_BYTES: usize = 8 << 20;
+
 pub(crate) fn group_dir(group: GroupId) -> String {
     format!("{CHECKPOINT_DIR}/{group}")
 }
@@ -99,17 +102,26 @@ pub(crate) fn write(
     let live = live_bodies::encode(&checkpoint.live);
     let parts: [&[u8]; PARTS] = [&checkpoint.meta, &leaders, &live, &checkpoint.state];
     let header = encode_header(group, checkpoint.id, &parts);
-    let mut slices: Vec<IoSlice<'_>> = std::iter::once(&header[..])
-        .chain(parts)
-        .map(IoSlice::new)
-        .collect();
-    if let Err(error) = write_all_at(&*file, &mut slices, 0) {
-        drop(file);
-        // The space is wanted back; a leftover is overwritten by the next checkpoint anyway.
-        let _ = disk.remove(&temporary);
-        return Err(WriteError::Refused(error));
+    let mut steps = checkpoint.state.chunks(SYNC_BYTES);
+    let first = vec![
+        &header[..],
+        parts[0],
+        parts[1],
+        parts[2],
+        steps.next().unwrap_or_default(),
+    ];
+    let mut offset = 0;
+    for step in std::iter::once(first).chain(steps.map(|step| vec![step])) {
+        let mut slices: Vec<IoSlice<'_>> = step.iter().copied().map(IoSlice::new).collect();
+        if let Err(error) = write_all_at(&*file, &mut slices, offset) {
+            drop(file);
+            // The space is wanted back; a leftover is overwritten by the next checkpoint anyway.
+            let _ = disk.remove(&temporary);
+            return Err(WriteError::Refused(error));
+        }
+        file.sync_data().map_err(WriteError::Broken)?;
+        offset += step.iter().map(|part| part.len() as u64).sum::<u64>();
     }
-    file.sync_data().map_err(WriteError::Broken)?;
     disk.rename(&temporary, &path(group, checkpoint.id))
         .map_err(WriteError::Broken)?;
     disk.sync_dir(&dir).map_err(WriteError::Broken)
