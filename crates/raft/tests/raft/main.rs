@@ -2,12 +2,14 @@
 
 mod forwarding;
 mod group;
+mod large_states;
 mod membership;
 mod old_copies;
 mod placement;
 mod purges;
 mod repair;
 mod replication;
+mod slow_links;
 mod snapshots;
 mod support;
 mod tls;
