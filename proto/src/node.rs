@@ -244,6 +244,9 @@ pub struct QueueNumbersRequest {
     /// twelve digits
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
+    /// the first queue id of the page; absent: no paging
+    #[prost(uint64, optional, tag = "25")]
+    pub from: ::core::option::Option<u64>,
 }
 /// What the queues of a tenant have in the partitions that the node leads.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -251,6 +254,9 @@ pub struct QueueNumbersResponse {
     /// those that have a part there
     #[prost(message, repeated, tag = "1")]
     pub queues: ::prost::alloc::vec::Vec<QueueNumbers>,
+    /// `from` of the next page; absent: there is none
+    #[prost(uint64, optional, tag = "25")]
+    pub next: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct QueueNumbers {
@@ -270,13 +276,20 @@ pub struct QueueNumbers {
     pub deleted_per_second: f64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StoredBytesRequest {}
+pub struct StoredBytesRequest {
+    /// the first tenant id of the page; absent: no paging
+    #[prost(uint64, optional, tag = "25")]
+    pub from: ::core::option::Option<u64>,
+}
 /// What is stored in the partitions that the node leads.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredBytesResponse {
     /// those that have something
     #[prost(message, repeated, tag = "1")]
     pub tenants: ::prost::alloc::vec::Vec<TenantBytes>,
+    /// `from` of the next page; absent: there is none
+    #[prost(uint64, optional, tag = "25")]
+    pub next: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantBytes {
@@ -2020,7 +2033,7 @@ pub struct StreamOpened {
 /// What the sender of a snapshot says, in this order: manifest, bodies in order of name, state.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotChunk {
-    #[prost(oneof = "snapshot_chunk::Part", tags = "1, 2, 3")]
+    #[prost(oneof = "snapshot_chunk::Part", tags = "1, 2, 3, 25")]
     pub part: ::core::option::Option<snapshot_chunk::Part>,
 }
 /// Nested message and enum types in `SnapshotChunk`.
@@ -2031,11 +2044,15 @@ pub mod snapshot_chunk {
         Manifest(super::SnapshotManifest),
         #[prost(message, tag = "2")]
         Bodies(super::SnapshotBodies),
+        /// the last piece of the state, or all of it
         #[prost(message, tag = "3")]
         State(super::SnapshotState),
+        /// only to a receiver whose progress has `state`
+        #[prost(message, tag = "25")]
+        StatePiece(super::SnapshotState),
     }
 }
-/// Names the snapshot. Of two manifests that are equal but for the vote, the second resumes the first.
+/// Names the snapshot. Of two manifests that are equal but for vote and state, the second resumes the first.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotManifest {
     #[prost(uint64, tag = "1")]
@@ -2048,6 +2065,27 @@ pub struct SnapshotManifest {
     pub last: ::core::option::Option<LogId>,
     #[prost(message, optional, tag = "5")]
     pub membership: ::core::option::Option<StoredMembership>,
+    /// absent from earlier releases
+    #[prost(message, optional, tag = "25")]
+    pub state: ::core::option::Option<StateSummary>,
+}
+/// Identifies an encoded state. Its transfer resumes only under an equal summary.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateSummary {
+    #[prost(message, optional, tag = "1")]
+    pub size: ::core::option::Option<StateSize>,
+    #[prost(fixed64, tag = "2")]
+    pub fingerprint: u64,
+}
+/// The lengths of the three fields of SnapshotState, summed over pieces.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateSize {
+    #[prost(uint64, tag = "1")]
+    pub terms: u64,
+    #[prost(uint64, tag = "2")]
+    pub live: u64,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotBodies {
@@ -2094,6 +2132,9 @@ pub struct SnapshotState {
 /// the snapshot is in force.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotProgress {
+    /// with `next`: how much of the state was received; absent from earlier releases
+    #[prost(message, optional, tag = "25")]
+    pub state: ::core::option::Option<StateSize>,
     #[prost(oneof = "snapshot_progress::Progress", tags = "1, 2")]
     pub progress: ::core::option::Option<snapshot_progress::Progress>,
 }

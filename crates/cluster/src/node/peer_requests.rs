@@ -38,6 +38,9 @@ const MESSAGES_MAX: usize = 10;
 /// entry that the log refused would stop the group.
 const BODY_BYTES_MAX: usize = 4 << 20;
 
+/// Allowance for the fields of a peeked message other than its body.
+const PEEKED_BYTES: usize = 512;
+
 /// Answers from the replicas on this node.
 pub struct PeerRequestHandler {
     /// What this node knows of the cluster.
@@ -99,6 +102,7 @@ impl PeerRequestHandler {
                         Ok(0) | Err(_) => usize::MAX,
                         Ok(bytes) => bytes,
                     };
+                    let most_bytes = most_bytes.min(self.view.peers.message_bytes_max() / 2);
                     let read = match handle.read_bodies(unconfirmed, memory, most_bytes).await {
                         Ok(read) => read,
                         Err(NoRoom { bytes }) => {
@@ -241,9 +245,11 @@ impl NodeCalls for PeerRequestHandler {
             let result = match handle.filter(|handle| handle.leadership().serving) {
                 Some(handle) => {
                     let most_bytes = usize::try_from(request.most_bytes).unwrap_or(usize::MAX);
-                    let most_bytes = most_bytes.min(BODY_BYTES_MAX);
+                    let share = self.view.peers.message_bytes_max() / 4;
+                    let most_bytes = most_bytes.min(BODY_BYTES_MAX).min(share);
                     let queue = QueueId(request.queue);
-                    let look = look_from_wire(request);
+                    let mut look = look_from_wire(request);
+                    look.max = look.max.min(share / PEEKED_BYTES);
                     let peeked = handle.peek(queue, &look, most_bytes).await;
                     Answer::Peeked(messages_to_wire(peeked))
                 }
@@ -268,15 +274,17 @@ impl NodeCalls for PeerRequestHandler {
         let queues = TenantId::parse(&request.tenant)
             .map(|tenant| router.queue_numbers_here(tenant, catalogue))
             .unwrap_or_default();
-        Box::pin(std::future::ready(numbers_to_wire(queues)))
+        let page = numbers_to_wire(queues, request.from, self.view.peers.message_bytes_max());
+        Box::pin(std::future::ready(page))
     }
 
     fn stored_bytes(
         &self,
-        _request: wire::StoredBytesRequest,
+        request: wire::StoredBytesRequest,
     ) -> BoxFuture<'_, wire::StoredBytesResponse> {
         let bytes = self.view.router.stored_bytes_here(&self.view.catalogue);
-        Box::pin(std::future::ready(stored_bytes_to_wire(bytes)))
+        let page = stored_bytes_to_wire(bytes, request.from, self.view.peers.message_bytes_max());
+        Box::pin(std::future::ready(page))
     }
 
     fn control(

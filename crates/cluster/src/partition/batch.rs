@@ -10,6 +10,9 @@ use super::call::Call;
 /// Most commands in one entry, so that applying it stays short.
 pub const COMMANDS_MAX: usize = 256;
 
+/// The size of a large command without its bodies: ten FIFO messages with the longest ids.
+const COMMAND_BYTES: usize = 4 << 10;
+
 /// Most bytes of bodies in one entry. A single command always fits.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 
@@ -38,8 +41,15 @@ pub struct Batch {
 }
 
 /// Takes the calls of the next entry off the front of `waiting`; `None` when nothing is left. Calls whose
-/// caller has gone are dropped: a log entry for them would be wasted.
-pub fn next_batch(waiting: &mut VecDeque<Call>, time: EntryTime) -> Option<Batch> {
+/// caller has gone are dropped: a log entry for them would be wasted. Commands and bodies each take at most about
+/// `batch_bytes`, so that the entry fits into a peer message.
+pub fn next_batch(
+    waiting: &mut VecDeque<Call>,
+    time: EntryTime,
+    batch_bytes: usize,
+) -> Option<Batch> {
+    let commands_max = COMMANDS_MAX.min(batch_bytes / COMMAND_BYTES);
+    let bytes_max = BODY_BYTES_MAX.min(batch_bytes);
     let mut calls = Vec::new();
     let mut bytes = 0;
     while let Some(next) = waiting.front() {
@@ -49,7 +59,7 @@ pub fn next_batch(waiting: &mut VecDeque<Call>, time: EntryTime) -> Option<Batch
             continue;
         }
         let more: usize = next.bodies.iter().map(Bytes::len).sum();
-        let closed = calls.len() == COMMANDS_MAX || bytes + more > BODY_BYTES_MAX;
+        let closed = calls.len() >= commands_max || bytes + more > bytes_max;
         if closed && !calls.is_empty() {
             break;
         }
@@ -137,7 +147,7 @@ mod tests {
     }
 
     fn calls_of(waiting: &mut VecDeque<Call>) -> usize {
-        let batch = next_batch(waiting, FIVE);
+        let batch = next_batch(waiting, FIVE, usize::MAX);
         batch.map_or(0, |batch| batch.calls.len())
     }
 
@@ -156,7 +166,7 @@ mod tests {
         let ((large, _one), (small, _other)) = (call(&[BODY_BYTES_MAX, 9]), call(&[1]));
         let mut waiting = VecDeque::from([large, small]);
         assert_eq!(
-            next_batch(&mut waiting, FIVE)
+            next_batch(&mut waiting, FIVE, usize::MAX)
                 .expect("not empty")
                 .bodies
                 .len(),
@@ -173,7 +183,7 @@ mod tests {
         assert_eq!(calls_of(&mut waiting), 1);
         let (abandoned, gone) = call(&[1]);
         drop(gone);
-        let batch = next_batch(&mut VecDeque::from([abandoned]), FIVE);
+        let batch = next_batch(&mut VecDeque::from([abandoned]), FIVE, usize::MAX);
         assert!(batch.is_none());
     }
 
@@ -186,7 +196,7 @@ mod tests {
             sets_day: true,
             ..FIVE
         };
-        let batch = next_batch(&mut waiting, time).expect("not empty");
+        let batch = next_batch(&mut waiting, time, usize::MAX).expect("not empty");
         let (sent_at_ms, _) = unstamp(batch.bodies[0].clone()).expect("a stamp");
         let (now_ms, _) = decode_head(&batch.head).expect("a head");
         assert_eq!((sent_at_ms, now_ms), (75, 5));

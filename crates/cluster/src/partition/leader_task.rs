@@ -361,7 +361,8 @@ impl LeaderTask {
     async fn propose(&mut self) {
         while self.serving && self.may_propose() && !self.lingers() {
             let time = self.entry_time();
-            let Some(batch) = next_batch(&mut self.waiting, time) else {
+            let batch_bytes = self.raft.peers().batch_bytes();
+            let Some(batch) = next_batch(&mut self.waiting, time, batch_bytes) else {
                 return;
             };
             let calls = batch.calls;

@@ -8,6 +8,7 @@ pub mod counts;
 mod in_flight;
 pub mod leader_table;
 mod load;
+mod pages;
 pub mod peek;
 pub mod queue_numbers;
 pub mod return_unread;

@@ -10,6 +10,7 @@ use hikyaku_queue::{Counts, QueueId};
 
 use super::Router;
 use super::counts::{counts_from_wire, counts_to_wire};
+use super::pages::{all_pages, page};
 use crate::metadata::catalogue::Catalogue;
 use crate::partition::MessageRates;
 
@@ -87,11 +88,19 @@ impl Router {
             if node == self.node {
                 return Some(self.queue_numbers_here(tenant, catalogue));
             }
-            let request = wire::QueueNumbersRequest {
-                tenant: tenant.to_string(),
-            };
-            let answer = self.peers.queue_numbers(node, request, ANSWER_LIMIT).await;
-            Some(numbers_from_wire(answer.ok()?))
+            let queues = all_pages(|from| async move {
+                let request = wire::QueueNumbersRequest {
+                    tenant: tenant.to_string(),
+                    from,
+                };
+                let page = self
+                    .peers
+                    .queue_numbers(node, request, ANSWER_LIMIT)
+                    .await
+                    .ok()?;
+                Some((page.queues, page.next))
+            });
+            Some(numbers_from_wire(queues.await?))
         });
         for answer in join_all(answers).await {
             all.is_complete &= answer.is_some();
@@ -103,8 +112,12 @@ impl Router {
     }
 }
 
-/// What this node answers to another one.
-pub fn numbers_to_wire(queues: BTreeMap<QueueId, QueueNumbers>) -> wire::QueueNumbersResponse {
+/// A page of the response to another node.
+pub fn numbers_to_wire(
+    queues: BTreeMap<QueueId, QueueNumbers>,
+    from: Option<u64>,
+    message_bytes_max: usize,
+) -> wire::QueueNumbersResponse {
     let queues = queues
         .into_iter()
         .map(|(queue, numbers)| wire::QueueNumbers {
@@ -115,13 +128,12 @@ pub fn numbers_to_wire(queues: BTreeMap<QueueId, QueueNumbers>) -> wire::QueueNu
             sent_per_second: numbers.rates.sent,
             deleted_per_second: numbers.rates.deleted,
         });
-    wire::QueueNumbersResponse {
-        queues: queues.collect(),
-    }
+    let (queues, next) = page(queues, |it| it.queue, from, message_bytes_max);
+    wire::QueueNumbersResponse { queues, next }
 }
 
-fn numbers_from_wire(answer: wire::QueueNumbersResponse) -> BTreeMap<QueueId, QueueNumbers> {
-    let queues = answer.queues.into_iter().map(|queue| {
+fn numbers_from_wire(queues: Vec<wire::QueueNumbers>) -> BTreeMap<QueueId, QueueNumbers> {
+    let queues = queues.into_iter().map(|queue| {
         let numbers = QueueNumbers {
             counts: counts_from_wire(queue.counts.unwrap_or_default()),
             stored_bytes: queue.stored_bytes,

@@ -20,6 +20,7 @@ use hikyaku_queue::PartitionId;
 use tokio::time::Instant;
 
 use super::Router;
+use super::pages::{all_pages, page};
 use crate::metadata::catalogue::Catalogue;
 
 /// How long sums are used.
@@ -128,9 +129,16 @@ impl Router {
         if node == self.node {
             return Some(self.stored_bytes_here(catalogue));
         }
-        let request = wire::StoredBytesRequest {};
-        let answer = self.peers.stored_bytes(node, request, ANSWER_LIMIT).await;
-        let tenants = answer.ok()?.tenants.into_iter();
+        let tenants = all_pages(|from| async move {
+            let request = wire::StoredBytesRequest { from };
+            let page = self
+                .peers
+                .stored_bytes(node, request, ANSWER_LIMIT)
+                .await
+                .ok()?;
+            Some((page.tenants, page.next))
+        });
+        let tenants = tenants.await?.into_iter();
         let read = |it: wire::TenantBytes| Some((TenantId::parse(&it.tenant).ok()?, it.bytes));
         Some(tenants.filter_map(read).collect())
     }
@@ -154,8 +162,12 @@ impl Router {
     }
 }
 
-/// What this node answers to another one.
-pub fn stored_bytes_to_wire(bytes: TenantBytes) -> wire::StoredBytesResponse {
+/// A page of the response to another node.
+pub fn stored_bytes_to_wire(
+    bytes: TenantBytes,
+    from: Option<u64>,
+    message_bytes_max: usize,
+) -> wire::StoredBytesResponse {
     let tenants = bytes
         .into_iter()
         .filter(|(_, bytes)| *bytes > 0)
@@ -163,9 +175,9 @@ pub fn stored_bytes_to_wire(bytes: TenantBytes) -> wire::StoredBytesResponse {
             tenant: tenant.to_string(),
             bytes,
         });
-    wire::StoredBytesResponse {
-        tenants: tenants.collect(),
-    }
+    let id = |it: &wire::TenantBytes| it.tenant.parse().expect("a tenant id is twelve digits");
+    let (tenants, next) = page(tenants, id, from, message_bytes_max);
+    wire::StoredBytesResponse { tenants, next }
 }
 
 #[cfg(test)]
