@@ -11,6 +11,7 @@ mod member_addresses;
 mod peer_requests;
 mod settings;
 mod settings_sync;
+mod snapshot_monitor;
 mod spread_scaler;
 mod start;
 mod stop;

@@ -18,6 +18,7 @@ use super::member_addresses::{AddressSearch, process_elsewhere};
 use super::peer_requests::PeerRequestHandler;
 use super::settings::{NodeParts, NodeSettings, StartError};
 use super::settings_sync::SettingsSync;
+use super::snapshot_monitor::monitor_snapshots;
 use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
@@ -137,6 +138,8 @@ impl Node {
             replicas.start().await?;
             raft.start_maintenance();
             tasks.spawn(Arc::clone(&replicas).run(stop.subscribe()));
+            let snapshots = monitor_snapshots(Arc::clone(&view), Arc::clone(raft));
+            tasks.spawn(until(stop.subscribe(), snapshots));
             let transfer = transfer_while_full(Arc::clone(&view), raft.watch_space());
             tasks.spawn(until(stop.subscribe(), transfer));
             let monitor = monitor_joins(Arc::clone(&dissemination), Arc::clone(raft));

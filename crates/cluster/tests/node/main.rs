@@ -6,6 +6,7 @@ mod formats;
 mod full_disks;
 mod health;
 mod membership;
+mod message_limit;
 mod move_tasks;
 mod network;
 mod operating;

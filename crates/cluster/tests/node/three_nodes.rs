@@ -40,13 +40,24 @@ pub struct Start {
 
 impl Start {
     pub async fn node(self, wires: &Wires, node: u64, disk: &Arc<SimDisk>) -> Arc<Node> {
+        self.configured(wires, node, disk, RaftConfig::default())
+            .await
+    }
+
+    pub async fn configured(
+        self,
+        wires: &Wires,
+        node: u64,
+        disk: &Arc<SimDisk>,
+        config: RaftConfig,
+    ) -> Arc<Node> {
         let log = Log::open(Arc::clone(disk) as _, LogConfig::small(), Work::Task).expect("opens");
         let addresses: Vec<(u64, String)> = (1..=3).map(|node| (node, address(node))).collect();
         let net = Arc::new(wires.clone());
         let peers = Peers::new(net, Identity::new(node), addresses.clone());
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
         let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
-        let raft = RaftNode::new(RaftConfig::default(), log, peers, wall_clock, Work::Task);
+        let raft = RaftNode::new(config, log, peers, wall_clock, Work::Task);
         let raft = Arc::new(raft.expect("valid"));
         let settings = NodeSettings {
             announces: self.announces,
