@@ -28,10 +28,6 @@ const KEY_DRAWN: usize = 16;
 /// The characters of access key ids: 32, so that each has five random bits.
 const KEY_LETTERS: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
-/// The range of random tenant ids: twelve digits, as in AWS's account ids.
-const FIRST_DRAWN: u64 = 100_000_000_000;
-const DRAWN_LIMIT: u64 = 1_000_000_000_000;
-
 /// A tenant in this node's copy of the metadata. The default tenant may have no record.
 fn shown(node: &Node, tenant: TenantId) -> Option<wire::Tenant> {
     let queues = node.catalogue().list(tenant, "", None, usize::MAX).len();
@@ -235,9 +231,7 @@ fn id(text: &str) -> Result<TenantId, Status> {
 }
 
 fn draw_tenant(entropy: &dyn Entropy) -> TenantId {
-    let drawn = entropy.draw_nonzero_u64() % (DRAWN_LIMIT - FIRST_DRAWN);
-    let text = (FIRST_DRAWN + drawn).to_string();
-    TenantId::parse(&text).expect("twelve digits were drawn")
+    TenantId::from_random(entropy.draw_nonzero_u64())
 }
 
 fn draw_key(entropy: &dyn Entropy) -> String {

@@ -24,6 +24,7 @@ mod command;
 mod entry;
 mod machine;
 mod placement;
+mod reconcile;
 mod record;
 mod reply;
 mod requests;
@@ -76,8 +77,10 @@ pub use placement::spread::{
     FIFO_SPREAD, MESSAGE_GROUP_SLOTS, SPREAD_MAX, home_partition, message_group_partition,
     message_group_slot, spread,
 };
+pub use reconcile::LOST_AND_FOUND;
 pub use record::attributes::{AttributeError, AttributeName, Attributes};
 pub use record::cluster::{ClusterRecord, ClusterSettings};
+pub use record::fingerprint::catalogue_digest;
 pub use record::move_task::{
     MOVE_TASK_LIFE_MS, MOVE_TASKS_LISTED, MOVE_TASKS_MAX, MoveFailure, MoveProgress, MoveStatus,
     MoveTask,

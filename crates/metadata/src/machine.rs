@@ -106,6 +106,12 @@ impl Metadata {
         }
     }
 
+    /// Skips all revisions that lost entries may have used. This is no log entry: it is only for the sole voter of a
+    /// forced recovery, whose checkpoint every other replica starts from.
+    pub fn begin_incarnation(&mut self) {
+        self.state.begin_incarnation();
+    }
+
     /// Whether a housekeeping entry at `now` would find something to do.
     pub fn housekeeping_due(&self, now: u64) -> bool {
         self.requests.due(now) || self.state.housekeeping_due(now)

@@ -6,7 +6,7 @@
 
 use crate::codec::{DecodeError, Reader, Writer, unknown};
 use crate::coded::{Coded, variants};
-use crate::record::queue::{FifoThroughputLimit, RedriveTarget, Settings};
+use crate::record::queue::{FifoThroughputLimit, QueueRecord, RedriveTarget, Settings};
 use hikyaku_queue::{DeduplicationScope, Descriptor};
 use std::fmt;
 
@@ -139,6 +139,23 @@ impl fmt::Display for AttributeName {
 }
 
 impl Attributes {
+    /// The attributes that create a queue like this one.
+    pub(crate) fn of(record: &QueueRecord) -> Self {
+        let all = Self::all(&record.settings, &record.descriptor);
+        if record.is_fifo() {
+            return Self {
+                spread_width: None,
+                ..all
+            };
+        }
+        Self {
+            content_based_deduplication: None,
+            deduplication_scope: None,
+            fifo_throughput_limit: None,
+            ..all
+        }
+    }
+
     /// Checks the given attributes against each other and against the queue's current ones.
     pub(crate) fn check(&self, fifo: bool, current: &Settings) -> Result<(), AttributeError> {
         if !fifo && let Some(name) = self.first_fifo_attribute() {
@@ -193,6 +210,11 @@ impl Attributes {
 macro_rules! attributes {
     (($settings:ident, $descriptor:ident), $($name:ident: $current:ident.$field:ident,)+) => {
         impl Attributes {
+            /// All attributes, with their current values.
+            fn all($settings: &Settings, $descriptor: &Descriptor) -> Self {
+                Self { $($field: Some($current.$field.clone())),+ }
+            }
+
             /// Sets the given attributes. The caller has checked them, and adapts the spread to the
             /// settings.
             pub(crate) fn apply(&self, $settings: &mut Settings, $descriptor: &mut Descriptor) {

@@ -2,6 +2,7 @@
 
 pub(crate) mod attributes;
 pub(crate) mod cluster;
+pub(crate) mod fingerprint;
 pub(crate) mod move_task;
 pub(crate) mod node;
 pub(crate) mod queue;

@@ -32,6 +32,12 @@ impl TenantId {
         text.parse().map(Self).map_err(|_| invalid())
     }
 
+    /// An id without leading zeros, like an AWS account id, from a random number.
+    pub fn from_random(random: u64) -> Self {
+        let first = Self::LIMIT / 10;
+        Self(first + random % (Self::LIMIT - first))
+    }
+
     pub(crate) fn number(self) -> u64 {
         self.0
     }

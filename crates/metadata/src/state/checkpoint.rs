@@ -127,6 +127,7 @@ impl ClusterState {
             self.moving.insert((record.tenant, queue));
         }
         self.sources.index(&record);
+        self.fingerprints ^= record.fingerprint();
         if self.queues.insert(queue, record).is_some() {
             return Err(DecodeError::Repeated("queue id"));
         }

@@ -29,6 +29,9 @@ use tenant_index::Tenants;
 /// catalogue copy that missed more has to start again.
 pub const REMOVAL_MEMORY_MS: u64 = 600_000;
 
+/// The low bits of a revision count changes, the high bits forced recoveries.
+const INCARNATION_SHIFT: u32 = 40;
+
 /// What the cluster knows of its nodes, groups, tenants and queues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterState {
@@ -50,6 +53,8 @@ pub struct ClusterState {
     pub(crate) day_offset_ms: i64,
     pub(crate) tenants: Tenants,
     pub(crate) queues: BTreeMap<QueueId, QueueRecord>,
+    /// The XOR of the fingerprints of `queues`.
+    pub(crate) fingerprints: u64,
     /// Live queues by owner and name.
     pub(crate) names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
     /// Live queues with a redrive policy.
@@ -108,6 +113,7 @@ impl ClusterState {
             day_offset_ms: 0,
             tenants: Tenants::default(),
             queues: BTreeMap::new(),
+            fingerprints: 0,
             names: BTreeMap::new(),
             sources: Sources::default(),
             revisions: BTreeMap::new(),
@@ -130,6 +136,17 @@ impl ClusterState {
     /// Rises by one with each record changed or removed.
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// How many forced recoveries the metadata has been through.
+    pub fn incarnation(&self) -> u64 {
+        self.revision >> INCARNATION_SHIFT
+    }
+
+    /// Skips all revisions that lost entries may have used. Every catalogue copy has to reload.
+    pub(crate) fn begin_incarnation(&mut self) {
+        self.revision = (self.incarnation() + 1) << INCARNATION_SHIFT;
+        self.forget_removals();
     }
 
     /// The cluster, once it is founded.

@@ -81,6 +81,7 @@ impl ClusterState {
             .or_default()
             .insert(record.name.clone(), queue);
         self.sources.index(&record);
+        self.fingerprints ^= record.fingerprint();
         let replaced = self.queues.insert(queue, record);
         assert!(replaced.is_none(), "a queue id is given once");
         self.update_sources_of(tenant, &name);
@@ -129,6 +130,7 @@ impl ClusterState {
         record.revision = self.next_revision();
         self.revisions.insert(record.revision, queue);
         let current = &self.queues[&queue];
+        self.fingerprints ^= current.fingerprint() ^ record.fingerprint();
         let has_moved = !current.descriptor.visited().eq(record.descriptor.visited());
         let has_other_target = current.settings.redrive_target != record.settings.redrive_target;
         let is_other_source = has_moved || has_other_target;
@@ -153,6 +155,7 @@ impl ClusterState {
     /// Removes a live queue and returns the version of the descriptor that marks it as deleted.
     pub(crate) fn remove(&mut self, queue: QueueId) -> Option<u64> {
         let record = self.queues.remove(&queue)?;
+        self.fingerprints ^= record.fingerprint();
         self.draining.remove(&queue);
         self.moving.remove(&(record.tenant, queue));
         self.revisions.remove(&record.revision);

@@ -30,6 +30,14 @@ impl ClusterState {
         }
     }
 
+    /// Forgets all removals up to the current revision.
+    pub(super) fn forget_removals(&mut self) {
+        while !self.removals.is_empty() {
+            self.forget_oldest_removal();
+        }
+        self.forgotten_revision = self.revision;
+    }
+
     fn forget_oldest_removal(&mut self) {
         let (revision, removal) = self.removals.pop_first().expect("a removal is due");
         self.forgotten_revision = revision;

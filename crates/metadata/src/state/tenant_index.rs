@@ -18,6 +18,8 @@ pub(crate) struct Tenants {
     /// Tenants by the revision of their record.
     pub(super) revisions: BTreeMap<u64, TenantId>,
     pub(super) deleting: BTreeSet<TenantId>,
+    /// The XOR of the fingerprints of `records`.
+    pub(super) fingerprints: u64,
 }
 
 impl Tenants {
@@ -56,7 +58,9 @@ impl Tenants {
     /// Adds or replaces the record of a tenant.
     pub(super) fn put(&mut self, record: TenantRecord) {
         let tenant = record.tenant;
+        self.fingerprints ^= record.fingerprint();
         if let Some(before) = self.records.remove(&tenant) {
+            self.fingerprints ^= before.fingerprint();
             if before.state != TenantState::Deleted {
                 self.names.remove(&before.name);
             }

@@ -61,6 +61,7 @@ impl ClusterState {
             owners,
             revisions,
             deleting,
+            ..
         } = &self.tenants;
         for record in records.values() {
             let gone = record.state.is_gone();

@@ -408,6 +408,19 @@ impl Partition {
         self.tombstones.contains_key(&queue)
     }
 
+    /// The descriptor of the first queue after an id that has a slice or a tombstone here.
+    pub fn descriptor_after(&self, after: QueueId) -> Option<Descriptor> {
+        let from = QueueId(after.0.checked_add(1)?);
+        let live = self.slices.range(from..).next();
+        let live = live.map(|(_, hosted)| hosted.slice.descriptor.clone());
+        let deleted = self.tombstones.range(from..).next();
+        let deleted = deleted.map(|(queue, tombstone)| Descriptor {
+            version: tombstone.version,
+            ..Descriptor::of_a_gone_queue(*queue)
+        });
+        live.into_iter().chain(deleted).min_by_key(|it| it.id)
+    }
+
     /// The queues that have a slice here, by id.
     pub fn queues(&self) -> impl Iterator<Item = QueueId> {
         self.slices.keys().copied()

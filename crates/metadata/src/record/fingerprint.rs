@@ -1,0 +1,73 @@
+//! Fingerprints that tell apart two catalogues with the same revision.
+//!
+//! After a restore from disk images the metadata counts through revisions that a catalogue copy may already have
+//! seen with other content. Nodes of different releases compare digests, so the hashed fields must never change.
+
+use std::collections::BTreeMap;
+
+use super::cluster::ClusterRecord;
+use super::queue::QueueRecord;
+use super::replicas::{GroupKey, Replicas};
+use super::tenant::{AccessKeyState, TenantRecord, TenantState};
+
+/// 64-bit FNV-1a.
+#[derive(Clone, Copy)]
+struct Fnv(u64);
+
+impl Fnv {
+    const EMPTY: Self = Self(0xcbf2_9ce4_8422_2325);
+
+    fn bytes(self, bytes: &[u8]) -> Self {
+        let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+        Self(bytes.iter().fold(self.0, step))
+    }
+
+    fn number(self, number: u64) -> Self {
+        self.bytes(&number.to_le_bytes())
+    }
+}
+
+impl QueueRecord {
+    /// Identifies this version of the record.
+    pub fn fingerprint(&self) -> u64 {
+        let numbers = [
+            self.descriptor.id.0,
+            self.descriptor.version,
+            self.revision,
+            self.tenant.number(),
+            self.modified_at_ms,
+        ];
+        let hash = numbers.into_iter().fold(Fnv::EMPTY, Fnv::number);
+        let hash = hash.bytes(self.name.as_bytes());
+        hash.bytes(self.settings.policy.as_bytes()).0
+    }
+}
+
+impl TenantRecord {
+    /// Identifies this version of the record.
+    pub fn fingerprint(&self) -> u64 {
+        let is_active = self.state == TenantState::Active;
+        let numbers = [self.tenant.number(), self.revision, is_active.into()];
+        let mut hash = numbers.into_iter().fold(Fnv::EMPTY, Fnv::number);
+        for (id, key) in &self.keys {
+            let is_active = key.state == AccessKeyState::Active;
+            hash = hash.bytes(id.as_bytes()).number(is_active.into());
+        }
+        hash.0
+    }
+}
+
+/// The digest of a catalogue. `fingerprints` is the XOR of those of all its queues and tenants.
+pub fn catalogue_digest(
+    fingerprints: u64,
+    cluster: Option<&ClusterRecord>,
+    groups: &BTreeMap<GroupKey, Replicas>,
+) -> u64 {
+    let nodes = cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let nodes = nodes.filter(|it| it.is_member()).map(|it| it.node);
+    let replicas = groups.values().flat_map(|replicas| {
+        let ids = replicas.members.keys().map(|replica| replica.0);
+        ids.chain([replicas.version])
+    });
+    fingerprints ^ nodes.chain(replicas).fold(Fnv::EMPTY, Fnv::number).0
+}
