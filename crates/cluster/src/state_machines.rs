@@ -90,6 +90,10 @@ impl Machine for MetadataMachine {
         self.0 = Metadata::decode(state).map_err(unreadable)?;
         Ok(())
     }
+
+    fn begin_incarnation(&mut self) {
+        self.0.begin_incarnation();
+    }
 }
 
 fn unreadable(error: impl std::fmt::Display) -> MachineError {

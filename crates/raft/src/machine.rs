@@ -21,6 +21,10 @@ pub trait Machine: Send + 'static {
 
     /// Replaces the state by an encoded one.
     fn restore(&mut self, state: &[u8]) -> Result<(), MachineError>;
+
+    /// Called on the replica that a forced recovery continues from, before the checkpoint that all other replicas
+    /// start from. The machine moves its counters past those that lost entries may have used.
+    fn begin_incarnation(&mut self) {}
 }
 
 /// An entry or checkpoint that the machine cannot read.

@@ -1,10 +1,10 @@
 //! Groups that lost most of their replicas for good go on from one that is left, when an operator says so.
 //!
 //! A majority of the voters decides everything in a group, so none is left to decide that the lost ones are
-//! gone. The replica that goes on gets an entry that makes it the only voter, in a term above all that is known
+//! gone. The replica that goes on gets a checkpoint that makes it the only voter, in a term above all that is known
 //! of the group. Entries that only lost replicas had are lost with them; that is for the operator to accept.
 //!
-//! The entry is written between the end of the replica's core and its next start, by the task that watches over
+//! The checkpoint is written between the end of the replica's core and its next start, by the task that watches over
 //! it. A crash meanwhile leaves the replica as it was, or as the only voter.
 
 use std::collections::BTreeSet;

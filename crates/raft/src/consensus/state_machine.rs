@@ -177,6 +177,8 @@ pub trait AnyMachine: Send + Sync + 'static {
     /// The state as of the last applied entry; `None` before the first.
     fn checkpoint(&self) -> Option<Checkpoint>;
     fn leader_of(&self, index: u64) -> Option<LeaderId>;
+    /// See [`Machine::begin_incarnation`].
+    fn begin_incarnation(&self);
 }
 
 impl<M: Machine> AnyMachine for HostedMachine<M> {
@@ -261,6 +263,10 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
 
     fn leader_of(&self, index: u64) -> Option<LeaderId> {
         self.lock().leaders.of(index)
+    }
+
+    fn begin_incarnation(&self) {
+        self.lock().machine.begin_incarnation();
     }
 }
 
@@ -383,7 +389,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 /// Applies an entry. A machine that panics must stop the group with an error: openraft does not
 /// notice a state machine task that just ends, and the group would hang for ever.
-fn apply_or_fail(machine: &dyn AnyMachine, generation: u64, entry: &Entry) -> io::Result<AnyReply> {
+pub fn apply_or_fail(
+    machine: &dyn AnyMachine,
+    generation: u64,
+    entry: &Entry,
+) -> io::Result<AnyReply> {
     let applied = catch_unwind(AssertUnwindSafe(|| machine.apply(generation, entry)));
     let panicked = |_| MachineError(format!("the machine panicked at entry {}", entry.log_id));
     applied

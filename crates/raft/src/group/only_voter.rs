@@ -1,18 +1,32 @@
 //! Makes a replica the only voter of its group, while its core is not running.
+//!
+//! The replica applies its whole log, and installs the result as a checkpoint far ahead of its last entry. Lost
+//! entries named messages by their log index, and clients still hold those names in receipt handles and sequence
+//! numbers, so the indexes in between are never used. To every release this looks like an installed snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hikyaku_storage::GroupLog;
+use hikyaku_storage::{GroupLog, Work};
 use openraft::EntryPayload;
 use tokio::sync::oneshot;
 
-use crate::blocking::{all_durable, completion, wait};
+use crate::blocking::{all_durable, completion, on_disk, wait};
 use crate::consensus::codec;
+use crate::consensus::state_machine::{AnyMachine, apply_or_fail};
 use crate::consensus::types::{CommittedLeaderId, Entry, LogId, Membership, Placement, Vote};
 use crate::old_copy::participation::{CopyStatus, Participation};
 use crate::old_copy::progress::Progress;
+
+/// Machines keep a log index in 40 bits.
+const INDEX_LIMIT: u64 = 1 << 40;
+
+/// A recovery skips this fraction of the remaining indexes: four billion at first.
+const SKIPPED_FRACTION: u64 = 256;
+
+/// Bytes of entries that are read at once.
+const READ_BYTES: usize = 4 << 20;
 
 /// An order to make a replica the only voter. It waits here until the replica's core has ended.
 #[derive(Default)]
@@ -41,12 +55,13 @@ impl AloneOrder {
     pub async fn carry_out(
         &self,
         log: &GroupLog,
+        (machine, work): (&Arc<dyn AnyMachine>, Work),
         participation: &Participation,
         (replica, node): (u64, u64),
     ) {
         let order = self.lock().take();
         if let Some(Order { above_term, done }) = order {
-            let written = become_only_voter(log, replica, node, above_term).await;
+            let written = become_only_voter(log, machine, work, replica, node, above_term).await;
             if written.is_ok() {
                 participation.set(CopyStatus::Current);
             }
@@ -63,6 +78,8 @@ impl AloneOrder {
 
 async fn become_only_voter(
     log: &GroupLog,
+    machine: &Arc<dyn AnyMachine>,
+    work: Work,
     replica: u64,
     node: u64,
     above_term: u64,
@@ -75,7 +92,8 @@ async fn become_only_voter(
     let members = BTreeMap::from([(replica, Placement { node })]);
     let membership = Membership::new(vec![BTreeSet::from([replica])], members);
     let membership = membership.map_err(io::Error::other)?;
-    let index = end.last.map_or(0, |last| last.index + 1);
+    let next = end.last.map_or(0, |last| last.index + 1);
+    let index = next + INDEX_LIMIT.saturating_sub(next) / SKIPPED_FRACTION;
     let entry = Entry {
         log_id: LogId::new(CommittedLeaderId::new(term), index),
         payload: EntryPayload::Membership(membership),
@@ -83,8 +101,32 @@ async fn become_only_voter(
     // First the vote: an entry of a term in which the replica did not vote would be refused at the next start.
     let (done, voted) = completion();
     log.save_vote(codec::encode_vote(&Vote::new(term, replica)), done);
-    let (done, appended) = completion();
-    log.append(vec![codec::entry_to_storage(entry)], done);
     wait(voted).await?;
-    wait(appended).await
+    let (log, machine) = (log.clone(), Arc::clone(machine));
+    on_disk(work, move || install_at(&log, &*machine, next, &entry)).await
+}
+
+/// Applies the entries below index `end` and then `last`, and makes that state the replica's checkpoint. Blocks.
+fn install_at(log: &GroupLog, machine: &dyn AnyMachine, end: u64, last: &Entry) -> io::Result<()> {
+    let checkpoint = log.load_checkpoint().map_err(io::Error::other)?;
+    let generation = machine.reset(checkpoint.as_ref())?;
+    let mut next = checkpoint.map_or(0, |it| it.id.index + 1);
+    while next < end {
+        let entries = log
+            .read_entries(next..end, READ_BYTES)
+            .map_err(io::Error::other)?;
+        if entries.first().is_none_or(|first| first.id.index != next) {
+            return Err(io::Error::other(format!("log entry {next} is missing")));
+        }
+        for entry in entries {
+            apply_or_fail(machine, generation, &codec::entry_from_storage(entry)?)?;
+            next += 1;
+        }
+    }
+    machine.begin_incarnation();
+    apply_or_fail(machine, generation, last)?;
+    let checkpoint = machine.checkpoint().expect("an entry was applied");
+    log.begin_install()
+        .finish(checkpoint)
+        .map_err(io::Error::other)
 }

@@ -410,7 +410,14 @@ async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
             }
             let place = (core.replica, opener.sessions.peers().identity().node());
             let order = &core.alone_order;
-            order.carry_out(&core.log, &core.participation, place).await;
+            order
+                .carry_out(
+                    &core.log,
+                    (&core.machine, core.work),
+                    &core.participation,
+                    place,
+                )
+                .await;
             match opener.open(&parts).await {
                 Ok(raft) => {
                     core.replace(raft);
