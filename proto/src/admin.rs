@@ -231,7 +231,7 @@ pub struct RecoverResponse {
     #[prost(message, repeated, tag = "1")]
     pub groups: ::prost::alloc::vec::Vec<RecoveredGroup>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecoveredGroup {
     /// none: the metadata
     #[prost(uint32, optional, tag = "1")]
@@ -242,6 +242,35 @@ pub struct RecoveredGroup {
     /// the last entry of that replica
     #[prost(uint64, tag = "3")]
     pub last_index: u64,
+    /// only for the metadata
+    #[prost(message, optional, tag = "20")]
+    pub rollback: ::core::option::Option<Rollback>,
+}
+/// What continuing from an older replica of the metadata may undo.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Rollback {
+    /// changes after this wall-clock time
+    #[prost(uint64, tag = "1")]
+    pub since_ms: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<AffectedRecord>,
+    /// how many more records there are
+    #[prost(uint64, tag = "3")]
+    pub omitted: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AffectedRecord {
+    /// queue, tenant or key
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// twelve digits
+    #[prost(string, tag = "2")]
+    pub tenant: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// in a plan: changed; afterwards: lost, present, orphaned, enabled or disabled
+    #[prost(string, tag = "4")]
+    pub state: ::prost::alloc::string::String,
 }
 /// An owner of queues and access keys.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

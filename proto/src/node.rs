@@ -369,6 +369,15 @@ pub struct WatchRequest {
     /// log index of the metadata up to which that copy is complete
     #[prost(uint64, tag = "4")]
     pub synced: u64,
+    /// whether the caller accepts pages; `revision` is then that of its last page
+    #[prost(bool, tag = "20")]
+    pub pages: bool,
+    /// in a full reload, `head_revision` of the first page
+    #[prost(uint64, tag = "21")]
+    pub base_revision: u64,
+    /// the highest queue id that the copy has had
+    #[prost(uint64, tag = "22")]
+    pub highest_queue: u64,
     #[prost(uint64, tag = "5")]
     pub wait_ms: u64,
     /// absent from earlier releases
@@ -529,6 +538,130 @@ pub struct CatalogueChange {
     /// with their access keys, whose secrets are sealed
     #[prost(bytes = "bytes", repeated, tag = "8")]
     pub tenants: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// the sender's revision; more pages follow while `revision` is lower
+    #[prost(uint64, optional, tag = "20")]
+    pub head_revision: ::core::option::Option<u64>,
+    /// the digest of the sender's catalogue at that revision
+    #[prost(fixed64, optional, tag = "21")]
+    pub head_digest: ::core::option::Option<u64>,
+}
+/// The voters and the queue descriptors of a partition; sent to its leader.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InventoryRequest {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    #[prost(uint64, tag = "2")]
+    pub after_queue: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InventoryResponse {
+    /// false: the other fields are empty
+    #[prost(bool, tag = "1")]
+    pub leads: bool,
+    #[prost(message, repeated, tag = "2")]
+    pub voters: ::prost::alloc::vec::Vec<Placed>,
+    /// by queue id, including recently deleted queues
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub descriptors: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "4")]
+    pub more: bool,
+}
+/// The first queue from an id on that a node's catalogue copy has, or had before the metadata was rolled back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LostQueueRequest {
+    #[prost(uint64, tag = "1")]
+    pub from_queue: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LostQueueResponse {
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub record: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// What a node's catalogue copy has beyond a revision, for the report of a recovery.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewerRecordsRequest {
+    /// absent: no records are wanted
+    #[prost(uint64, optional, tag = "1")]
+    pub after_revision: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NewerRecordsResponse {
+    /// of the copy
+    #[prost(uint64, tag = "1")]
+    pub revision: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub records: ::prost::alloc::vec::Vec<RecordName>,
+    #[prost(uint64, tag = "3")]
+    pub omitted: u64,
+    /// absent: the node has no replica of the metadata
+    #[prost(message, optional, tag = "4")]
+    pub replica: ::core::option::Option<MetadataState>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordName {
+    #[prost(enumeration = "record_name::Kind", tag = "1")]
+    pub kind: i32,
+    /// twelve digits
+    #[prost(string, tag = "2")]
+    pub tenant: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+/// Nested message and enum types in `RecordName`.
+pub mod record_name {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Kind {
+        Unspecified = 0,
+        Tenant = 1,
+        Queue = 2,
+        Key = 3,
+    }
+    impl Kind {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unspecified => "KIND_UNSPECIFIED",
+                Self::Tenant => "KIND_TENANT",
+                Self::Queue => "KIND_QUEUE",
+                Self::Key => "KIND_KEY",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "KIND_UNSPECIFIED" => Some(Self::Unspecified),
+                "KIND_TENANT" => Some(Self::Tenant),
+                "KIND_QUEUE" => Some(Self::Queue),
+                "KIND_KEY" => Some(Self::Key),
+                _ => None,
+            }
+        }
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MetadataState {
+    #[prost(uint64, tag = "1")]
+    pub revision: u64,
+    /// wall-clock time of the last applied entry
+    #[prost(uint64, tag = "2")]
+    pub written_at_ms: u64,
+    /// no partition has a queue id that this replica lacks
+    #[prost(bool, tag = "3")]
+    pub reconciled: bool,
 }
 /// Where the replicas of a group are, in the metadata's own encoding.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -938,6 +1071,78 @@ pub mod node_client {
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Watch"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn inventory(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InventoryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InventoryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/Inventory",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Inventory"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn lost_queue(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LostQueueRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LostQueueResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/LostQueue",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "LostQueue"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn newer_records(
+            &mut self,
+            request: impl tonic::IntoRequest<super::NewerRecordsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::NewerRecordsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/NewerRecords",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "NewerRecords"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn delivered(
             &mut self,
             request: impl tonic::IntoRequest<super::DeliveredRequest>,
@@ -1083,6 +1288,27 @@ pub mod node_server {
             &self,
             request: tonic::Request<super::WatchRequest>,
         ) -> std::result::Result<tonic::Response<super::WatchResponse>, tonic::Status>;
+        async fn inventory(
+            &self,
+            request: tonic::Request<super::InventoryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InventoryResponse>,
+            tonic::Status,
+        >;
+        async fn lost_queue(
+            &self,
+            request: tonic::Request<super::LostQueueRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LostQueueResponse>,
+            tonic::Status,
+        >;
+        async fn newer_records(
+            &self,
+            request: tonic::Request<super::NewerRecordsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::NewerRecordsResponse>,
+            tonic::Status,
+        >;
         async fn delivered(
             &self,
             request: tonic::Request<super::DeliveredRequest>,
@@ -1474,6 +1700,135 @@ pub mod node_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = WatchSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/Inventory" => {
+                    #[allow(non_camel_case_types)]
+                    struct InventorySvc<T: Node>(pub Arc<T>);
+                    impl<T: Node> tonic::server::UnaryService<super::InventoryRequest>
+                    for InventorySvc<T> {
+                        type Response = super::InventoryResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InventoryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::inventory(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InventorySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/LostQueue" => {
+                    #[allow(non_camel_case_types)]
+                    struct LostQueueSvc<T: Node>(pub Arc<T>);
+                    impl<T: Node> tonic::server::UnaryService<super::LostQueueRequest>
+                    for LostQueueSvc<T> {
+                        type Response = super::LostQueueResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LostQueueRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::lost_queue(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LostQueueSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/NewerRecords" => {
+                    #[allow(non_camel_case_types)]
+                    struct NewerRecordsSvc<T: Node>(pub Arc<T>);
+                    impl<T: Node> tonic::server::UnaryService<super::NewerRecordsRequest>
+                    for NewerRecordsSvc<T> {
+                        type Response = super::NewerRecordsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::NewerRecordsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::newer_records(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = NewerRecordsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -115,6 +115,22 @@ pub fn recovered(recovered: RecoveredGroup) -> wire::RecoveredGroup {
         partition: partition(recovered.group),
         node: recovered.from.map(|(node, _)| node),
         last_index: recovered.from.map_or(0, |(_, last)| last),
+        rollback: recovered.rollback.map(rollback),
+    }
+}
+
+fn rollback(rollback: hikyaku_cluster::Rollback) -> wire::Rollback {
+    let records = rollback.records.into_iter();
+    let records = records.map(|(record, state)| wire::AffectedRecord {
+        kind: record.kind_name().to_owned(),
+        tenant: record.tenant.to_string(),
+        name: record.name,
+        state: state.to_owned(),
+    });
+    wire::Rollback {
+        since_ms: rollback.since_ms,
+        records: records.collect(),
+        omitted: rollback.omitted,
     }
 }
 

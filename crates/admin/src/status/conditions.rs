@@ -33,6 +33,7 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
     Kind::from_name(&condition.kind).is_some_and(|kind| match kind {
         Kind::PeerUnreachable => node_down,
         Kind::CatalogueStale
+        | Kind::QueueCreationBlocked
         | Kind::InboundUnreachable
         | Kind::SnapshotFailing
         | Kind::JoinStalled => quorum_lost,

@@ -7,6 +7,7 @@ use super::{ConnectionArgs, names, note};
 use clap::Args;
 use hikyaku_proto::admin as wire;
 use serde_json::{Value, json};
+use std::time::{Duration, UNIX_EPOCH};
 
 #[derive(Debug, Args)]
 pub struct Recover {
@@ -44,6 +45,7 @@ impl Recover {
         }
         if !self.yes {
             note(&effect(&planned));
+            note_rollback(&planned);
         }
         confirm("give up the lost nodes for ever", self.yes)?;
         request.plan_only = false;
@@ -69,7 +71,34 @@ fn effect(planned: &[wire::RecoveredGroup]) -> String {
 
 fn print(args: &ConnectionArgs, recovered: &[wire::RecoveredGroup]) -> anyhow::Result<()> {
     let json = || recovered.iter().map(in_json).collect();
-    args.output.print(&table(recovered), json)
+    args.output.print(&table(recovered), json)?;
+    note_rollback(recovered);
+    Ok(())
+}
+
+fn note_rollback(recovered: &[wire::RecoveredGroup]) {
+    if let Some(rollback) = recovered.iter().find_map(|it| it.rollback.as_ref()) {
+        note(rollback_text(rollback).trim_end());
+    }
+}
+
+fn rollback_text(rollback: &wire::Rollback) -> String {
+    let since = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(rollback.since_ms));
+    let mut text = format!(
+        "Changes to queues, tenants and access keys after {since} may be undone.\n\
+         After the recovery, repeat them; above all, revoke again any key revoked since then.\n"
+    );
+    let mut table = Table::new(&["KIND", "TENANT", "NAME", "STATE"]);
+    for it in &rollback.records {
+        table.row([&it.kind, &it.tenant, &it.name, &it.state].map(String::as_str));
+    }
+    if !rollback.records.is_empty() {
+        text.push_str(&table.text(true, Default::default()));
+    }
+    if rollback.omitted > 0 {
+        text.push_str(&format!("and {} more", rollback.omitted));
+    }
+    text
 }
 
 fn table(recovered: &[wire::RecoveredGroup]) -> Table {
@@ -85,16 +114,51 @@ fn table(recovered: &[wire::RecoveredGroup]) -> Table {
 }
 
 fn in_json(group: &wire::RecoveredGroup) -> Value {
-    json!({
+    let mut json = json!({
         "partition": group.partition,
         "node": group.node.map(names::id),
         "last_entry": group.node.map(|_| group.last_index),
-    })
+    });
+    if let Some(rollback) = &group.rollback {
+        let records = rollback.records.iter().map(|it| {
+            json!({ "kind": it.kind, "tenant": it.tenant, "name": it.name, "state": it.state })
+        });
+        json["rollback"] = json!({
+            "since_ms": rollback.since_ms,
+            "records": records.collect::<Value>(),
+            "omitted": rollback.omitted,
+        });
+    }
+    json
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_rollback_is_reported_with_its_time_and_records() {
+        let key = wire::AffectedRecord {
+            kind: "key".to_owned(),
+            tenant: "000000000007".to_owned(),
+            name: "HIKYA".to_owned(),
+            state: "enabled".to_owned(),
+        };
+        let rollback = wire::Rollback {
+            since_ms: 86_400_000,
+            records: vec![key],
+            omitted: 2,
+        };
+        let text = rollback_text(&rollback);
+        for part in ["02 Jan 1970", "HIKYA", "enabled", "and 2 more"] {
+            assert!(text.contains(part), "{text}");
+        }
+        let group = wire::RecoveredGroup {
+            rollback: Some(rollback),
+            ..wire::RecoveredGroup::default()
+        };
+        assert_eq!(in_json(&group)["rollback"]["records"][0]["name"], "HIKYA");
+    }
 
     #[test]
     fn the_question_says_what_is_lost() {
@@ -103,12 +167,13 @@ mod tests {
             partition: None,
             node: Some(1),
             last_index: 90,
+            rollback: None,
         };
         let empty = wire::RecoveredGroup {
             partition: Some(4),
             ..wire::RecoveredGroup::default()
         };
-        let both = effect(&[whole, empty]);
+        let both = effect(&[whole, empty.clone()]);
         assert!(both.starts_with("2 groups go on from one replica each"));
         assert!(both.ends_with("1 of them start without messages"));
         assert_eq!(

@@ -1,7 +1,6 @@
 //! Tenants and access keys, for operators and the gateway.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use hikyaku_metadata::{
     ChangeAccessKey, ChangeAccessKeyError, CreateAccessKey, CreateAccessKeyError, CreateTenant,
@@ -9,18 +8,16 @@ use hikyaku_metadata::{
 };
 
 use crate::api::queues::{ControlError, execute};
+use crate::metadata::catalogue_check::TRUSTED_FOR;
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::node::Node;
-
-/// How long a node that hears nothing of the metadata still accepts the access keys in them. Longer than an
-/// election; a revoked key may work that long on a node that is cut off.
-const BELIEVED_FOR: Duration = Duration::from_secs(15);
 
 impl Node {
     /// Whether this node's access keys are recent enough to be accepted.
     pub fn knows_access_keys(&self) -> bool {
         let heard = self.control().heard();
-        heard.is_some_and(|age| age <= BELIEVED_FOR)
+        heard.is_some_and(|age| age <= TRUSTED_FOR)
+            && self.catalogue().is_confirmed_within(TRUSTED_FOR)
     }
 
     /// Every tenant that has a record, with the number of its queues. Sees every change answered before.

@@ -4,6 +4,7 @@
 //! All of it may be repeated without harm, so a new leader starts over from the replicated state.
 
 mod group_members;
+pub mod reconciler;
 pub mod redrive_runner;
 pub mod replica_balancer;
 
@@ -168,6 +169,8 @@ impl Controller {
             placement: self.new_cluster.placement.clone(),
         };
         if self.execute(Command::Found(found)).await {
+            // A new cluster has no queue ids in use.
+            self.control.fence().set_verified(Some(0));
             tracing::info!(cluster = format_args!("{cluster:032x}"), "cluster founded");
         }
     }

@@ -9,8 +9,10 @@ pub enum ConditionKind {
     DivergedReplica,
     /// The local catalogue does not follow the metadata.
     CatalogueStale,
-    /// A partition holds messages of queues that the metadata does not know.
+    /// The tenant `lost-and-found` holds queues that the metadata had lost.
     OrphanedMessages,
+    /// The metadata leader cannot verify that the next queue id is unused.
+    QueueCreationBlocked,
     /// This process cannot connect to a node.
     PeerUnreachable,
     /// Other nodes cannot connect to this one.
@@ -25,11 +27,12 @@ pub enum ConditionKind {
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
         Self::OrphanedMessages,
+        Self::QueueCreationBlocked,
         Self::PeerUnreachable,
         Self::InboundUnreachable,
         Self::MemoryExhausted,
@@ -44,6 +47,7 @@ impl ConditionKind {
             Self::DivergedReplica => "diverged_replica",
             Self::CatalogueStale => "catalogue_stale",
             Self::OrphanedMessages => "orphaned_messages",
+            Self::QueueCreationBlocked => "queue_creation_blocked",
             Self::PeerUnreachable => "peer_unreachable",
             Self::InboundUnreachable => "inbound_unreachable",
             Self::MemoryExhausted => "memory_exhausted",
@@ -67,7 +71,12 @@ impl ConditionKind {
             Self::CatalogueStale => {
                 "check its connection to the metadata leader, and upgrade it if it runs an older release"
             }
-            Self::OrphanedMessages => "see \"Lost nodes\" in docs/operations.md",
+            Self::OrphanedMessages => {
+                "list them with `hikyaku queue list --tenant lost-and-found`, return their messages to the owners, then delete them"
+            }
+            Self::QueueCreationBlocked => {
+                "restore the quorum of every partition, and finish any upgrade in progress"
+            }
             Self::PeerUnreachable => "check the network and firewalls between the two",
             Self::InboundUnreachable => {
                 "check `cluster.advertise` and the firewall in front of its peer port"
@@ -94,6 +103,7 @@ impl ConditionKind {
             | Self::MemoryExhausted => true,
             Self::CatalogueStale
             | Self::OrphanedMessages
+            | Self::QueueCreationBlocked
             | Self::SnapshotFailing
             | Self::JoinStalled => false,
         }

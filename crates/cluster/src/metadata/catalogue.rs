@@ -7,46 +7,34 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockWriteGuard};
+use std::time::Duration;
 
 use hikyaku_metadata::{
-    Changes, ClusterRecord, FormatLevel, GroupKey, Metadata, QueueRecord, ReplicaId, Replicas,
+    ClusterRecord, Command, FormatLevel, GroupKey, Metadata, QueueRecord, ReplicaId, Replicas,
     Role, TenantId, TenantRecord,
 };
 use hikyaku_queue::{Descriptor, HandleSealer, QueueId};
 use hikyaku_raft::Group;
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
-use super::catalogue_state::{CLUSTER_KEY, CatalogueState, group_key, queue_key, tenant_key};
+use super::catalogue_change::Change;
+use super::catalogue_state::{CLUSTER_KEY, CatalogueState, Head, group_key, queue_key, tenant_key};
 use super::catalogue_store::{CatalogueCopy, CopyUpdate};
+use super::lost_history::LostHistory;
 use crate::state_machines::MetadataMachine;
 
 /// Updates that may wait for the store. With more, it is rewritten as a whole.
 const UPDATES_AHEAD: usize = 256;
 
-/// What brings a copy up to date.
-pub struct Change {
-    /// The revision of the copy that it is for.
-    pub since: u64,
-    /// The copy's revision afterwards.
-    pub revision: u64,
-    /// Whether everything else in the copy is removed first.
-    pub replace_all: bool,
-    /// The cluster, if it changed.
-    pub cluster: Option<ClusterRecord>,
-    /// Groups whose replicas changed.
-    pub replicas: Vec<(GroupKey, Replicas)>,
-    /// Tenants that changed, with their access keys.
-    pub tenants: Vec<TenantRecord>,
-    /// Queues that changed.
-    pub changed: Vec<QueueRecord>,
-    /// Queues removed.
-    pub removed: Vec<QueueId>,
-}
-
 /// The copy that requests read.
 pub struct Catalogue {
     state: RwLock<CatalogueState>,
+    /// Locked after `state`.
+    lost: Mutex<LostHistory>,
+    /// When the copy was last known to be current.
+    confirmed_at: watch::Sender<Option<Instant>>,
     store: Arc<dyn CatalogueCopy>,
     /// The log index of the metadata up to which the copy is complete.
     synced: watch::Sender<u64>,
@@ -77,6 +65,8 @@ impl Catalogue {
         let (updates, written) = mpsc::channel(UPDATES_AHEAD);
         Self {
             state: RwLock::new(state),
+            lost: Mutex::default(),
+            confirmed_at: watch::Sender::default(),
             store,
             updates,
             written: Mutex::new(Some(written)),
@@ -249,9 +239,8 @@ impl Catalogue {
     pub async fn follow(&self, metadata: Group<MetadataMachine>) {
         let mut applied = metadata.watch_applied();
         loop {
-            let index = applied.borrow_and_update().index;
-            metadata.with_machine(|machine| self.take_applied(&machine.0));
-            self.is_complete_to(index);
+            applied.borrow_and_update();
+            self.take_applied(&metadata);
             if applied.changed().await.is_err() {
                 return;
             }
@@ -269,8 +258,14 @@ impl Catalogue {
             .take();
         let mut updates = taken.expect("one task writes the store");
         while let Some(update) = updates.recv().await {
-            let rewrite = self.store_lags.swap(false, Ordering::Relaxed);
-            let update = if rewrite { self.read().whole() } else { update };
+            let update = if self.store_lags.swap(false, Ordering::Relaxed) {
+                // Updates are queued under the write lock, so all that wait now are older than the rewrite.
+                let state = self.read();
+                while updates.try_recv().is_ok() {}
+                state.whole()
+            } else {
+                update
+            };
             if let Err(error) = self.store.apply(update).await {
                 tracing::warn!(%error, "catalogue copy not written");
                 self.store_lags.store(true, Ordering::Relaxed);
@@ -278,17 +273,26 @@ impl Catalogue {
         }
     }
 
-    fn take_applied(&self, metadata: &Metadata) {
+    /// Brings the copy up to the replica here.
+    pub(super) fn take_applied(&self, replica: &Group<MetadataMachine>) {
+        // The index is read before the state, so the state shows at least as much.
+        let index = replica.watch_applied().borrow().index;
+        replica.with_machine(|machine| self.take_from(&machine.0, index));
+    }
+
+    pub(super) fn take_from(&self, metadata: &Metadata, index: u64) {
         self.formats_raised(metadata.formats().0);
-        let state = self.read();
-        let copied = state.cluster.as_ref().map(|cluster| cluster.cluster_id);
+        let copied = self.read().cluster.as_ref().map(|it| it.cluster_id);
         let here = metadata.cluster().map(|cluster| cluster.cluster_id);
-        let foreign = copied.is_some() && here.is_some() && copied != here;
-        let revision = if foreign { 0 } else { state.revision };
-        drop(state);
-        if let Some(change) = Change::since(metadata, revision) {
-            self.take(change);
+        if copied.is_some() && here.is_some() && copied != here {
+            self.invalidate();
         }
+        let head = Head {
+            index,
+            revision: metadata.revision(),
+            digest: Some(metadata.digest()),
+        };
+        self.take(Change::since(metadata, self.revision()), head);
     }
 
     /// The revision up to which the copy has the metadata.
@@ -296,39 +300,90 @@ impl Catalogue {
         self.read().revision
     }
 
-    /// Takes in what another node sent for a copy at revision `asked`, complete up to log index `synced`.
-    /// `None` when that copy lacked nothing.
-    pub fn take_sent(&self, asked: u64, change: Option<Change>, synced: u64) {
-        if let Some(change) = change {
-            self.take(change);
-        } else if self.revision() != asked {
-            return; // it was meant for the copy as it was
-        }
-        self.is_complete_to(synced);
+    /// The most advanced replica that this copy is not behind.
+    pub(super) fn head(&self) -> Head {
+        self.read().head
     }
 
-    fn is_complete_to(&self, index: u64) {
-        self.synced.send_if_modified(|synced| {
-            let later = index > *synced;
-            *synced = index.max(*synced);
-            later
-        });
+    /// Records that the copy has everything that was committed at this moment.
+    pub(super) fn confirm(&self, at: Instant) {
+        self.confirmed_at.send_replace(Some(at));
     }
 
-    fn take(&self, change: Change) {
-        let mut state = self
-            .state
-            .write()
-            .expect("no panic happens under this lock");
-        if !change.fits(&state) {
-            return;
+    /// Whether the copy has everything that was committed more than `age` ago.
+    pub(crate) fn is_confirmed_within(&self, age: Duration) -> bool {
+        self.confirmed_at
+            .borrow()
+            .is_some_and(|at| at.elapsed() <= age)
+    }
+
+    /// Marks the copy as belonging to a discarded history. Its records stay until a full reload replaces them.
+    pub(super) fn invalidate(&self) {
+        let mut state = self.write();
+        let revision = std::mem::take(&mut state.revision);
+        state.head = Head::default();
+        self.synced.send_replace(0);
+        self.confirmed_at.send_replace(None);
+        tracing::warn!(
+            revision,
+            "the catalogue has changes that the metadata lacks; reloading it"
+        );
+    }
+
+    /// The highest queue id in the copy, or in what the metadata lost of it.
+    pub(crate) fn highest_queue(&self) -> QueueId {
+        let (state, lost) = (self.read(), self.lost());
+        let lost = lost.queues.keys().next_back().copied();
+        lost.unwrap_or_else(|| state.highest_queue())
+    }
+
+    /// The first queue from an id on in the copy, or in what the metadata lost of it.
+    pub(super) fn first_known_from(&self, from: QueueId) -> Option<Arc<QueueRecord>> {
+        let (state, lost) = (self.read(), self.lost());
+        let mut known = state.queues.range(from..).chain(lost.queues.range(from..));
+        known.next().map(|(_, record)| Arc::clone(record))
+    }
+
+    /// A revocation that the metadata lost, until it is reported as done.
+    pub(super) fn next_revocation(&self) -> Option<Command> {
+        self.lost().revocations.front().cloned()
+    }
+
+    pub(super) fn revocation_done(&self) {
+        self.lost().revocations.pop_front();
+    }
+
+    /// Applies a change that was read from a replica at `head`.
+    pub(super) fn take(&self, change: Option<Change>, head: Head) {
+        let mut state = self.write();
+        if let Some(change) = change.filter(|change| change.fits(&state)) {
+            let replaced = change.replaces_all().then(|| std::mem::take(&mut *state));
+            self.apply(&mut state, change);
+            let mut lost = self.lost();
+            if let Some(replaced) = replaced {
+                lost.record(replaced, &state);
+            }
+            lost.forget_up_to(state.highest_queue());
+            if !lost.revocations.is_empty() {
+                self.confirmed_at.send_replace(None);
+            }
         }
-        if change.replace_all {
-            *state = CatalogueState::default();
+        let is_comparable = state.revision > 0 && state.revision == head.revision;
+        if is_comparable && head.digest.is_some_and(|digest| digest != state.digest()) {
+            drop(state);
+            self.invalidate();
+        } else if state.revision >= head.revision && head.index >= state.head.index {
+            state.head = head;
+            self.synced
+                .send_if_modified(|synced| std::mem::replace(synced, head.index) != head.index);
         }
+    }
+
+    fn apply(&self, state: &mut CatalogueState, change: Change) {
+        let replace_all = change.replaces_all();
         let placed = change.cluster.is_some() || !change.replicas.is_empty();
         let mut update = CopyUpdate {
-            replace_all: change.replace_all,
+            replace_all,
             revision: change.revision,
             puts: Vec::new(),
             deletes: Vec::new(),
@@ -347,12 +402,14 @@ impl Catalogue {
                 .push((tenant_key(tenant.tenant), tenant.encode()));
             state.put_tenant(tenant);
         }
-        for queue in change.removed {
+        for queue in change.removed.iter().copied() {
             update.deletes.push(queue_key(queue));
             state.remove(queue);
         }
-        let mut respread = change.replace_all;
-        for record in change.changed {
+        let mut respread = replace_all;
+        // A queue of an early page may be removed by a later one.
+        let changed = change.changed.into_iter();
+        for record in changed.filter(|it| !change.removed.contains(&it.descriptor.id)) {
             let before = state.queues.get(&record.descriptor.id);
             let others = |before: &Arc<QueueRecord>| {
                 !before.descriptor.visited().eq(record.descriptor.visited())
@@ -364,7 +421,6 @@ impl Catalogue {
             state.put(record);
         }
         state.revision = change.revision;
-        drop(state);
         if respread {
             self.spreads.send_modify(|times| *times += 1);
         }
@@ -376,50 +432,18 @@ impl Catalogue {
         }
     }
 
+    fn lost(&self) -> MutexGuard<'_, LostHistory> {
+        self.lost.lock().expect("no panic happens under this lock")
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, CatalogueState> {
+        self.state
+            .write()
+            .expect("no panic happens under this lock")
+    }
+
     fn read(&self) -> std::sync::RwLockReadGuard<'_, CatalogueState> {
         self.state.read().expect("no panic happens under this lock")
-    }
-}
-
-impl Change {
-    /// The difference from a copy at `revision`; `None` when it lacks nothing. A replica that replays its log
-    /// after a start may be older than the copy. It catches up.
-    pub fn since(metadata: &Metadata, revision: u64) -> Option<Self> {
-        let (difference, replace_all) = match metadata.changes_since(revision) {
-            Changes::Since(difference) if difference.revision == revision => return None,
-            Changes::Since(difference) => (difference, revision == 0),
-            Changes::Ahead => return None,
-            Changes::FullResync => match metadata.changes_since(0) {
-                Changes::Since(difference) => (difference, true),
-                Changes::Ahead | Changes::FullResync => {
-                    unreachable!("an empty copy can always be brought up to date")
-                }
-            },
-        };
-        Some(Self {
-            since: revision,
-            revision: difference.revision,
-            replace_all,
-            cluster: difference.cluster.cloned(),
-            replicas: difference
-                .replicas
-                .into_iter()
-                .map(|(group, replicas)| (group, replicas.clone()))
-                .collect(),
-            tenants: difference.tenants.into_iter().cloned().collect(),
-            changed: difference.changed.into_iter().cloned().collect(),
-            removed: difference.removed,
-        })
-    }
-
-    /// Whether the copy may take the change. It must not bring back an older state.
-    fn fits(&self, copy: &CatalogueState) -> bool {
-        let foreign = match (&copy.cluster, &self.cluster) {
-            (Some(copy), Some(cluster)) => copy.cluster_id != cluster.cluster_id,
-            (Some(_) | None, _) => false,
-        };
-        let newer = self.revision > copy.revision;
-        foreign || newer && (self.replace_all || self.since == copy.revision)
     }
 }
 

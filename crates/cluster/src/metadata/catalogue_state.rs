@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use hikyaku_metadata::{ClusterRecord, GroupKey, QueueRecord, Replicas, TenantId, TenantRecord};
+use hikyaku_metadata::{
+    ClusterRecord, GroupKey, QueueRecord, Replicas, TenantId, TenantRecord, catalogue_digest,
+};
 use hikyaku_queue::{HandleKey, HandleSealer, QueueId};
 
 use super::catalogue_store::{CatalogueCopy, CopyUpdate};
@@ -14,10 +16,23 @@ use crate::state_machines::{group_number, group_with_number};
 /// `g` and the group's number, tenants under `t` and their twelve digits.
 pub const CLUSTER_KEY: &[u8] = b"c";
 
+/// The state of the metadata replica that a change was read from.
+#[derive(Clone, Copy, Default)]
+pub struct Head {
+    /// A log index that it has applied.
+    pub index: u64,
+    pub revision: u64,
+    /// `None` from releases without digests.
+    pub digest: Option<u64>,
+}
+
 /// The records, by what they are looked up by.
 #[derive(Default)]
 pub struct CatalogueState {
+    /// 0 while the records are to be replaced.
     pub revision: u64,
+    /// The most advanced replica that this copy is not behind.
+    pub head: Head,
     pub cluster: Option<ClusterRecord>,
     pub replicas: BTreeMap<GroupKey, Replicas>,
     pub sealer: Option<Arc<HandleSealer>>,
@@ -26,6 +41,8 @@ pub struct CatalogueState {
     pub tenants: BTreeMap<TenantId, Arc<TenantRecord>>,
     /// The tenant of each access key.
     pub owners: BTreeMap<String, TenantId>,
+    /// The XOR of the fingerprints of `queues` and `tenants`.
+    fingerprints: u64,
 }
 
 impl CatalogueState {
@@ -87,9 +104,23 @@ impl CatalogueState {
         }
     }
 
+    pub fn digest(&self) -> u64 {
+        catalogue_digest(self.fingerprints, self.cluster.as_ref(), &self.replicas)
+    }
+
+    /// The highest id of a queue; 0 without queues.
+    pub fn highest_queue(&self) -> QueueId {
+        self.queues
+            .keys()
+            .next_back()
+            .copied()
+            .unwrap_or(QueueId(0))
+    }
+
     pub fn put(&mut self, record: QueueRecord) {
         let id = record.descriptor.id;
         self.remove(id);
+        self.fingerprints ^= record.fingerprint();
         self.names
             .entry(record.tenant)
             .or_default()
@@ -99,7 +130,9 @@ impl CatalogueState {
 
     pub fn put_tenant(&mut self, record: TenantRecord) {
         let tenant = record.tenant;
+        self.fingerprints ^= record.fingerprint();
         if let Some(before) = self.tenants.remove(&tenant) {
+            self.fingerprints ^= before.fingerprint();
             for key in before.keys.keys() {
                 self.owners.remove(key);
             }
@@ -113,6 +146,7 @@ impl CatalogueState {
         let Some(record) = self.queues.remove(&queue) else {
             return;
         };
+        self.fingerprints ^= record.fingerprint();
         if let Some(names) = self.names.get_mut(&record.tenant)
             && names.get(&record.name) == Some(&queue)
         {

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, millis};
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::notifier::ChangeNotifier;
+use crate::metadata::queue_id_fence::QueueIdFence;
 use crate::metadata::read_barriers::ReadBarriers;
 use crate::partition::{DescriptorSource, MetadataUnreachable};
 use crate::ports::Entropy;
@@ -65,6 +66,7 @@ pub struct ControlPlane {
     catalogue: Arc<Catalogue>,
     budget: Duration,
     barriers: ReadBarriers,
+    fence: QueueIdFence,
     /// Whether this node leads the metadata and its log time runs.
     serving: watch::Sender<bool>,
     notifier: ChangeNotifier,
@@ -90,6 +92,7 @@ impl ControlPlane {
             catalogue,
             budget,
             barriers: ReadBarriers::default(),
+            fence: QueueIdFence::default(),
             serving,
             notifier,
         }
@@ -98,6 +101,11 @@ impl ControlPlane {
     /// What is known of the metadata's group.
     pub fn route(&self) -> &Arc<MetadataRoute> {
         &self.route
+    }
+
+    /// Decides whether this node may create queues when it leads.
+    pub(crate) fn fence(&self) -> &QueueIdFence {
+        &self.fence
     }
 
     /// Reads the replica of the metadata here; `None` when there is none.
@@ -247,6 +255,28 @@ impl ControlPlane {
 
     /// Runs a command on this node, if it leads the metadata.
     pub async fn execute_here(&self, envelope: &Envelope) -> Result<Executed, NotHere> {
+        if self.with_metadata(|it| self.fence.holds_back(it, &envelope.command)) == Some(true) {
+            return Err(self.elsewhere());
+        }
+        self.propose(vec![envelope.clone()]).await
+    }
+
+    /// Runs the reconciler's commands as one entry, if this node leads the metadata.
+    pub(crate) async fn execute_unfenced(
+        &self,
+        commands: Vec<Command>,
+    ) -> Result<Executed, NotHere> {
+        let now_ms = self.now_ms().ok_or_else(|| self.elsewhere())?;
+        let envelopes = commands.into_iter().map(|command| Envelope {
+            request_id: RequestId(self.entropy.draw_u128()),
+            not_after: now_ms + millis(self.budget),
+            command,
+        });
+        self.propose(envelopes.collect()).await
+    }
+
+    /// Applies at least one command as one entry, and returns the reply to the last.
+    async fn propose(&self, envelopes: Vec<Envelope>) -> Result<Executed, NotHere> {
         let (Some((_, now_ms)), Some(group)) = (self.leads(), self.route.replica()) else {
             return Err(self.elsewhere());
         };
@@ -255,9 +285,9 @@ impl ControlPlane {
             .with_machine(|machine| changed_day(&machine.0, day_offset_ms))
             .map(|set| Envelope {
                 command: Command::SetTimeOfDay(set),
-                ..envelope.clone()
+                ..envelopes[0]
             });
-        let envelopes: Vec<Envelope> = day.into_iter().chain([envelope.clone()]).collect();
+        let envelopes: Vec<Envelope> = day.into_iter().chain(envelopes).collect();
         let head = encode_entry(now_ms, &envelopes);
         let submitted = group
             .submit(head.into(), Vec::new())
@@ -274,11 +304,20 @@ impl ControlPlane {
     /// Returns when this node's copy shows everything that was committed at the time of the call.
     pub async fn barrier(&self) -> Result<(), ControlUnavailable> {
         let deadline = Instant::now() + self.budget;
+        let index = self.committed_index(deadline).await?;
+        self.wait_synced(index, deadline).await
+    }
+
+    /// A log index at or above everything that was committed at the time of the call.
+    pub(super) async fn committed_index(
+        &self,
+        deadline: Instant,
+    ) -> Result<u64, ControlUnavailable> {
         let mut pause = FIRST_PAUSE;
         loop {
             let round = self.barriers.join(self.ask_committed());
             if let Ok(Some(index)) = tokio::time::timeout_at(deadline, round).await {
-                return self.wait_synced(index, deadline).await;
+                return Ok(index);
             }
             if Instant::now() + pause >= deadline {
                 return Err(ControlUnavailable);
@@ -423,7 +462,11 @@ impl ControlPlane {
         self.with_metadata(look).ok_or_else(|| self.elsewhere())
     }
 
-    async fn wait_synced(&self, index: u64, deadline: Instant) -> Result<(), ControlUnavailable> {
+    pub(super) async fn wait_synced(
+        &self,
+        index: u64,
+        deadline: Instant,
+    ) -> Result<(), ControlUnavailable> {
         let mut synced = self.catalogue.watch_synced();
         let reached = synced.wait_for(|synced| *synced >= index);
         match tokio::time::timeout_at(deadline, reached).await {

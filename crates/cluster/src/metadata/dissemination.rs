@@ -9,9 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use hikyaku_metadata::{
-    ClusterRecord, DecodeError, FormatLevel, GroupKey, QueueRecord, Replicas, Role, TenantRecord,
-};
+use hikyaku_metadata::{FormatLevel, GroupKey, Role};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::QueueId;
 use hikyaku_raft::{DiskSpace, RaftNode, space_to_wire};
@@ -20,10 +18,12 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::clock::millis;
-use crate::metadata::catalogue::Change;
+use crate::health::ConditionKind;
+use crate::metadata::catalogue_check::CHECK_INTERVAL;
+use crate::metadata::catalogue_transfer::{Download, is_partial, page};
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::notifier::ChangeNotifier;
-use crate::state_machines::{METADATA_GROUP, group_number, group_with_number};
+use crate::state_machines::METADATA_GROUP;
 
 /// How long an answer may be held back. A follower's log time gets that old at most.
 const WAIT: Duration = Duration::from_secs(1);
@@ -71,6 +71,10 @@ impl Dissemination {
     pub async fn answer(&self, request: wire::WatchRequest) -> wire::WatchResponse {
         let conditions = self.view.conditions.exchange(self.view.node, &request);
         let wait = Duration::from_millis(request.wait_ms).min(WAIT_MAX);
+        self.view
+            .control
+            .fence()
+            .observe(QueueId(request.highest_queue));
         let wants_metadata = request.catalogue && self.view.control.route().is_hosted();
         let mut news = self.notifier.subscribe();
         let mut synced = self.view.catalogue.watch_synced();
@@ -84,10 +88,18 @@ impl Dissemination {
         tokio::time::timeout(wait, happens).await.ok();
         let news = self.notifier.latest();
         let catalogue = if wants_metadata {
-            self.change_since(request.revision, request.known_formats)
+            self.catalogue_page(&request)
         } else {
             None
         };
+        if !request.pages && catalogue.as_ref().is_some_and(is_partial) {
+            tracing::warn!(
+                "the catalogue is too large for a node or router of an earlier release; upgrade it"
+            );
+            // The caller times out and retries slowly. As it hears no leader, it stops trusting its access keys.
+            tokio::time::sleep(WAIT_MAX).await;
+            return wire::WatchResponse::default();
+        }
         wire::WatchResponse {
             news,
             led: self.led(),
@@ -153,7 +165,7 @@ impl Dissemination {
         metadata.into_iter().chain(partitions).collect()
     }
 
-    fn change_since(&self, revision: u64, formats: u32) -> Option<wire::CatalogueChange> {
+    fn catalogue_page(&self, request: &wire::WatchRequest) -> Option<wire::CatalogueChange> {
         // The index is read before the state, so the state shows at least as much.
         let synced = self
             .view
@@ -163,18 +175,9 @@ impl Dissemination {
             .watch_applied()
             .borrow()
             .index;
-        let change = self
-            .view
-            .control
-            .with_metadata(|metadata| Change::since(metadata, revision))?;
-        Some(match change {
-            Some(change) => change_to_wire(readable_at(formats, change), synced),
-            None => wire::CatalogueChange {
-                synced,
-                revision,
-                ..wire::CatalogueChange::default()
-            },
-        })
+        let limit = self.view.peers.message_bytes_max();
+        let control = &self.view.control;
+        control.with_metadata(|metadata| page(metadata, request, synced, limit))
     }
 }
 
@@ -244,7 +247,8 @@ impl Dissemination {
     /// leaving the group falls behind. So does one that was removed while this node was away, since the group
     /// does not tell it.
     fn votes_on_metadata(&self) -> bool {
-        if !self.view.control.hears_leader() {
+        let is_current = self.view.catalogue.is_confirmed_within(CHECK_INTERVAL * 2);
+        if !is_current || !self.view.control.hears_leader() {
             return false;
         }
         let Some(replicas) = self.view.catalogue.replicas(GroupKey::Metadata) else {
@@ -275,18 +279,23 @@ impl Dissemination {
 
     async fn follow(self: Arc<Self>, node: u64) {
         let mut news = 0;
+        let mut download = Download::default();
         loop {
-            let revision = self.view.catalogue.revision();
+            let catalogue = self.asks_for_metadata(node);
+            if !catalogue {
+                download = Download::default();
+            }
             let request = wire::WatchRequest {
                 news,
-                catalogue: self.asks_for_metadata(node),
-                revision,
-                synced: *self.view.catalogue.watch_synced().borrow(),
+                catalogue,
+                highest_queue: self.view.catalogue.highest_queue().0,
                 wait_ms: millis(WAIT),
                 progress: false,
                 health: Some(self.view.conditions.report(self.view.node)),
                 known_formats: FormatLevel::LATEST.0,
+                ..download.request(&self.view.catalogue)
             };
+            let revision = request.revision;
             match self.view.peers.watch(node, request, WAIT + TRAVEL).await {
                 Ok(answer) => {
                     news = answer.news;
@@ -300,8 +309,14 @@ impl Dissemination {
                         .insert(node, heard);
                     self.view.catalogue.formats_raised(answer.formats);
                     self.hear(node, &answer.led);
-                    if let Some(change) = answer.catalogue {
-                        self.take(revision, change);
+                    if let Some(page) = answer.catalogue
+                        && let Err(error) = download.receive(&self.view.catalogue, revision, page)
+                    {
+                        let detail = format!("it cannot decode a record of the metadata: {error}");
+                        self.view
+                            .conditions
+                            .raise(ConditionKind::CatalogueStale, detail);
+                        tokio::time::sleep(WAIT).await;
                     }
                 }
                 Err(error) => {
@@ -338,83 +353,4 @@ impl Dissemination {
             }
         }
     }
-
-    fn take(&self, asked: u64, change: wire::CatalogueChange) {
-        let synced = change.synced;
-        match change_from_wire(asked, change) {
-            Ok(change) => self.view.catalogue.take_sent(asked, change, synced),
-            Err(error) => tracing::error!(%error, "the metadata that a node sent cannot be read"),
-        }
-    }
-}
-
-/// The change in forms of this level. Routers of earlier releases do not count for the level of the cluster.
-fn readable_at(formats: u32, mut change: Change) -> Change {
-    for record in &mut change.changed {
-        record.descriptor.downgrade(FormatLevel(formats));
-    }
-    for record in &mut change.tenants {
-        record.extensions.downgrade(FormatLevel(formats));
-    }
-    change
-}
-
-fn change_to_wire(change: Change, synced: u64) -> wire::CatalogueChange {
-    let cluster = change.cluster.map(|cluster| cluster.encode().into());
-    let changed = change.changed.iter();
-    let tenants = change.tenants.iter();
-    wire::CatalogueChange {
-        synced,
-        revision: change.revision,
-        replace_all: change.replace_all,
-        cluster: cluster.unwrap_or_default(),
-        tenants: tenants.map(|record| record.encode().into()).collect(),
-        changed: changed.map(|record| record.encode().into()).collect(),
-        removed: change.removed.iter().map(|queue| queue.0).collect(),
-        replicas: change
-            .replicas
-            .iter()
-            .map(|(group, replicas)| wire::PlacedGroup {
-                group: group_number(*group),
-                replicas: replicas.encode().into(),
-            })
-            .collect(),
-    }
-}
-
-/// `None` when the copy lacked nothing.
-fn change_from_wire(
-    asked: u64,
-    change: wire::CatalogueChange,
-) -> Result<Option<Change>, Box<dyn std::error::Error + Send + Sync>> {
-    if change.revision == asked && !change.replace_all {
-        return Ok(None);
-    }
-    let cluster = if change.cluster.is_empty() {
-        None
-    } else {
-        Some(ClusterRecord::decode(&change.cluster)?)
-    };
-    let changed = change
-        .changed
-        .iter()
-        .map(|record| QueueRecord::decode(record));
-    let tenants = change
-        .tenants
-        .iter()
-        .map(|record| TenantRecord::decode(record));
-    let replicas = change.replicas.iter().map(|placed| {
-        let replicas = Replicas::decode(&placed.replicas)?;
-        Ok((group_with_number(placed.group), replicas))
-    });
-    Ok(Some(Change {
-        since: asked,
-        revision: change.revision,
-        replace_all: change.replace_all,
-        cluster,
-        replicas: replicas.collect::<Result<_, DecodeError>>()?,
-        tenants: tenants.collect::<Result<_, _>>()?,
-        changed: changed.collect::<Result<_, _>>()?,
-        removed: change.removed.into_iter().map(QueueId).collect(),
-    }))
 }

@@ -2,10 +2,16 @@
 //! each other.
 
 pub mod catalogue;
+mod catalogue_change;
+pub mod catalogue_check;
 mod catalogue_state;
 pub mod catalogue_store;
+mod catalogue_transfer;
 pub mod cluster_view;
 pub mod control_plane;
 pub mod dissemination;
+pub mod inventory;
+mod lost_history;
 pub mod notifier;
+pub mod queue_id_fence;
 pub mod read_barriers;

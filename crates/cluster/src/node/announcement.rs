@@ -38,14 +38,19 @@ pub async fn announce(
         }
     }
     let mut placed = catalogue.watch_placed();
-    let is_gone = || {
+    loop {
         let cluster = catalogue.cluster();
-        let record = cluster
-            .as_ref()
-            .and_then(|cluster| cluster.node(place.node));
-        record.is_some_and(|record| record.state == NodeState::Decommissioned)
-    };
-    while !is_gone() {
+        match cluster.and_then(|cluster| Some(cluster.node(place.node)?.state)) {
+            Some(NodeState::Decommissioned) => break,
+            Some(_) => {}
+            // The metadata was rolled back to before this node joined.
+            None => {
+                if let Err(error) = join(&control, &place).await {
+                    refusal.send_replace(Some(error));
+                    return;
+                }
+            }
+        }
         // The sender belongs to the catalogue, so it is never gone.
         placed.changed().await.ok();
     }

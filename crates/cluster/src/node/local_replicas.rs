@@ -22,6 +22,7 @@ use hikyaku_raft::{Group, GroupSpec, OtherCluster, RaftNode};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinSet;
 
+use crate::controller::reconciler::Reconciler;
 use crate::controller::redrive_runner::RedriveRunner;
 use crate::controller::replica_balancer::ReplicaBalancer;
 use crate::controller::{Controller, NewCluster};
@@ -182,7 +183,8 @@ impl LocalReplicas {
                 return false;
             }
             for group in unwanted(&open) {
-                done &= self.drop_replica(group, open[&group]).await;
+                done &= !self.view.may_still_vote(group, open[&group]).await
+                    && self.drop_replica(group, open[&group]).await;
             }
         }
         if !self.report_lost().await {
@@ -384,6 +386,12 @@ impl LocalReplicas {
                 .map(|(node, address)| NodeRecord::storage(*node, address.clone()))
                 .collect(),
         };
+        let reconciler = Reconciler {
+            group: group.clone(),
+            view: Arc::clone(&self.view),
+            entropy: Arc::clone(&self.entropy),
+        };
+        open.run(reconciler.run());
         let redrive_runner = RedriveRunner {
             group: group.clone(),
             control: Arc::clone(control),

@@ -30,6 +30,7 @@ use crate::limits::body_memory::BodyMemory;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
+use crate::metadata::catalogue_check::TRUSTED_FOR;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
@@ -162,12 +163,13 @@ impl Node {
         routes.filter_map(|route| route.replica()).collect()
     }
 
-    /// Whether requests can be answered: the cluster is founded and known here, a leader of the metadata was
+    /// Whether requests can be answered: the catalogue is current, a leader of the metadata was
     /// heard lately, and it has this node's settings for the cluster. If this node is the leader, a majority
     /// hears it. A single partition without a leader does not make a node unready.
     pub fn is_ready(&self) -> bool {
         let leader_known = self.view.control.has_leader();
-        let known = self.view.catalogue.cluster().is_some();
+        let catalogue = &self.view.catalogue;
+        let known = catalogue.cluster().is_some() && catalogue.is_confirmed_within(TRUSTED_FOR);
         leader_known && known && self.settings_sync.is_done() && !*self.stop.borrow()
     }
 

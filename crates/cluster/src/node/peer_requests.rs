@@ -349,6 +349,24 @@ impl NodeCalls for PeerRequestHandler {
         Box::pin(self.dissemination.answer(request))
     }
 
+    fn inventory(&self, request: wire::InventoryRequest) -> BoxFuture<'_, wire::InventoryResponse> {
+        Box::pin(self.view.inventory_here(request))
+    }
+
+    fn lost_queue(
+        &self,
+        request: wire::LostQueueRequest,
+    ) -> BoxFuture<'_, wire::LostQueueResponse> {
+        Box::pin(std::future::ready(self.view.lost_queue_here(request)))
+    }
+
+    fn newer_records(
+        &self,
+        request: wire::NewerRecordsRequest,
+    ) -> BoxFuture<'_, wire::NewerRecordsResponse> {
+        Box::pin(std::future::ready(self.view.newer_records_here(request)))
+    }
+
     fn delivered(&self, request: wire::DeliveredRequest) -> BoxFuture<'_, wire::DeliveredResponse> {
         Box::pin(async move {
             let budget = Duration::from_millis(request.budget_ms).min(BUDGET_MAX);

@@ -23,6 +23,7 @@ use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
+use crate::metadata::catalogue_check::check_catalogue;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
@@ -159,6 +160,7 @@ impl Node {
             }
             local_replicas = Some(replicas);
         }
+        tasks.spawn(until(stop.subscribe(), check_catalogue(Arc::clone(&view))));
         let keeping = Arc::clone(&catalogue);
         let stopped = stop.subscribe();
         tasks.spawn(until(stopped, async move { keeping.keep().await }));

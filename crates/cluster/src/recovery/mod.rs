@@ -9,6 +9,7 @@
 //! loss. Each step may be repeated, so a recovery that was cut short goes on when it is asked for again.
 
 mod outlook;
+pub mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,6 +25,7 @@ use tokio::time::Instant;
 use crate::node::Node;
 use crate::state_machines::{group_number, group_with_number};
 use outlook::{Copy, Outlook, outlook};
+use report::Rollback;
 
 /// How long a node may take to say what it has.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -55,12 +57,14 @@ pub struct RecoveryOrder {
 }
 
 /// A group that could not go on by itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveredGroup {
     /// The group.
     pub group: GroupKey,
     /// The node whose replica it goes on from, and the index of the last entry there. `None`: no replica is left.
     pub from: Option<(u64, u64)>,
+    /// What the recovery may undo; only for the metadata.
+    pub rollback: Option<Rollback>,
 }
 
 /// Why nothing was recovered, or not all. The order may be given again.
@@ -152,8 +156,13 @@ impl Node {
                 let last = copy.replica.last.map_or(0, |(_, index)| index);
                 (copy.node, last)
             }),
+            rollback: None,
         });
-        let recovered = recovered.collect();
+        let mut recovered: Vec<RecoveredGroup> = recovered.collect();
+        if let Some((GroupKey::Metadata, Some(copy))) = stuck.first() {
+            let rollback = Rollback::plan(self.view(), copy.node, &order.lost).await;
+            recovered[0].rollback = Some(rollback.map_err(RecoveryError::Silent)?);
+        }
         if order.plan_only {
             return Ok(recovered);
         }
@@ -189,6 +198,9 @@ impl Node {
         let mut work = futures_util::stream::iter(work).buffer_unordered(GROUPS_AT_ONCE);
         while let Some(done) = work.next().await {
             done?;
+        }
+        if let Some(rollback) = recovered.first_mut().and_then(|it| it.rollback.as_mut()) {
+            rollback.complete(self.view()).await;
         }
         Ok(recovered)
     }

@@ -111,7 +111,9 @@ impl<H: Clone> GroupRoute<H> {
         let known = self.leader();
         let hosted = self.is_hosted();
         let knows = hosted && known.term == term && known.node.is_some();
-        if known.term > term || knows {
+        // A restore from disk images turns terms back, so any leader is better than none.
+        let is_outranked = |known: &Leader| known.term > term && (hosted || known.node.is_some());
+        if is_outranked(&known) || knows {
             return;
         }
         if now_ms > 0 && !hosted {
@@ -125,7 +127,7 @@ impl<H: Clone> GroupRoute<H> {
             term,
             node: Some(node),
         };
-        self.learn(|now| now.term <= term && std::mem::replace(now, leader) != leader);
+        self.learn(|now| !is_outranked(now) && std::mem::replace(now, leader) != leader);
     }
 
     /// A node no longer tells that it leads the group.
@@ -184,6 +186,15 @@ mod tests {
                 node: None
             }
         );
+    }
+
+    #[tokio::test]
+    async fn a_leader_of_a_lower_term_is_accepted_once_the_known_one_is_gone() {
+        let route = route();
+        route.announced(7, 30, 50_000);
+        route.no_longer_announced(7);
+        route.announced(8, 2, 40_000);
+        assert_eq!(route.leader().node, Some(8));
     }
 
     #[tokio::test]

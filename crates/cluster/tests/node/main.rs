@@ -1,6 +1,7 @@
 //! Nodes over simulated disks and a paused clock, through the interface that the gateway uses.
 
 mod addresses;
+mod catalogues;
 mod entries;
 mod formats;
 mod full_disks;
@@ -11,6 +12,7 @@ mod move_tasks;
 mod network;
 mod operating;
 mod recovery;
+mod rollback;
 mod routers;
 mod settings_sync;
 mod spread;

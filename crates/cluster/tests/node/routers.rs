@@ -8,7 +8,7 @@ use hikyaku_cluster::{
     SystemEntropy,
 };
 use hikyaku_metadata::TenantId;
-use hikyaku_raft::{Identity, Peers};
+use hikyaku_raft::{Identity, Net, Peers, RaftConfig};
 
 use super::network::Wires;
 use super::three_nodes::{address, cluster, disks};
@@ -18,13 +18,17 @@ use super::{Expect, bodies, message, queue, send, settings, up_to, waiting};
 const ROUTER: u64 = 9;
 
 pub async fn router(wires: &Wires) -> Arc<Node> {
+    router_over(
+        Arc::new(wires.clone()),
+        RaftConfig::default().message_bytes_max,
+    )
+    .await
+}
+
+pub async fn router_over(net: Arc<dyn Net>, message_bytes_max: usize) -> Arc<Node> {
     let addresses: Vec<(u64, String)> = (1..=3).map(|node| (node, address(node))).collect();
     let parts = NodeParts {
-        peers: Peers::new(
-            Arc::new(wires.clone()),
-            Identity::new(ROUTER),
-            addresses.clone(),
-        ),
+        peers: Peers::new(net, Identity::new(ROUTER), addresses.clone()),
         replicas: None,
         clock: Arc::new(SystemClock::new()),
         entropy: Arc::new(SystemEntropy),
@@ -32,6 +36,7 @@ pub async fn router(wires: &Wires) -> Arc<Node> {
         time_notes: None,
         observer: None,
     };
+    parts.peers.set_message_bytes_max(message_bytes_max);
     let router = Node::start(settings(ROUTER, addresses), parts).await;
     let router = router.expect("starts");
     while !router.is_ready() {

@@ -111,6 +111,15 @@ node_requests! {
     /// Answers with what this node leads and what changed in the metadata, as soon as something did.
     watch(WatchRequest) -> WatchResponse, large;
 
+    /// Lists the voters and descriptors of a partition; this node should lead it.
+    inventory(InventoryRequest) -> InventoryResponse;
+
+    /// Looks up a queue that the metadata lost in this node's catalogue copy.
+    lost_queue(LostQueueRequest) -> LostQueueResponse;
+
+    /// Names the records of this node's catalogue copy that are newer than a revision.
+    newer_records(NewerRecordsRequest) -> NewerRecordsResponse, large;
+
     /// Waits until all partitions of a queue obey a version of its descriptor; this node should lead the metadata.
     delivered(DeliveredRequest) -> DeliveredResponse;
 
@@ -133,6 +142,9 @@ pub enum PeerError {
     /// No answer came in time.
     #[error("node {0:016x} did not answer in time")]
     TimedOut(u64),
+    /// The node does not know this request.
+    #[error("node {0:016x} runs an earlier release")]
+    Unsupported(u64),
     /// The connection failed or the node refused.
     #[error("node {node:016x}: {message}")]
     Failed {
@@ -226,6 +238,9 @@ pub async fn within<T>(
 fn outcome<T>(node: u64, response: Option<Result<Response<T>, Status>>) -> Result<T, PeerError> {
     match response.ok_or(PeerError::TimedOut(node))? {
         Ok(response) => Ok(response.into_inner()),
+        Err(status) if status.code() == tonic::Code::Unimplemented => {
+            Err(PeerError::Unsupported(node))
+        }
         Err(status) => Err(PeerError::Failed {
             node,
             message: status.to_string(),

@@ -166,6 +166,18 @@ impl NodeCalls for NoCalls {
     fn watch(&self, _: wire::WatchRequest) -> BoxFuture<'_, wire::WatchResponse> {
         Box::pin(async { wire::WatchResponse::default() })
     }
+    fn inventory(&self, _: wire::InventoryRequest) -> BoxFuture<'_, wire::InventoryResponse> {
+        Box::pin(async { wire::InventoryResponse::default() })
+    }
+    fn lost_queue(&self, _: wire::LostQueueRequest) -> BoxFuture<'_, wire::LostQueueResponse> {
+        Box::pin(async { wire::LostQueueResponse::default() })
+    }
+    fn newer_records(
+        &self,
+        _: wire::NewerRecordsRequest,
+    ) -> BoxFuture<'_, wire::NewerRecordsResponse> {
+        Box::pin(async { wire::NewerRecordsResponse::default() })
+    }
     fn delivered(&self, _: wire::DeliveredRequest) -> BoxFuture<'_, wire::DeliveredResponse> {
         Box::pin(async { wire::DeliveredResponse::default() })
     }

@@ -1,0 +1,72 @@
+//! Confirms with a periodic read barrier that the catalogue copy is current.
+//!
+//! Hearing the leader does not prove that: a record may be undecodable, a download slow, or the local replica behind.
+//! An unconfirmed copy is not trusted with access keys. A copy that is ahead of the leader belongs to a history that a
+//! recovery or a restore discarded, and is reloaded.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::cluster_view::ClusterView;
+use super::control_plane::ControlUnavailable;
+use crate::health::ConditionKind;
+
+/// How often the copy is confirmed.
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// How long a confirmation holds. Longer than an election; a revoked key may work that long on an isolated node.
+pub const TRUSTED_FOR: Duration = Duration::from_secs(15);
+
+/// The pause before a failed check is repeated.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Runs until it is dropped.
+pub async fn check_catalogue(view: Arc<ClusterView>) {
+    let mut leader = view.control.route().watch();
+    loop {
+        let started = Instant::now();
+        leader.borrow_and_update();
+        if is_current(&view).await == Ok(true) {
+            view.catalogue.confirm(started);
+            view.conditions.clear(ConditionKind::CatalogueStale);
+            // A new leader may have a different history, so it is checked at once.
+            timeout_at(started + CHECK_INTERVAL, leader.changed())
+                .await
+                .ok();
+        } else {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}
+
+async fn is_current(view: &ClusterView) -> Result<bool, ControlUnavailable> {
+    let (catalogue, control) = (&view.catalogue, &view.control);
+    let (synced, revision) = (catalogue.head().index, catalogue.revision());
+    let committed = control
+        .committed_index(Instant::now() + CHECK_INTERVAL * 2)
+        .await?;
+    if control.leads().is_some()
+        && let Some(replica) = control.route().replica()
+    {
+        // Other nodes reload an invalidated copy from the leader.
+        catalogue.take_applied(&replica);
+    }
+    let deadline = Instant::now() + TRUSTED_FOR - CHECK_INTERVAL;
+    if control.wait_synced(committed, deadline).await.is_err() {
+        let detail = format!("its catalogue is stuck at revision {revision}, behind the metadata");
+        view.conditions.raise(ConditionKind::CatalogueStale, detail);
+        return Ok(false);
+    }
+    if committed < synced || catalogue.head().revision < revision {
+        catalogue.invalidate();
+        return Ok(false);
+    }
+    while let Some(command) = catalogue.next_revocation() {
+        tracing::warn!(?command, "repeating a revocation that the metadata lost");
+        control.execute(command).await?;
+        catalogue.revocation_done();
+    }
+    Ok(true)
+}

@@ -1,0 +1,190 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use hikyaku_metadata::{
+    Attributes, Command, CreateQueue, CreateTenant, DeleteQueue, Envelope, Found, NodeRecord,
+    REMOVAL_MEMORY_MS, SetTenantState, TagQueue, TenantId, TenantState, encode_entry,
+};
+use hikyaku_queue::RequestId;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use super::*;
+use crate::metadata::catalogue_store::MemoryCopy;
+
+const MESSAGE_BYTES: usize = 2_048;
+
+/// A replica of the metadata.
+#[derive(Clone, Default)]
+struct Source {
+    metadata: Metadata,
+    index: u64,
+    now: u64,
+}
+
+impl Source {
+    fn with_queues(count: u64) -> Self {
+        let mut source = Self::default();
+        source.apply(Command::Found(Found::everywhere(ClusterRecord {
+            cluster_id: 1,
+            partitions: 1,
+            replication: 1,
+            handle_keys: vec![(1, [7; 64])],
+            nodes: vec![NodeRecord::storage(1, "")],
+        })));
+        (0..count).for_each(|number| source.create(&format!("q{number}")));
+        source
+    }
+
+    fn apply(&mut self, command: Command) {
+        self.index += 1;
+        let request_id = RequestId(self.index.into());
+        let entry = encode_entry(
+            self.now,
+            &[Envelope {
+                request_id,
+                not_after: self.now,
+                command,
+            }],
+        );
+        self.metadata
+            .apply_entry(self.index, &entry)
+            .expect("valid");
+    }
+
+    fn create(&mut self, name: &str) {
+        self.apply(Command::CreateQueue(CreateQueue {
+            tenant: TenantId::DEFAULT,
+            name: name.to_owned(),
+            fifo: false,
+            attributes: Attributes::default(),
+            tags: BTreeMap::new(),
+        }));
+    }
+
+    fn create_tenant(&mut self, number: u64) -> TenantId {
+        let (tenant, name) = (TenantId::from_random(number), format!("t{number}"));
+        self.apply(Command::CreateTenant(CreateTenant { tenant, name }));
+        tenant
+    }
+
+    fn tag(&mut self, queue: QueueId) {
+        let tags = BTreeMap::from([("index".to_owned(), self.index.to_string())]);
+        self.apply(Command::TagQueue(TagQueue { queue, tags }));
+    }
+
+    /// Transfers one page. Returns whether more follow.
+    fn send(&self, download: &mut Download, copy: &Catalogue) -> bool {
+        let request = download.request(copy);
+        let page = page(&self.metadata, &request, self.index, MESSAGE_BYTES);
+        let bytes: usize = page
+            .changed
+            .iter()
+            .chain(&page.tenants)
+            .map(|it| it.len())
+            .sum();
+        assert!(bytes < MESSAGE_BYTES / 2, "a page of {bytes} bytes");
+        let more = is_partial(&page);
+        download
+            .receive(copy, request.revision, page)
+            .expect("valid");
+        more
+    }
+
+    fn assert_equals(&self, copy: &Catalogue) {
+        assert_eq!(copy.revision(), self.metadata.revision());
+        let queues = self.metadata.list(TenantId::DEFAULT, "", None, usize::MAX);
+        let copied = copy.list(TenantId::DEFAULT, "", None, usize::MAX);
+        assert_eq!(copied.iter().map(Arc::as_ref).collect::<Vec<_>>(), queues);
+        assert_eq!(copy.queue_count(), queues.len());
+        assert!(
+            copy.tenants()
+                .iter()
+                .map(|it| &*it.0)
+                .eq(self.metadata.tenants())
+        );
+        assert_eq!(copy.groups(), *self.metadata.groups());
+    }
+}
+
+fn empty_copy() -> Catalogue {
+    Catalogue::open(Arc::new(MemoryCopy::default()))
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn pages_add_up_to_the_catalogue_while_it_changes(
+        steps in prop::collection::vec((0..9u8, 0..30u64), 0..80),
+    ) {
+        let mut source = Source::with_queues(20);
+        let (copy, mut download) = (empty_copy(), Download::default());
+        for (step, number) in steps {
+            let queue = QueueId(number);
+            match step {
+                0 | 1 => source.create(&format!("q{number}")),
+                2 | 3 => source.apply(Command::DeleteQueue(DeleteQueue { queue })),
+                4 => source.tag(queue),
+                5 => _ = source.create_tenant(number),
+                6 => {
+                    source.now += REMOVAL_MEMORY_MS / 2;
+                    source.apply(Command::Housekeep);
+                }
+                _ if source.send(&mut download, &copy) => {}
+                _ => source.assert_equals(&copy),
+            }
+        }
+        assert!((0..50).any(|_| !source.send(&mut download, &copy)));
+        source.assert_equals(&copy);
+    }
+}
+
+#[test]
+fn a_copy_of_another_history_with_the_same_revision_is_reloaded() {
+    let mut lost = Source::with_queues(0);
+    let mut restored = lost.clone();
+    lost.create("before");
+    restored.create("after");
+    let (copy, mut download) = (empty_copy(), Download::default());
+    lost.send(&mut download, &copy);
+    restored.send(&mut download, &copy);
+    restored.send(&mut download, &copy);
+    restored.assert_equals(&copy);
+}
+
+#[test]
+fn an_undecodable_record_leaves_the_copy_behind_every_barrier() {
+    let mut source = Source::with_queues(1);
+    let (copy, mut download) = (empty_copy(), Download::default());
+    source.send(&mut download, &copy);
+    source.create_tenant(1);
+    let request = download.request(&copy);
+    let mut page = page(&source.metadata, &request, source.index, MESSAGE_BYTES);
+    page.tenants[0] = vec![0xff].into();
+    assert!(download.receive(&copy, request.revision, page).is_err());
+    assert!(*copy.watch_synced().borrow() < source.index);
+}
+
+#[test]
+fn queued_updates_do_not_overwrite_a_rewrite_of_the_store() {
+    let store = Arc::new(MemoryCopy::default());
+    let copy = Catalogue::open(Arc::clone(&store) as _);
+    let mut source = Source::with_queues(1);
+    copy.take_from(&source.metadata, source.index);
+    let tenant = source.create_tenant(1);
+    for _ in 0..300 {
+        source.tag(QueueId(1));
+        copy.take_from(&source.metadata, source.index);
+    }
+    let state = TenantState::Suspended;
+    source.apply(Command::SetTenantState(SetTenantState { tenant, state }));
+    copy.take_from(&source.metadata, source.index);
+    let mut keep = Box::pin(copy.keep());
+    assert!(keep.as_mut().now_or_never().is_none());
+    source.tag(QueueId(1));
+    copy.take_from(&source.metadata, source.index);
+    assert!(keep.as_mut().now_or_never().is_none());
+    source.assert_equals(&Catalogue::open(store));
+}

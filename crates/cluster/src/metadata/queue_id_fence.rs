@@ -1,0 +1,56 @@
+//! Holds back new queues until their ids are known to be unused.
+//!
+//! A replica cannot tell a restart from a restore of an older disk image. If it gave out an id that a partition or a
+//! router still knows, the new queue's owner would read the old queue's messages.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use hikyaku_metadata::{Command, Metadata};
+use hikyaku_queue::QueueId;
+
+/// Closed at startup; `controller/reconciler.rs` opens it.
+#[derive(Default)]
+pub struct QueueIdFence {
+    /// The incarnation of the metadata that was compared with all partitions.
+    verified: Mutex<Option<u64>>,
+    highest_seen: AtomicU64,
+}
+
+impl QueueIdFence {
+    /// Records an id that a partition or a catalogue copy knows.
+    pub fn observe(&self, queue: QueueId) {
+        self.highest_seen.fetch_max(queue.0, Ordering::Relaxed);
+    }
+
+    /// The first id above all observed ones.
+    pub fn first_unseen(&self) -> QueueId {
+        QueueId(self.highest_seen.load(Ordering::Relaxed).saturating_add(1))
+    }
+
+    /// Records that the ids of all partitions were observed in this incarnation; `None` closes the fence.
+    pub fn set_verified(&self, incarnation: Option<u64>) {
+        *self.verified.lock().expect("no panic under this lock") = incarnation;
+    }
+
+    /// Whether the ids of all partitions were observed.
+    pub fn is_verified(&self, metadata: &Metadata) -> bool {
+        *self.verified.lock().expect("no panic under this lock") == Some(metadata.incarnation())
+    }
+
+    /// Whether the next queue id is unused.
+    pub fn is_open(&self, metadata: &Metadata) -> bool {
+        self.is_verified(metadata) && metadata.next_queue() >= self.first_unseen()
+    }
+
+    /// Whether the command has to wait.
+    pub fn holds_back(&self, metadata: &Metadata, command: &Command) -> bool {
+        let Command::CreateQueue(create) = command else {
+            return false;
+        };
+        !self.is_open(metadata)
+            && metadata
+                .queue_by_name(create.tenant, &create.name)
+                .is_none()
+    }
+}
