@@ -16,6 +16,7 @@ use hikyaku_cluster_tests::process::Server;
 use sha2::{Digest, Sha256};
 
 mod upgrade;
+mod waiting;
 /// Makes the fixture of a release.
 mod write;
 
@@ -217,7 +218,18 @@ async fn a_cluster_of_format_level_3_opens_whole() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_format_level_4_opens_whole() -> anyhow::Result<()> {
-    let servers = check_cluster("level-4-cluster.tar.gz").await?;
+    check_paused(&check_cluster("level-4-cluster.tar.gz").await?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_5_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-5-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 5).await?;
+    check_paused(&servers).await
+}
+
+/// Checks the paused queue that fixtures have from level 4 on.
+async fn check_paused(servers: &[Server]) -> anyhow::Result<()> {
     let mut connection = servers[0].connect().await?;
     let paused = url(&mut connection, "old-paused").await?;
     let found = drain(&mut connection, &paused).await?;

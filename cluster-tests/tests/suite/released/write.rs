@@ -15,7 +15,7 @@ use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_metadata::FormatLevel;
 
-use super::upgrade::healthy_at;
+use super::waiting::healthy_at;
 use super::{DELAYED, body, url};
 
 /// Every seventh message is of one group.
