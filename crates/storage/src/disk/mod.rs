@@ -15,9 +15,14 @@ pub(crate) mod space;
 
 use std::io::{self, IoSlice};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A directory tree that the log owns.
 pub trait Disk: Send + Sync {
+    /// How long a log with `Work::Task` waits for each batch: a simulated disk cannot block.
+    fn simulated_flush_time(&self) -> Duration {
+        Duration::ZERO
+    }
     /// Creates a directory; an existing one is fine.
     fn create_dir(&self, path: &str) -> io::Result<()>;
     /// Creates an empty file, or empties an existing one.

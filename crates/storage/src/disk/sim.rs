@@ -14,7 +14,9 @@ use super::sim_state::{Content, NameChange, Node, Random, State, parent};
 use super::{Disk, DiskFile};
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 /// How the machine dies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +31,7 @@ pub enum CrashKind {
 #[derive(Clone)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
+    flush_ms: Arc<AtomicU64>,
 }
 
 impl SimDisk {
@@ -54,7 +57,14 @@ impl SimDisk {
     fn from_state(state: State) -> SimDisk {
         SimDisk {
             state: Arc::new(Mutex::new(state)),
+            flush_ms: Arc::default(),
         }
+    }
+
+    /// Makes each flush of the log take this long, until the next crash.
+    pub fn set_flush_time(&self, time: Duration) {
+        let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        self.flush_ms.store(ms, Ordering::Relaxed);
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -171,6 +181,10 @@ impl SimDisk {
 }
 
 impl Disk for SimDisk {
+    fn simulated_flush_time(&self) -> Duration {
+        Duration::from_millis(self.flush_ms.load(Ordering::Relaxed))
+    }
+
     fn create_dir(&self, path: &str) -> io::Result<()> {
         let mut state = self.lock();
         state.admit(Operation::Create)?;

@@ -174,6 +174,10 @@ fn write_loop(engine: &Engine) {
 async fn write_task(engine: &Engine) {
     let shared = &engine.shared;
     loop {
+        let flush_time = shared.disk().simulated_flush_time();
+        if !flush_time.is_zero() && lock(&engine.writer).take_pending(shared) {
+            tokio::time::sleep(flush_time).await;
+        }
         match write_step(engine) {
             Next::Again => tokio::task::yield_now().await,
             Next::End => return,

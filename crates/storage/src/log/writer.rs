@@ -170,11 +170,16 @@ impl Writer {
         self.unwritten = None;
     }
 
-    fn compose(&mut self, shared: &Shared) -> Composition {
+    /// Takes the queued operations for the next batch, unless some are left over. Returns whether there are any.
+    pub(crate) fn take_pending(&mut self, shared: &Shared) -> bool {
         if self.carry.is_empty() {
             std::mem::swap(&mut self.carry, &mut shared.queue().pending);
         }
-        if self.carry.is_empty() {
+        !self.carry.is_empty()
+    }
+
+    fn compose(&mut self, shared: &Shared) -> Composition {
+        if !self.take_pending(shared) {
             return Composition::Nothing;
         }
         let mut batch = BatchBuilder::new(self.tag, self.position);
