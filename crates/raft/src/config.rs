@@ -52,6 +52,10 @@ impl Default for RaftConfig {
     }
 }
 
+/// Deadline of a request whose response waits for a flush. A dead peer is detected much sooner, by the probes of the
+/// request stream.
+pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Two settings that contradict each other.
 #[derive(Debug, thiserror::Error)]
 pub enum RaftConfigError {
@@ -96,8 +100,8 @@ impl RaftConfig {
         Duration::from_millis(self.maintenance_interval_ms)
     }
 
-    /// What openraft calls the interval of heartbeats. It sends none by itself here, so this only bounds
-    /// how long one may take, and sets how often the election timer is checked while it runs
+    /// What openraft calls the interval of heartbeats. It sends none by itself here, so this only
+    /// sets how often the election timer is checked while it runs
     /// (`group::election_timer`): every 13/64 of it. As long as openraft allows it to be, about, since each of them
     /// wakes its group.
     fn openraft_heartbeat_ms(&self) -> u64 {
@@ -129,6 +133,9 @@ impl RaftConfig {
             election_timeout_min: self.election_min_ms,
             election_timeout_max: self.election_max_ms,
             enable_pre_vote: Some(true),
+            // A leader without a quorum pauses its heartbeats, or the followers that it still reaches would reject
+            // every candidate. The pause covers their lease, their election timeout and the election.
+            quorum_loss_probe_interval: Some(self.election_max_ms.saturating_mul(3)),
             // Checkpoints and purges are ours (`group::maintenance`): openraft's own purge may overtake a
             // queued apply (openraft#2116).
             snapshot_policy: SnapshotPolicy::Never,

@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
 
-use crate::config::RaftConfig;
+use crate::config::{FLUSH_TIMEOUT, RaftConfig};
 use crate::group::Group;
 use crate::group::directory::Directory;
 use crate::group::fetch::BodyFetcher;
@@ -250,8 +250,8 @@ impl RaftNode {
             log: self.log.clone(),
             clocks: self.sessions.clocks().clone(),
             handler: Arc::clone(&self.handler),
-            timeout: self.settings.rpc_timeout(),
             batch_bytes: self.peers().batch_bytes(),
+            timeout: FLUSH_TIMEOUT,
             space: self.log.watch_space(),
         };
         let plain = PlainServer {

@@ -9,6 +9,7 @@ use openraft::AnyError;
 use openraft::errors::{RPCError, Timeout, Unreachable};
 use openraft::network::RPCTypes;
 
+use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::types::TypeConfig;
 use crate::machine::{FollowerClock, GroupClock};
 use crate::members::space::GroupSpace;
@@ -32,6 +33,9 @@ pub struct Link {
     /// How long a request on the append stream waits while that stream makes no progress.
     pub stall_timeout: Duration,
     pub space: Arc<GroupSpace>,
+    pub election_hold: ElectionHold,
+    /// Whether openraft uses this link for heartbeats only.
+    pub for_heartbeats: bool,
     /// Deadline of a request.
     pub rpc_timeout: Duration,
 }

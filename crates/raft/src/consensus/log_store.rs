@@ -2,6 +2,9 @@
 //!
 //! Writes are handed over and reported by callback after the write batch's `fdatasync`; votes, truncations
 //! and purges travel through the same ordered stream, so nothing overtakes.
+//!
+//! openraft's core sends no heartbeats while it awaits a vote or a purge. So the flush is awaited only where losing the
+//! write in a crash would be unsafe.
 
 use std::fmt::Debug;
 use std::io;
@@ -12,9 +15,11 @@ use futures_util::{Stream, StreamExt, stream};
 use hikyaku_storage::{self as storage, BodyName, GroupLog, ReadError, Work};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+use tokio::sync::oneshot;
 
 use crate::blocking::{completion, on_disk, wait};
 use crate::consensus::codec;
+use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::types::{Entry, LogId, TypeConfig, Vote};
 use crate::group::fetch::BodyFetcher;
 
@@ -29,6 +34,7 @@ pub struct LogStore {
     fetcher: Option<BodyFetcher>,
     /// Damaged bodies of the last read that failed for them.
     missing: Arc<Mutex<Vec<BodyName>>>,
+    election_hold: ElectionHold,
 }
 
 impl LogStore {
@@ -39,6 +45,15 @@ impl LogStore {
             read_bytes,
             fetcher,
             missing: Arc::default(),
+            election_hold: ElectionHold::default(),
+        }
+    }
+
+    /// Activates `election_hold` whenever a vote is flushed.
+    pub fn with_election_hold(self, election_hold: ElectionHold) -> Self {
+        Self {
+            election_hold,
+            ..self
         }
     }
 
@@ -192,9 +207,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        let previous = self.read_vote().await?;
         let (done, durable) = completion();
         self.log.save_vote(codec::encode_vote(vote), done);
-        wait(durable).await
+        // Term and candidate are durable already. That the candidate won can be learned again.
+        if previous.is_some_and(|it| it.leader_id == vote.leader_id && !it.committed) {
+            return submitted(durable);
+        }
+        self.election_hold.during(wait(durable)).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
@@ -232,8 +252,18 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
+        let last = self.log.state().last.map(codec::log_id_from_storage);
         let (done, durable) = completion();
         self.log.purge(codec::log_id_to_storage(&log_id), done);
+        // Only a purge after a snapshot installation moves the end of the log. Any other just frees space.
+        if last.is_some_and(|last| log_id <= last && log_id.index() <= last.index()) {
+            return submitted(durable);
+        }
         wait(durable).await
     }
+}
+
+/// Fails if the log rejected a write at once. A flush that fails later ends the process.
+fn submitted(mut durable: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
+    durable.try_recv().unwrap_or(Ok(()))
 }

@@ -1,12 +1,15 @@
 //! What openraft needs of this node: a log, a state machine, and a way to the other replicas.
 
+pub mod append_check;
 pub mod codec;
+pub mod election_hold;
 pub mod leaders;
 pub mod link;
 pub mod log_match;
 pub mod log_store;
 pub mod network;
 pub mod pipeline;
+pub mod runtime;
 pub mod state_machine;
 #[cfg(test)]
 pub mod suite;

@@ -3,7 +3,7 @@
 //! Every request has a deadline: a peer that neither answers nor breaks the connection would
 //! otherwise hold the group up.
 
-use std::future::Future;
+use std::future::{Future, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +24,10 @@ use openraft::storage::Snapshot;
 use openraft::{AnyError, RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
 
+use crate::config::FLUSH_TIMEOUT;
+use crate::consensus::append_check;
 use crate::consensus::codec;
+use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
 use crate::consensus::log_match;
 use crate::consensus::pipeline::{Appended, Pipeline};
@@ -48,6 +51,7 @@ pub struct Links {
     pub stall_timeout: Duration,
     /// Whose disks may be filled.
     pub space: Arc<GroupSpace>,
+    pub election_hold: ElectionHold,
     pub rpc_timeout: Duration,
 }
 
@@ -65,7 +69,16 @@ impl RaftNetworkFactory<TypeConfig> for Links {
             clock: Arc::clone(&self.clock),
             stall_timeout: self.stall_timeout,
             space: Arc::clone(&self.space),
+            election_hold: self.election_hold.clone(),
+            for_heartbeats: false,
             rpc_timeout: self.rpc_timeout,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, placement: &Placement) -> Link {
+        Link {
+            for_heartbeats: true,
+            ..self.new_client(target, placement).await
         }
     }
 }
@@ -75,10 +88,10 @@ impl Link {
     async fn ask(
         &self,
         action: RPCTypes,
-        option: &RPCOption,
+        limit: Duration,
         content: Content,
     ) -> Result<Answer, RPCError<TypeConfig>> {
-        let deadline = Instant::now() + self.rpc_timeout.min(option.soft_ttl());
+        let deadline = Instant::now() + limit;
         let asking = async {
             self.send(&self.session.control, content)
                 .await?
@@ -95,7 +108,6 @@ impl Link {
     async fn request_vote(
         &self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
         pre_vote: bool,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let content = Content::Vote(wire::VoteRequest {
@@ -104,7 +116,13 @@ impl Link {
             leadership_transfer: request.leadership_transfer,
             pre_vote,
         });
-        match self.ask(RPCTypes::Vote, &option, content).await? {
+        // A vote is flushed before the response; a pre-vote is not.
+        let limit = if pre_vote {
+            self.rpc_timeout
+        } else {
+            FLUSH_TIMEOUT
+        };
+        match self.ask(RPCTypes::Vote, limit, content).await? {
             Answer::Vote(answer) => Ok(VoteResponse::new(
                 codec::vote_from_wire(answer.vote.unwrap_or_default()),
                 answer.last.map(codec::log_id_from_wire),
@@ -143,24 +161,34 @@ impl RaftNetworkV2<TypeConfig> for Link {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        let answers: BoxStream<'s, Appended> = Box::pin(log_match::replicate(self.clone(), input));
+        let input = input.take_while(|request| ready(append_check::check(request).is_ok()));
+        let answers = log_match::replicate(self.clone(), input);
+        let answers: BoxStream<'s, Appended> = if self.for_heartbeats {
+            // The next heartbeat waits for this one, and must arrive before the follower's election timeout.
+            Box::pin(answers.take_until(tokio::time::sleep(self.rpc_timeout)))
+        } else {
+            Box::pin(answers)
+        };
         Box::pin(async move { Ok(answers) })
     }
 
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.request_vote(request, option, false).await
+        self.request_vote(request, false).await
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.request_vote(request, option, true).await
+        if self.election_hold.is_active() {
+            return Ok(VoteResponse::new(Vote::new(0, 0), None, false));
+        }
+        self.request_vote(request, true).await
     }
 
     async fn full_snapshot(
@@ -193,14 +221,17 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let content = Content::Transfer(wire::TransferRequest {
             from_leader: Some(codec::vote_to_wire(request.from_leader())),
             to_replica: *request.to_node_id(),
             last: request.last_log_id().map(codec::log_id_to_wire),
         });
-        match self.ask(RPCTypes::TransferLeader, &option, content).await? {
+        match self
+            .ask(RPCTypes::TransferLeader, self.rpc_timeout, content)
+            .await?
+        {
             Answer::Transfer(answer) => Ok(match answer.result {
                 Some(TransferVerdict::Refused(_)) => Err(TransferLeaderError::VoteChanged {
                     expected: *request.from_leader(),

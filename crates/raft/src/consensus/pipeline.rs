@@ -275,7 +275,7 @@ impl Link {
         step: impl Future<Output = T>,
     ) -> Option<T> {
         if control {
-            return tokio::time::timeout_at(began + self.rpc_timeout, step)
+            return tokio::time::timeout_at(began + self.stall_timeout, step)
                 .await
                 .ok();
         }

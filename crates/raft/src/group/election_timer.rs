@@ -5,6 +5,8 @@
 //! replicas that a leader has sent something lately, and on otherwise. Whether the time is up is then openraft's to
 //! say, from the last message that it was told of: most heartbeats do not get that far
 //! (`transport::heartbeat_answers`).
+//!
+//! In openraft 0.10.2 `tick(false)` no longer stops elections: an upgrade must suspend them with `elect(false)` here.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,17 +15,37 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
+use crate::config::FLUSH_TIMEOUT;
 use crate::consensus::Raft;
 
 /// When something came last from a leader that the replica accepted.
 #[derive(Default)]
-pub struct LeaderContact(Mutex<Option<Instant>>);
+pub struct LeaderContact(Mutex<Contact>);
+
+#[derive(Default)]
+struct Contact {
+    last: Option<Instant>,
+    /// The term of the last pre-vote granted, and when.
+    pre_vote: Option<(u64, Instant)>,
+}
 
 impl LeaderContact {
     /// Notes that it accepted something that came then.
     pub fn note(&self, came: Instant) {
-        let mut last = self.lock();
-        *last = (*last).max(Some(came));
+        let mut contact = self.lock();
+        contact.last = contact.last.max(Some(came));
+    }
+
+    /// Records that the replica, lacking a leader, agreed to an election in `term`.
+    pub fn note_pre_vote(&self, term: u64) {
+        self.lock().pre_vote = Some((term, Instant::now()));
+    }
+
+    /// Whether the replica recently agreed to an election in `term`. That holds even if the old leader has resumed its
+    /// heartbeats while the candidate was flushing its vote.
+    pub fn has_pre_voted(&self, term: u64) -> bool {
+        let pre_vote = self.lock().pre_vote;
+        pre_vote.is_some_and(|(it, at)| it == term && at.elapsed() < FLUSH_TIMEOUT)
     }
 
     /// Switches the election timer of the replica on or off. Called with every heartbeat, so an election begins a
@@ -36,11 +58,11 @@ impl LeaderContact {
 
     /// Whether something came from the leader within `silence`.
     pub fn is_within(&self, silence: Duration) -> bool {
-        self.lock().is_some_and(|at| at.elapsed() < silence)
+        self.lock().last.is_some_and(|at| at.elapsed() < silence)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        // One value, replaced in one step.
+    fn lock(&self) -> MutexGuard<'_, Contact> {
+        // Each field is valid by itself.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -29,6 +29,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::blocking::on_disk;
 use crate::consensus::Raft;
+use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::state_machine::{AnyMachine, AppliedPoint, HostedMachine};
 use crate::consensus::types::{AnyReply, EntryData, Placement, TypeConfig};
 use crate::group::election_timer::LeaderContact;
@@ -165,6 +166,8 @@ pub struct GroupCore {
     pub confirmed: Confirmed,
     /// When it last heard from its leader.
     pub leader_contact: LeaderContact,
+    /// Active while an election waits for disks.
+    pub election_hold: ElectionHold,
     /// Which members have space on their disks.
     pub space: Arc<GroupSpace>,
     /// An operator's order to go on without the other voters.

@@ -19,6 +19,7 @@ use tokio::task::JoinHandle;
 use crate::blocking::{all_durable, on_disk};
 use crate::config::{RaftConfig, RaftConfigError, STALL_TIMEOUT};
 use crate::consensus::Raft;
+use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::log_store::LogStore;
 use crate::consensus::network::Links;
 use crate::consensus::state_machine::{AnyMachine, AppliedPoint, HostedMachine, StateMachine};
@@ -151,6 +152,7 @@ impl Hosting {
             machine,
             participation,
             space,
+            election_hold: ElectionHold::default(),
         };
         let raft = self.opener.open(&parts).await.map_err(failed)?;
         let core = Arc::new(self.opener.core(&parts, raft));
@@ -285,6 +287,7 @@ struct Parts {
     machine: Arc<dyn AnyMachine>,
     participation: Participation,
     space: Arc<GroupSpace>,
+    election_hold: ElectionHold,
 }
 
 impl Opener {
@@ -303,6 +306,7 @@ impl Opener {
             participation: parts.participation.clone(),
             confirmed: Confirmed::default(),
             leader_contact: LeaderContact::default(),
+            election_hold: parts.election_hold.clone(),
             space: Arc::clone(&parts.space),
             alone_order: AloneOrder::default(),
             raft: RwLock::new(raft),
@@ -333,6 +337,7 @@ impl Opener {
             stall_timeout: STALL_TIMEOUT,
             clock: Arc::clone(&parts.spec.clock),
             space: Arc::clone(&parts.space),
+            election_hold: parts.election_hold.clone(),
             rpc_timeout: self.settings.rpc_timeout(),
         };
         let log = LogStore::new(
@@ -342,7 +347,8 @@ impl Opener {
                 .append_bytes
                 .min(self.sessions.peers().batch_bytes()),
             Some(self.fetcher.clone()),
-        );
+        )
+        .with_election_hold(parts.election_hold.clone());
         let machine = StateMachine {
             machine: Arc::clone(&parts.machine),
             generation,

@@ -9,13 +9,13 @@
 //! openraft 0.10.0-alpha.37 answers a heartbeat when everything that came before it is on the disk, and not
 //! only what the answer confirms. On a disk that takes longer than an election a leader then hears from
 //! no follower, and refuses requests that need no disk at all. A later version answers at once. So a heartbeat that
-//! the core has taken is answered from here, too, when the disk is slow.
+//! confirms nothing new is answered from here, too, when the disk is slow.
 
 use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hikyaku_storage::GroupLog;
+use hikyaku_storage::{GroupLog, GroupState};
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::Instant;
@@ -67,15 +67,20 @@ impl Confirmed {
             return false;
         }
         let state = log.state();
-        let vote = state.vote.and_then(|vote| codec::decode_vote(&vote).ok());
         let committed = state.committed.map(codec::log_id_from_storage);
-        vote == Some(heartbeat.vote) && heartbeat.leader_commit <= committed
+        follows(&state, heartbeat.vote) && heartbeat.leader_commit <= committed
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Known>> {
         // One value, replaced in one step.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Whether the last vote submitted to the log is the leader's.
+fn follows(state: &GroupState, leader: Vote) -> bool {
+    let vote = state.vote.as_ref();
+    vote.and_then(|vote| codec::decode_vote(vote).ok()) == Some(leader)
 }
 
 /// Puts an append request to a replica's core and gives its answer.
@@ -96,13 +101,10 @@ pub async fn append(
     let mut quick = None;
     if is_heartbeat {
         quick = tokio::time::timeout(SLOW_DISK, &mut answer).await.ok();
-        if quick.is_none() && confirmed.covers(&leader, last).is_some() {
-            // The core takes its messages in order: when it answers this one it has taken the heartbeat,
-            // and follows the leader unless it has heard of another one.
-            let follows = raft.with_raft_state(move |state| *state.vote_ref() == leader);
-            if follows.await.unwrap_or(false) {
-                return Ok(AppendEntriesResponse::Success);
-            }
+        // A new leader's first heartbeats name no entry. The core is not asked, since it may be awaiting a flush.
+        let is_durable = last.is_none() || confirmed.covers(&leader, last).is_some();
+        if quick.is_none() && is_durable && follows(&log.state(), leader) {
+            return Ok(AppendEntriesResponse::Success);
         }
     }
     let answer = match quick {

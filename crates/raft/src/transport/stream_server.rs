@@ -29,7 +29,7 @@ use super::heartbeat_answers;
 use super::peer_requests::HandlerSlot;
 use super::plain::server::{AnswerMessages, RequestMessages};
 use super::space::space_to_wire;
-use crate::config::STALL_TIMEOUT;
+use crate::consensus::append_check::{self, CommitAheadOfVote};
 use crate::consensus::codec::{self, CodecError};
 use crate::group::GroupCore;
 use crate::group::directory::{Directory, NoSuchReplica};
@@ -246,13 +246,8 @@ fn failure(reason: Reason, detail: impl Into<String>) -> Answer {
 
 async fn answer(server: RequestServer, request: wire::PeerRequest) -> Done {
     let sequence = request.sequence;
-    let timeout = match &request.request {
-        // The leader would only send the entries again.
-        Some(Content::Append(append)) if !append.entries.is_empty() => STALL_TIMEOUT,
-        Some(_) | None => server.timeout,
-    };
     let put = put(&server.directory, request);
-    let answer = match tokio::time::timeout(timeout, put).await {
+    let answer = match tokio::time::timeout(server.timeout, put).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(refusal)) => refusal.into(),
         Err(_) => failure(Reason::Slow, "the replica did not answer in time"),
@@ -274,6 +269,8 @@ enum Refusal {
     TooShort,
     #[error(transparent)]
     Malformed(#[from] CodecError),
+    #[error(transparent)]
+    Inconsistent(#[from] CommitAheadOfVote),
 }
 
 impl From<Refusal> for Answer {
@@ -281,7 +278,7 @@ impl From<Refusal> for Answer {
         let reason = match &refusal {
             Refusal::NoSuchReplica(_) => Reason::NoSuchReplica,
             Refusal::Stopped(_) | Refusal::TooShort => Reason::Stopped,
-            Refusal::Malformed(_) => Reason::Malformed,
+            Refusal::Malformed(_) | Refusal::Inconsistent(_) => Reason::Malformed,
         };
         failure(reason, refusal.to_string())
     }
@@ -323,6 +320,7 @@ async fn put_append(
         entries: entries.collect::<Result<Vec<_>, _>>()?,
         leader_commit: append.leader_commit.map(codec::log_id_from_wire),
     };
+    append_check::check(&append)?;
     let raft = core.raft();
     let answer = heartbeat_answers::append(&raft, &core.log, &core.confirmed, append).await;
     use wire::append_response::Result as Verdict;
@@ -351,13 +349,21 @@ async fn put_vote(
     core: &GroupCore,
     request: wire::VoteRequest,
 ) -> Result<wire::VoteResponse, Refusal> {
-    if !request.leadership_transfer && core.leader_contact.is_within(core.silence_max) {
+    let candidate = required(request.vote, "the candidate's vote")?;
+    // Safe, because no read relies on the lease.
+    let overrides_lease = request.leadership_transfer
+        || (!request.pre_vote && core.leader_contact.has_pre_voted(candidate.term));
+    if !overrides_lease && core.leader_contact.is_within(core.silence_max) {
         return Ok(refuse_vote(core));
     }
+    if request.pre_vote && core.election_hold.is_active() {
+        // Without this replica's vote, which the sender would adopt and thereby split the election.
+        return Ok(wire::VoteResponse::default());
+    }
     let vote = VoteRequest {
-        vote: codec::vote_from_wire(required(request.vote, "the candidate's vote")?),
+        vote: codec::vote_from_wire(candidate),
         last_log_id: request.last.map(codec::log_id_from_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: overrides_lease,
     };
     if !core
         .participation
@@ -372,6 +378,9 @@ async fn put_vote(
         raft.vote(vote).await
     }
     .map_err(stopped)?;
+    if request.pre_vote && answer.vote_granted {
+        core.leader_contact.note_pre_vote(candidate.term);
+    }
     Ok(wire::VoteResponse {
         vote: Some(codec::vote_to_wire(&answer.vote)),
         granted: answer.vote_granted,

@@ -259,6 +259,7 @@ pub fn peers_alone() -> Peers {
 
 async fn link(sessions: &Sessions, group: u64) -> Link {
     let mut links = Links {
+        election_hold: Default::default(),
         space: Arc::default(),
         group,
         own_replica: 1,

@@ -1,5 +1,6 @@
 //! Groups as the rest of the product sees them: one node, and three over a network that misbehaves.
 
+mod elections;
 mod forwarding;
 mod group;
 mod large_states;

@@ -1,0 +1,209 @@
+//! Elections and leaders with slow disks and partial connectivity.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hikyaku_proto::node as wire;
+use hikyaku_proto::node::peer_answer::Answer;
+use hikyaku_proto::node::peer_client::PeerClient;
+use hikyaku_raft::Net;
+use hikyaku_storage::{GroupId, SimDisk};
+use hyper_util::rt::TokioIo;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Endpoint;
+
+use crate::support::{Member, Setup, add, add_with, until};
+use crate::wires::{LinkState, address};
+
+const SLOW_FLUSH: Duration = Duration::from_secs(2);
+
+/// Election timeouts are random, so each test runs several independent groups.
+const GROUPS: u64 = 8;
+
+/// Nodes that all vote in every group. Node 1 leads at first.
+struct Cluster {
+    setup: Setup,
+    disks: Vec<Arc<SimDisk>>,
+    members: Vec<Member>,
+}
+
+impl Cluster {
+    async fn start(nodes: u64) -> Self {
+        let setup = Setup {
+            nodes,
+            groups: GROUPS,
+            ..Setup::default()
+        };
+        let disks: Vec<_> = (1..=nodes)
+            .map(|seed| Arc::new(SimDisk::new(seed)))
+            .collect();
+        let mut members = Vec::new();
+        for (disk, node) in disks.iter().zip(1..) {
+            members.push(setup.start(node, disk).await);
+        }
+        sleep(Duration::from_secs(2)).await;
+        for group in &members[0].groups {
+            let voters = (1..=nodes).map(|node| (node, node)).collect();
+            group.found(voters).await.expect("bootstrapped");
+            until("node 1 leads", || group.leadership().serving).await;
+        }
+        sleep(Duration::from_secs(2)).await;
+        Self {
+            setup,
+            disks,
+            members,
+        }
+    }
+
+    fn slow_down(&self, nodes: &[usize]) {
+        for node in nodes {
+            self.disks[node - 1].set_flush_time(SLOW_FLUSH);
+        }
+    }
+
+    fn cut(&self, node: u64, others: impl IntoIterator<Item = u64>) {
+        for other in others {
+            self.setup.wires.between(node, other, LinkState::Drops);
+        }
+    }
+
+    /// The simulated time until every group has a leader other than node 1. Each must then commit an entry.
+    async fn failover(&self) -> Duration {
+        let started = Instant::now();
+        let leaders = || {
+            let groups = self.members[1..].iter().flat_map(|it| &it.groups);
+            groups.filter(|group| group.leadership().serving)
+        };
+        until("new leaders", || leaders().count() as u64 == GROUPS).await;
+        let elapsed = started.elapsed();
+        sleep(SLOW_FLUSH).await;
+        for group in leaders().collect::<Vec<_>>() {
+            let added = timeout(5 * SLOW_FLUSH, add(group, 2)).await;
+            added.expect("committed").expect("still the leader");
+        }
+        elapsed
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_is_elected_while_flushes_take_two_seconds() {
+    for (nodes, slow) in [
+        (3, &[2, 3][..]),
+        (3, &[3]),
+        (5, &[2, 3, 4, 5]),
+        (5, &[4, 5]),
+    ] {
+        let cluster = Cluster::start(nodes).await;
+        cluster.slow_down(slow);
+        cluster.cut(1, 2..=nodes);
+        let elapsed = cluster.failover().await;
+        assert!(elapsed < 25 * SLOW_FLUSH, "{slow:?}: {elapsed:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failover_on_fast_disks_takes_a_few_election_timeouts() {
+    let cluster = Cluster::start(3).await;
+    cluster.cut(1, [2, 3]);
+    let elapsed = cluster.failover().await;
+    assert!(elapsed < Duration::from_secs(5), "{elapsed:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_commits_and_purges_without_losing_its_term_while_flushes_take_two_seconds() {
+    let cluster = Cluster::start(3).await;
+    cluster.slow_down(&[1, 2, 3]);
+    let leader = &cluster.members[0];
+    let before = leader.groups[0].leadership();
+    let body = Bytes::from(vec![7; 4 << 10]);
+    for _ in 0..4 * cluster.setup.storage.purge_budget_bytes / body.len() as u64 {
+        let added = add_with(&leader.groups[0], 2, body.clone());
+        let added = timeout(5 * SLOW_FLUSH, added).await;
+        added.expect("committed").expect("still the leader");
+    }
+    assert!(leader.log.group(GroupId(1)).state().last_purged.is_some());
+    assert_eq!(leader.groups[0].leadership(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connected_majority_replaces_a_leader_that_reaches_only_one_follower() {
+    for (slow, limit_s) in [(&[][..], 10), (&[2, 3, 4], 50)] {
+        let cluster = Cluster::start(5).await;
+        cluster.slow_down(slow);
+        cluster.cut(5, 1..=4);
+        cluster.cut(1, [3, 4]);
+        // In these groups only node 2 has the longest log, so no other can win.
+        for group in cluster.members[0].groups.iter().step_by(2) {
+            let head = 2_u64.to_be_bytes().to_vec();
+            drop(group.submit(head.into(), Vec::new()).await);
+        }
+        let elapsed = cluster.failover().await;
+        assert!(elapsed.as_secs() < limit_s, "{slow:?}: {elapsed:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_index_from_a_later_term_than_the_vote_is_rejected() {
+    let cluster = Cluster::start(3).await;
+    let follower = &cluster.members[1].groups[0];
+    let term = follower.leadership().term;
+    let index = follower.watch_applied().borrow().index;
+    let id = |term, index| Some(wire::LogId { term, index });
+    let data = wire::Data {
+        head: 2_u64.to_be_bytes().to_vec().into(),
+        bodies: Vec::new(),
+    };
+    let append = wire::Append {
+        vote: Some(wire::Vote {
+            term,
+            replica: 1,
+            committed: true,
+        }),
+        prev: id(term, index),
+        entries: vec![wire::Entry {
+            id: id(term, index + 1),
+            payload: Some(wire::entry::Payload::Data(data)),
+        }],
+        // A later leader has committed another entry at this index.
+        leader_commit: id(term + 1, index + 1),
+        ..wire::Append::default()
+    };
+    let response = append_to_node_2(&cluster.setup, append).await;
+    sleep(Duration::from_millis(100)).await;
+    assert_eq!(follower.with_machine(|sum| sum.total), 0);
+    assert!(
+        matches!(&response, Answer::Failure(it) if it.detail.contains("commit index")),
+        "{response:?}"
+    );
+}
+
+async fn append_to_node_2(setup: &Setup, append: wire::Append) -> Answer {
+    let plug = setup.wires.plug(1);
+    let connector = tower::service_fn(move |_| {
+        let connecting = plug.connect(address(2));
+        async { connecting.await.map(TokioIo::new) }
+    });
+    let channel = Endpoint::from_static("http://node-2").connect_with_connector_lazy(connector);
+    let requests = wire::Requests {
+        requests: vec![wire::PeerRequest {
+            sequence: 1,
+            group: 1,
+            target: 2,
+            request: Some(wire::peer_request::Request::Append(append)),
+        }],
+        ..wire::Requests::default()
+    };
+    let mut request = tonic::Request::new(futures_util::stream::iter([requests]));
+    for (name, value) in [
+        ("hikyaku-protocol", 1),
+        ("hikyaku-sender", 1),
+        ("hikyaku-receiver", 2),
+    ] {
+        request.metadata_mut().insert(name, value.into());
+    }
+    let mut client = PeerClient::new(channel);
+    let mut responses = client.append(request).await.expect("opened").into_inner();
+    let mut batch = responses.message().await.expect("read").expect("a batch");
+    batch.answers.remove(0).answer.expect("a response")
+}
