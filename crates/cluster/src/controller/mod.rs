@@ -4,9 +4,11 @@
 //! All of it may be repeated without harm, so a new leader starts over from the replicated state.
 
 mod group_members;
+mod pending_calls;
 pub mod reconciler;
 pub mod redrive_runner;
 pub mod replica_balancer;
+mod transfer_backoff;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +27,7 @@ use crate::metadata::control_plane::ControlPlane;
 use crate::ports::Entropy;
 use crate::router::{CallError, Request, Router};
 use crate::state_machines::MetadataMachine;
+use pending_calls::PendingCalls;
 
 /// How often the duties are checked when nothing has changed.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -34,9 +37,6 @@ const DELIVERIES_AT_ONCE: usize = 16;
 
 /// How many of them may be for one partition.
 const DELIVERIES_PER_PARTITION: usize = 16;
-
-/// How long one delivery may delay the others: a partition without a leader must not hold up the rest.
-const DELIVERY_LIMIT: Duration = Duration::from_secs(1);
 
 /// How long the controller's own commands may be under way, in log time.
 const BUDGET_MS: u64 = 20_000;
@@ -65,6 +65,8 @@ pub struct Controller {
     router: Arc<Router>,
     entropy: Arc<dyn Entropy>,
     new_cluster: NewCluster,
+    deliveries: PendingCalls,
+    emptiness_checks: PendingCalls,
 }
 
 impl Controller {
@@ -82,6 +84,8 @@ impl Controller {
             router,
             entropy,
             new_cluster,
+            deliveries: PendingCalls::default(),
+            emptiness_checks: PendingCalls::default(),
         }
     }
 
@@ -109,6 +113,8 @@ impl Controller {
                 tracing::info!(term = now.term, "became leader of the metadata");
             }
             applied.borrow_and_update();
+            self.deliveries.drop_abandoned();
+            self.emptiness_checks.drop_abandoned();
             let work = async {
                 if serving.is_some() {
                     self.found_cluster().await;
@@ -207,8 +213,10 @@ impl Controller {
             room_bytes: 0,
             consumer: None,
         };
-        let called = tokio::time::timeout(DELIVERY_LIMIT, self.router.call(&request)).await;
-        match called.unwrap_or(Err(CallError::Unavailable { no_effect: false })) {
+        let Some(result) = self.deliveries.advance(&self.router, request).await else {
+            return;
+        };
+        match result {
             // A deleted queue needs no descriptor.
             Ok(_) | Err(CallError::QueueGone) => {
                 let delivered = DescriptorDelivered {
@@ -254,9 +262,9 @@ impl Controller {
             room_bytes: 0,
             consumer: None,
         };
-        let asked = tokio::time::timeout(DELIVERY_LIMIT, self.router.call(&request)).await;
+        let asked = self.emptiness_checks.advance(&self.router, request).await;
         let empty = Reply::Emptiness { empty: true };
-        if asked.is_ok_and(|answer| answer.is_ok_and(|routed| routed.reply == empty)) {
+        if asked == Some(Ok(empty)) {
             let emptied = PartitionEmptied {
                 queue,
                 version,

@@ -19,6 +19,7 @@ use hikyaku_proto::node as wire;
 use tokio::time::Instant;
 
 use crate::clock::millis;
+use crate::controller::transfer_backoff::TransferBackoff;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::dissemination::Dissemination;
 use crate::ports::Entropy;
@@ -54,6 +55,7 @@ impl ReplicaBalancer {
         // Each move runs by itself, so that one that waits delays no other.
         let mut moves_under_way = FuturesUnordered::new();
         let mut groups_under_way = BTreeSet::new();
+        let mut transfers = TransferBackoff::default();
         loop {
             match self.view.control.leads() {
                 Some((term, _)) => {
@@ -62,7 +64,7 @@ impl ReplicaBalancer {
                         Some(_) | None => Instant::now(),
                     };
                     leading = Some((term, since));
-                    self.plan(since).await;
+                    self.plan(since, &mut transfers).await;
                     for (group, replicas) in self.moving() {
                         if groups_under_way.insert(group) {
                             moves_under_way.push(self.advance_move(group, replicas));
@@ -84,13 +86,16 @@ impl ReplicaBalancer {
         }
     }
 
-    async fn plan(&self, since: Instant) {
+    async fn plan(&self, since: Instant, transfers: &mut TransferBackoff) {
         let planned = self.view.control.with_metadata(|metadata| {
-            let seen = self.observed(metadata, since);
+            let mut seen = self.observed(metadata, since);
+            transfers.observe(&seen.leaders);
+            let nodes = seen.silent_ms.keys().copied();
+            seen.failed_to_lead = nodes.filter(|node| !transfers.allows(*node)).collect();
             plan(metadata, &seen, &self.limits)
         });
         for step in planned.unwrap_or_default() {
-            self.execute_step(step).await;
+            self.execute_step(step, transfers).await;
         }
     }
 
@@ -153,11 +158,12 @@ impl ReplicaBalancer {
             reached_ms: reached.collect(),
             leaders: partitions.filter_map(lead).collect(),
             caught_up: BTreeMap::new(),
+            failed_to_lead: BTreeSet::new(),
             short_of_space: short_of_space.collect(),
         }
     }
 
-    async fn execute_step(&self, step: Step) {
+    async fn execute_step(&self, step: Step, transfers: &mut TransferBackoff) {
         match step {
             Step::Move {
                 group,
@@ -181,7 +187,11 @@ impl ReplicaBalancer {
                 let abandon = AbandonMove { group, version };
                 self.execute(Command::AbandonMove(abandon)).await;
             }
-            Step::TransferLeader { group, to_node } => self.transfer(group, to_node).await,
+            Step::TransferLeader { group, to_node } => {
+                if self.transfer(group, to_node).await {
+                    transfers.started(group, to_node);
+                }
+            }
             Step::CompleteDecommission { node } => {
                 tracing::info!(node = format_args!("{node:016x}"), "decommissioned");
                 let state = NodeState::Decommissioned;
@@ -270,7 +280,8 @@ impl ReplicaBalancer {
         reason.is_none()
     }
 
-    async fn transfer(&self, group: GroupKey, node: u64) {
+    /// Returns whether the leader began the transfer.
+    async fn transfer(&self, group: GroupKey, node: u64) -> bool {
         let number = group_number(group);
         let asked = match self.view.leader_of(number) {
             Some(leader) if leader == self.view.node => self.view.transfer_here(number, node).await,
@@ -287,6 +298,7 @@ impl ReplicaBalancer {
         };
         let node = format_args!("{node:016x}");
         tracing::debug!(%group, node, asked, "a leadership transfer was requested");
+        asked
     }
 
     async fn execute(&self, command: Command) {

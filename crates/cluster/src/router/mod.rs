@@ -45,8 +45,9 @@ use unread_receives::{ReceiveGuard, UnreadReceives};
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const LAST_PAUSE: Duration = Duration::from_millis(200);
 
-/// How long one attempt at another node may take beyond a receive's own wait.
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(5);
+/// How long one attempt at another node may take beyond a receive's own wait. It covers several slow flushes; an
+/// attempt ends sooner when the connection falls silent or the leader changes.
+const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 
 /// A command that got no answer, or was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -15,6 +15,7 @@ mod recovery;
 mod rollback;
 mod routers;
 mod settings_sync;
+mod slow_disks;
 mod spread;
 mod storage_quota;
 mod three_nodes;

@@ -91,7 +91,11 @@ impl<'a> View<'a> {
         let better = settled.filter_map(|(group, replicas, leader)| {
             let to = self.successor(*group, replicas, *leader, true)?;
             let gain = self.leads(*leader).checked_sub(self.leads(to))?;
-            (gain >= 2).then_some((Reverse(gain), *group, to))
+            (gain >= 2 && !self.seen.failed_to_lead.contains(&to)).then_some((
+                Reverse(gain),
+                *group,
+                to,
+            ))
         });
         better.min().map(|(_, group, to)| (group, to))
     }

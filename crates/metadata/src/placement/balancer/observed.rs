@@ -19,6 +19,8 @@ pub struct Observed {
     /// The nodes whose replicas have caught up, for groups where that is known. For others the
     /// transfer of leadership checks it.
     pub caught_up: BTreeMap<GroupKey, BTreeSet<u64>>,
+    /// The nodes that have not taken over the last leadership transferred to them. Balancing gives them no more.
+    pub failed_to_lead: BTreeSet<u64>,
     /// The nodes whose disks are short of space.
     pub short_of_space: BTreeSet<u64>,
 }

@@ -1,0 +1,78 @@
+//! Stops the balancer from repeating leadership transfers that fail.
+//!
+//! A node with a much slower disk than the other voters loses the election that a transfer starts, and each attempt
+//! leaves a group without a leader for a second or two.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hikyaku_metadata::GroupKey;
+use tokio::time::Instant;
+
+/// How long a transfer may take: three slow flushes, each queued behind another.
+const OUTCOME_LIMIT: Duration = Duration::from_secs(15);
+
+/// The pause after the first failure. It doubles with each further one, up to the maximum.
+const BACKOFF_MIN: Duration = Duration::from_secs(15);
+const BACKOFF_MAX: Duration = Duration::from_secs(3_600);
+
+/// The last transfer to each node, until it is seen to have succeeded.
+#[derive(Default)]
+pub struct TransferBackoff(BTreeMap<u64, Unconfirmed>);
+
+struct Unconfirmed {
+    group: GroupKey,
+    started: Instant,
+    backoff: Duration,
+}
+
+impl TransferBackoff {
+    /// Records that the leader of `group` began a transfer to `node`.
+    pub fn started(&mut self, group: GroupKey, node: u64) {
+        let previous = self.0.get(&node);
+        let backoff = previous.map_or(BACKOFF_MIN, |it| BACKOFF_MAX.min(2 * it.backoff));
+        let started = Instant::now();
+        self.0.insert(
+            node,
+            Unconfirmed {
+                group,
+                started,
+                backoff,
+            },
+        );
+    }
+
+    /// Forgets the transfers that have succeeded.
+    pub fn observe(&mut self, leaders: &BTreeMap<GroupKey, u64>) {
+        self.0
+            .retain(|node, it| leaders.get(&it.group) != Some(node));
+    }
+
+    /// Whether another leadership may be transferred to `node`.
+    pub fn allows(&self, node: u64) -> bool {
+        let last = self.0.get(&node);
+        last.is_none_or(|it| it.started.elapsed() >= OUTCOME_LIMIT + it.backoff)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn failures_double_the_pause_and_a_success_ends_it() {
+        let group = GroupKey::Metadata;
+        let mut transfers = TransferBackoff::default();
+        for seconds in [30, 45, 75] {
+            transfers.started(group, 2);
+            transfers.observe(&BTreeMap::from([(group, 3)]));
+            tokio::time::advance(Duration::from_secs(seconds - 1)).await;
+            assert!(!transfers.allows(2) && transfers.allows(3));
+            tokio::time::advance(Duration::from_secs(1)).await;
+            assert!(transfers.allows(2));
+        }
+        transfers.started(group, 2);
+        transfers.observe(&BTreeMap::from([(group, 2)]));
+        assert!(transfers.allows(2));
+    }
+}
