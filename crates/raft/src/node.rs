@@ -37,6 +37,7 @@ use crate::transport::identity::Identity;
 use crate::transport::peer_requests::{HandlerSlot, NodeCalls, NodeService};
 use crate::transport::peers::Peers;
 use crate::transport::plain::server::PlainServer;
+use crate::transport::reachability::service::ProbeService;
 use crate::transport::service::PeerService;
 use crate::transport::sessions::Sessions;
 use crate::transport::stats::TransportStats;
@@ -243,7 +244,7 @@ impl RaftNode {
     }
 
     async fn listen(&self, address: String, founding: Arc<dyn FoundingCalls>) -> io::Result<()> {
-        let incoming = self.peers().net().listen(address).await?;
+        let incoming = self.peers().listen(address).await?;
         let request_server = RequestServer {
             directory: self.directory.clone(),
             remembered: self.remembered.clone(),
@@ -270,6 +271,7 @@ impl RaftNode {
         let bytes_max = self.peers().message_bytes_max();
         let peers = PeerService::server(request_server, self.stop.subscribe(), bytes_max);
         let peers = Admission::new(peers, admitted.clone());
+        let probes = Admission::new(ProbeService::server(admitted.clone()), admitted.clone());
         let members = NodeService::server(Arc::clone(&self.handler), bytes_max);
         let members = Admission::new(members, admitted);
         let server = tonic::transport::Server::builder()
@@ -277,6 +279,7 @@ impl RaftNode {
             .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
             .add_service(FoundingService::server(founding))
             .add_service(InterceptedService::new(peers, check.clone()))
+            .add_service(InterceptedService::new(probes, check.clone()))
             .add_service(InterceptedService::new(members, check));
         let mut stop = self.stop.subscribe();
         let server = tokio::spawn(async move {

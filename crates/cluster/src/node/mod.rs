@@ -1,6 +1,7 @@
 //! This process as a member of the cluster: its replicas and the tasks around them.
 
 mod announcement;
+mod connectivity;
 mod first_members;
 mod full_disk;
 mod join_monitor;

@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 
 use super::Node;
 use super::announcement::announce;
+use super::connectivity::maintain_connectivity;
 use super::full_disk::transfer_while_full;
 use super::join_monitor::monitor_joins;
 use super::local_replicas::{LocalReplicas, until};
@@ -166,6 +167,8 @@ impl Node {
         tasks.spawn(until(stopped, async move { keeping.keep().await }));
         tasks.spawn(return_unread(Arc::clone(&router), unread, stop.subscribe()));
         tasks.spawn(Arc::clone(&dissemination).run(stop.subscribe()));
+        let connectivity = maintain_connectivity(Arc::clone(&view));
+        tasks.spawn(until(stop.subscribe(), connectivity));
         let search = AddressSearch {
             node: settings.node,
             peers: parts.peers.clone(),

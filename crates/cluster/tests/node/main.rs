@@ -2,6 +2,7 @@
 
 mod addresses;
 mod catalogues;
+mod connectivity;
 mod entries;
 mod formats;
 mod full_disks;

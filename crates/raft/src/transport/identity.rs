@@ -42,6 +42,13 @@ pub struct Sender {
     pub process: Option<Process>,
 }
 
+impl Sender {
+    /// The id of its process; 0 if it names none.
+    pub fn process_id(&self) -> u64 {
+        self.process.as_ref().map_or(0, |process| process.id)
+    }
+}
+
 /// This node's id, and its cluster's once that is known. Cheap to clone; clones learn together.
 #[derive(Clone, Debug)]
 pub struct Identity {

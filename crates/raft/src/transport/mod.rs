@@ -9,7 +9,8 @@
 //! Before they are a cluster, nodes know each other by address only ([`founding`]). From then on,
 //! every request to a peer starts with a head that names sender and receiver ([`identity`]), and copies
 //! of a node's volume are not taken for the node ([`node_search`]). Every request has a deadline, and a
-//! stream whose peer does not answer probes is closed ([`request_stream`]).
+//! stream whose peer does not answer probes is closed ([`request_stream`]). Connections are routed around broken
+//! links ([`reachability`]).
 
 pub mod admission;
 pub mod certificate;
@@ -26,7 +27,9 @@ pub mod peers;
 pub mod plain;
 pub mod processes;
 pub mod progress;
+pub mod reachability;
 pub mod request_stream;
+pub mod route;
 pub mod send_window;
 pub mod service;
 pub mod sessions;

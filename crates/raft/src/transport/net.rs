@@ -35,6 +35,25 @@ pub trait Net: Send + Sync + 'static {
         &self,
         address: String,
     ) -> BoxFuture<'static, io::Result<BoxStream<'static, io::Result<BoxedStream>>>>;
+
+    /// The first half of [`Net::connect`], without the handshake. A relay passes these bytes on.
+    fn connect_unsecured(&self, address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
+        self.connect(address)
+    }
+
+    /// The second half: the client's handshake with the node at `address`, if this network has one.
+    fn secure_outbound(
+        &self,
+        stream: BoxedStream,
+        _address: String,
+    ) -> BoxFuture<'static, io::Result<BoxedStream>> {
+        Box::pin(async { Ok(stream) })
+    }
+
+    /// The server's handshake on a connection that did not come from [`Net::listen`], if this network has one.
+    fn secure_inbound(&self, stream: BoxedStream) -> BoxFuture<'static, io::Result<BoxedStream>> {
+        Box::pin(async { Ok(stream) })
+    }
 }
 
 trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}

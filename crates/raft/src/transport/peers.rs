@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_storage::DiskSpace;
 use hyper_util::rt::TokioIo;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
 use tonic::codegen::http::Uri;
 use tonic::metadata::MetadataMap;
@@ -28,6 +28,7 @@ use super::plain::{self, OpenError};
 use super::processes::Processes;
 use super::progress::Progress;
 use super::request_stream::{RequestStream, StreamSettings};
+use super::route::PeerRoute;
 use super::stats::{StreamCounters, StreamStats};
 use crate::config::MESSAGE_BYTES_MAX;
 
@@ -45,6 +46,9 @@ const LARGE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Larger batches save no work, and delay what is queued behind them.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
+/// Connections that a node relays for others. Each takes two file descriptors.
+const RELAYED_MAX: usize = 256;
+
 /// The other nodes of the cluster. Cheap to clone; clones share what they know.
 #[derive(Clone)]
 pub struct Peers(Arc<Shared>);
@@ -55,6 +59,8 @@ struct Shared {
     known: Mutex<BTreeMap<u64, Peer>>,
     processes: Mutex<Processes>,
     forwarded: StreamCounters,
+    relay_permits: Arc<Semaphore>,
+    listener: OnceLock<mpsc::Sender<BoxedStream>>,
     message_bytes_max: AtomicUsize,
 }
 
@@ -108,6 +114,7 @@ struct Peer {
     address: String,
     /// Its address in the metadata, which do not know yet when it has moved.
     told: String,
+    route: Arc<PeerRoute>,
     /// The name in its certificate, once that is known.
     certificate_name: Option<String>,
     /// When the stream of votes and heartbeats to it was opened last.
@@ -145,6 +152,8 @@ impl Peers {
             known: Mutex::default(),
             processes: Mutex::default(),
             forwarded: StreamCounters::default(),
+            relay_permits: Arc::new(Semaphore::new(RELAYED_MAX)),
+            listener: OnceLock::new(),
             message_bytes_max: AtomicUsize::new(MESSAGE_BYTES_MAX),
         }));
         for (node, address) in addresses {
@@ -186,6 +195,7 @@ impl Peers {
             None => {
                 let peer = Peer {
                     told: address.clone(),
+                    route: Arc::default(),
                     address,
                     certificate_name: None,
                     reached: None,
@@ -269,7 +279,7 @@ impl Peers {
     }
 
     /// Completes when `node` is removed; at once when it is not known.
-    fn removal(&self, node: u64) -> impl Future<Output = ()> + Send + use<> {
+    pub(super) fn removal(&self, node: u64) -> impl Future<Output = ()> + Send + use<> {
         let known = self.lock().get(&node).map(|peer| peer.known.subscribe());
         async move {
             if let Some(mut known) = known {
@@ -338,11 +348,7 @@ impl Peers {
                 .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
                 .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
                 .keep_alive_while_idle(true)
-                .connect_with_connector_lazy(self.connector(
-                    node,
-                    peer.address.clone(),
-                    Some(peer.received.clone()),
-                ))
+                .connect_with_connector_lazy(self.connector(node, Some(peer.received.clone())))
         });
         let channel = channel.clone();
         drop(known);
@@ -410,9 +416,9 @@ impl Peers {
         let mut head = MetadataMap::new();
         self.identity().write_head(node, &mut head);
         let opening = async {
-            let connecting = self.0.net.connect(address.clone());
+            let connecting = self.dial(node, false);
             let stream = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
-            let stream = self.checked(stream.map_err(io::Error::from)??, node)?;
+            let stream = stream.map_err(io::Error::from)??;
             plain::open(stream, &head, self.message_bytes_max()).await
         };
         match opening.await {
@@ -435,7 +441,7 @@ impl Peers {
     }
 
     /// A new connection, if its far end has the certificate of `node`.
-    fn checked(&self, stream: BoxedStream, node: u64) -> io::Result<BoxedStream> {
+    pub(super) fn checked(&self, stream: BoxedStream, node: u64) -> io::Result<BoxedStream> {
         let checked = self.check_certificate(stream.certificate(), node);
         checked.map_err(|error| io::Error::new(io::ErrorKind::PermissionDenied, error))?;
         Ok(stream)
@@ -445,7 +451,7 @@ impl Peers {
     pub(crate) async fn connect(&self, node: u64) -> Result<PeerChannel, ConnectError> {
         let address = self.lock().get(&node).map(|peer| peer.address.clone());
         let address = address.ok_or(ConnectError::Unknown(node))?;
-        let connector = self.connector(node, address.clone(), None);
+        let connector = self.connector(node, None);
         match endpoint().connect_with_connector(connector).await {
             Ok(channel) => Ok(self.with_head(node, channel)),
             Err(error) => Err(ConnectError::Failed {
@@ -463,7 +469,6 @@ impl Peers {
     fn connector(
         &self,
         node: u64,
-        address: String,
         progress: Option<Progress>,
     ) -> impl tower::Service<
         Uri,
@@ -472,25 +477,39 @@ impl Peers {
         Future = Connecting,
     > + Send
     + 'static {
-        let net = Arc::clone(&self.0.net);
         // The channel that holds this is itself held by the peers.
         let peers = self.downgrade();
         tower::service_fn(move |_: Uri| -> Connecting {
-            let connecting = net.connect(address.clone());
             let (peers, progress) = (peers.clone(), progress.clone());
             Box::pin(async move {
-                let stream = connecting.await?.recording(progress);
                 let gone = || io::Error::from(io::ErrorKind::NotConnected);
                 let peers = peers.upgrade().ok_or_else(gone)?;
-                peers.checked(stream, node).map(TokioIo::new)
+                let stream = peers.dial(node, true).await?;
+                Ok(TokioIo::new(stream.recording(progress)))
             })
         })
     }
 
-    fn with_head(&self, receiver: u64, channel: Channel) -> PeerChannel {
+    pub(super) fn with_head(&self, receiver: u64, channel: Channel) -> PeerChannel {
         let identity = self.0.identity.clone();
         let head_writer = HeadWriter { identity, receiver };
         InterceptedService::new(channel, head_writer)
+    }
+
+    /// The route to `node`; fails if it is not a known peer.
+    pub(super) fn route(&self, node: u64) -> io::Result<Arc<PeerRoute>> {
+        let route = self.lock().get(&node).map(|peer| Arc::clone(&peer.route));
+        route.ok_or_else(|| io::Error::other(ConnectError::Unknown(node)))
+    }
+
+    /// One permit for each connection that may be relayed.
+    pub(super) fn relay_permits(&self) -> Arc<Semaphore> {
+        Arc::clone(&self.0.relay_permits)
+    }
+
+    /// Where reverse connections go, once this node listens.
+    pub(super) fn listener(&self) -> &OnceLock<mpsc::Sender<BoxedStream>> {
+        &self.0.listener
     }
 
     /// What is known of the processes of other nodes.

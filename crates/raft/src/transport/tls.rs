@@ -140,7 +140,11 @@ impl SecureNet {
 }
 
 impl Handshakes {
-    async fn connect(self, stream: BoxedStream, host: &str) -> io::Result<BoxedStream> {
+    async fn connect(self, stream: BoxedStream, address: String) -> io::Result<BoxedStream> {
+        let host = certificate_name(&address).ok_or_else(|| {
+            let text = format!("{address:?} has no port");
+            io::Error::new(io::ErrorKind::InvalidInput, text)
+        })?;
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let client = Arc::clone(&self.credentials.borrow().client);
         let stream = limited(TlsConnector::from(client).connect(name, stream)).await?;
@@ -184,13 +188,23 @@ impl Net for SecureNet {
     fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
         let handshakes = self.handshakes.clone();
         let connecting = self.inner.connect(address.clone());
-        Box::pin(async move {
-            let host = certificate_name(&address).ok_or_else(|| {
-                let text = format!("{address:?} has no port");
-                io::Error::new(io::ErrorKind::InvalidInput, text)
-            })?;
-            handshakes.connect(connecting.await?, host).await
-        })
+        Box::pin(async move { handshakes.connect(connecting.await?, address).await })
+    }
+
+    fn connect_unsecured(&self, address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
+        self.inner.connect(address)
+    }
+
+    fn secure_outbound(
+        &self,
+        stream: BoxedStream,
+        address: String,
+    ) -> BoxFuture<'static, io::Result<BoxedStream>> {
+        Box::pin(self.handshakes.clone().connect(stream, address))
+    }
+
+    fn secure_inbound(&self, stream: BoxedStream) -> BoxFuture<'static, io::Result<BoxedStream>> {
+        Box::pin(self.handshakes.clone().accept(stream))
     }
 
     fn listen(

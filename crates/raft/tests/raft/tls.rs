@@ -1,10 +1,13 @@
 //! Nodes with certificates of one cluster, and nodes without.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_raft::{Credentials, CredentialsError, Net, SecureNet};
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use hikyaku_raft::{BoxedStream, Credentials, CredentialsError, Net, SecureNet};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 use rustls::RootCertStore;
 use rustls::crypto::ring;
@@ -239,4 +242,69 @@ fn a_cluster_name_that_no_certificate_can_carry_is_refused() {
     assert!(
         matches!(refused, Some(CredentialsError::ClusterName(name)) if name == "orders of spring")
     );
+}
+
+/// Rejects connections to some nodes.
+struct Firewall(Arc<dyn Net>, &'static [u64]);
+
+impl Net for Firewall {
+    fn connect(&self, to: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
+        if self.1.iter().any(|node| crate::wires::address(*node) == to) {
+            return Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) });
+        }
+        self.0.connect(to)
+    }
+
+    fn listen(
+        &self,
+        address: String,
+    ) -> BoxFuture<'static, io::Result<BoxStream<'static, io::Result<BoxedStream>>>> {
+        self.0.listen(address)
+    }
+}
+
+/// Node 3 accepts no connections and reaches only node 2, so node 1 needs a relay and a reverse connection.
+#[tokio::test(start_paused = true)]
+async fn certificates_are_checked_end_to_end_through_tunnels() {
+    let authority = Authority::new();
+    let secure =
+        secured(move |node| credentials(&[&authority], authority.node(node))).expect("secured");
+    let setup = Setup {
+        secured: Some(Arc::new(move |node, plug| {
+            secure(
+                node,
+                Arc::new(Firewall(plug, if node == 3 { &[1] } else { &[3] })),
+            )
+        })),
+        ..Setup::default()
+    };
+    let members = setup.found(&disks()).await;
+    for member in &members {
+        let peers = member.node.peers().clone();
+        (1..=3).for_each(|node| peers.pin(node, &format!("node-{node}")));
+        tokio::spawn(async move { peers.maintain_routes().await });
+    }
+    let (first, third) = (members[0].node.peers(), members[2].node.peers());
+    until("tunnels", || {
+        first.relayed_nodes() == [3] && third.reverse_connected_nodes() == [2]
+    })
+    .await;
+    let leader = leader_of(&members, 0).await;
+    add(&members[leader].groups[0], 5).await.expect("applied");
+    until("node 3 has it", || {
+        members[2].groups[0].with_machine(|sum| sum.total) == 5
+    })
+    .await;
+
+    let request = || first.submit(3, Default::default(), Duration::from_secs(1));
+    request().await.expect("relayed");
+    // The relay's certificate counts for neither end.
+    first.pin(3, "node-2");
+    request().await.expect_err("not the target's certificate");
+    first.pin(3, "node-3");
+    request().await.expect("relayed again");
+    third.pin(1, "node-2");
+    let barrier = first.barrier(3, Default::default(), Duration::from_secs(1));
+    let error = barrier.await.expect_err("not the sender's certificate");
+    assert!(error.to_string().contains("certificate"), "{error}");
 }

@@ -28,6 +28,9 @@ use super::net::BoxedStream;
 /// The first bytes of either side. HTTP/2 begins with others, so that each side recognizes it by the first one.
 const GREETING: [u8; 8] = *b"HIKYAKU1";
 
+/// The largest opening, which is read before its sender is known.
+const OPENING_BYTES_MAX: usize = 16 << 10;
+
 /// Why a connection did not become a plain stream.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -37,12 +40,12 @@ pub enum OpenError {
     Refused(String),
 }
 
-/// Opens a stream with the head of a request. `None` when the peer knows HTTP/2 alone.
-pub async fn open(
+/// Exchanges the greeting and the opening. `None` when the peer knows only HTTP/2.
+async fn handshake(
     mut stream: BoxedStream,
     head: &MetadataMap,
     message_bytes_max: usize,
-) -> Result<Option<PeerStream>, OpenError> {
+) -> Result<Option<Framed<BoxedStream, FrameCodec<wire::StreamOpened>>>, OpenError> {
     stream.write_all(&GREETING).await?;
     stream.flush().await?;
     let mut greeting = [0; GREETING.len()];
@@ -60,6 +63,35 @@ pub async fn open(
     if !refusal.is_empty() {
         return Err(OpenError::Refused(refusal));
     }
+    Ok(Some(stream))
+}
+
+/// Opens the tunnel that `head` asks for.
+pub async fn open_tunnel(
+    stream: BoxedStream,
+    head: &MetadataMap,
+) -> Result<BoxedStream, OpenError> {
+    let stream = handshake(stream, head, OPENING_BYTES_MAX).await?;
+    let unsupported = || io::Error::from(io::ErrorKind::Unsupported);
+    Ok(into_tunnel(stream.ok_or_else(unsupported)?))
+}
+
+/// The bytes after the opening. The certificate of the tunnel's far end is not passed on: it proves nothing about them.
+fn into_tunnel<Codec>(stream: Framed<BoxedStream, Codec>) -> BoxedStream {
+    let mut parts = stream.into_parts();
+    parts.io.put_back(&parts.read_buf);
+    BoxedStream::new(parts.io)
+}
+
+/// Opens a stream with the head of a request. `None` when the peer knows only HTTP/2.
+pub async fn open(
+    stream: BoxedStream,
+    head: &MetadataMap,
+    message_bytes_max: usize,
+) -> Result<Option<PeerStream>, OpenError> {
+    let Some(stream) = handshake(stream, head, message_bytes_max).await? else {
+        return Ok(None);
+    };
     let stream = stream
         .map_codec(|_| FrameCodec::<wire::Answers>::up_to(message_bytes_max).reporting_progress());
     let (outbound, inbound) = stream.split::<wire::Requests>();

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
-use futures_util::{SinkExt, StreamExt, TryStreamExt};
+use futures_util::{FutureExt, SinkExt, StreamExt, TryStreamExt};
 use hikyaku_proto::node as wire;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
@@ -18,17 +18,15 @@ use tonic::transport::server::Connected;
 use tonic::{Request, Status};
 
 use super::frames::FrameCodec;
-use super::{GREETING, lost};
+use super::{GREETING, OPENING_BYTES_MAX, into_tunnel, lost};
 use crate::transport::admission::check_process;
 use crate::transport::net::BoxedStream;
 use crate::transport::peers::Peers;
+use crate::transport::reachability::tunnel::Tunnel;
 use crate::transport::request_stream::IDLE_PROBE_INTERVAL;
 
 /// How long a new connection may take to say what it is.
 const OPENING_LIMIT: Duration = Duration::from_secs(10);
-
-/// The largest opening, which is read before its sender is known.
-const OPENING_BYTES_MAX: usize = 16 << 10;
 
 /// A stream without a message for so long is closed: its other end lost its power.
 const SILENCE_LIMIT: Duration = IDLE_PROBE_INTERVAL.saturating_mul(6);
@@ -81,11 +79,12 @@ impl PlainServer {
         connections.boxed()
     }
 
-    /// Serves a plain stream until it ends; gives back a connection on which HTTP/2 is spoken.
+    /// Serves a plain stream or a tunnel until it ends; gives back a connection on which HTTP/2 is spoken.
     async fn serve(mut self, stream: BoxedStream) -> Option<BoxedStream> {
         let begun = tokio::time::timeout(OPENING_LIMIT, self.begin(stream)).await;
-        let stream = match begun {
-            Ok(Ok(Begun::Plain(stream))) => stream,
+        let answering = match begun {
+            Ok(Ok(Begun::Plain(stream))) => answer(stream, &*self.answers).left_future(),
+            Ok(Ok(Begun::Tunnel(tunnel, stream))) => tunnel.serve(stream).right_future(),
             Ok(Ok(Begun::Http(stream))) => return Some(stream),
             Ok(Err(error)) => {
                 tracing::debug!(%error, "a peer's connection ended before its stream was open");
@@ -93,7 +92,6 @@ impl PlainServer {
             }
             Err(_) => return None,
         };
-        let answering = answer(stream, &*self.answers);
         tokio::select! {
             () = answering => {}
             // An error means that the node is gone, which is a stop as well.
@@ -122,14 +120,15 @@ impl PlainServer {
         request.extensions_mut().insert(far_end);
         let admitted = async {
             let request = self.peers.admit(request)?;
-            check_process(&self.peers, request.extensions()).await
+            check_process(&self.peers, request.extensions()).await?;
+            Tunnel::accept(&self.peers, &request).await
         };
-        let refusal = admitted.await.err();
+        let admitted = admitted.await;
+        let refusal = admitted.as_ref().err();
         let refusal = refusal.map_or_else(String::new, |status| status.message().to_owned());
-        let refused = !refusal.is_empty();
         stream.send(wire::StreamOpened { refusal }).await?;
-        if refused {
-            return Err(io::ErrorKind::PermissionDenied.into());
+        if let Some(tunnel) = admitted.map_err(|_| io::ErrorKind::PermissionDenied)? {
+            return Ok(Begun::Tunnel(tunnel, into_tunnel(stream)));
         }
         let stream = stream
             .map_codec(|_| FrameCodec::up_to(self.peers.message_bytes_max()).reporting_progress());
@@ -141,6 +140,7 @@ type RequestFrames = Framed<BoxedStream, FrameCodec<wire::Requests>>;
 
 enum Begun {
     Plain(RequestFrames),
+    Tunnel(Tunnel, BoxedStream),
     Http(BoxedStream),
 }
 
