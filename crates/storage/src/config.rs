@@ -55,6 +55,9 @@ pub struct LogConfig {
     /// Size of a segment of a small log, in bytes; with the log segments grow up to `segment_bytes`. One is
     /// larger where an entry needs it. No less than `segment_bytes`: all have one size.
     pub first_segment_bytes: u64,
+    /// Lowers both segment sizes on a small volume, in bytes, so that the spares leave it to messages. It is
+    /// rounded up to whole pages and to [`FIRST_SEGMENT_MIN`].
+    pub segment_cap_bytes: Option<u64>,
     /// The largest entry (head and bodies, encoded), in bytes. A larger one is refused.
     pub max_entry_bytes: u64,
     /// At most so many bytes are written before one fdatasync (one operation always fits).
@@ -95,6 +98,7 @@ impl Default for LogConfig {
         LogConfig {
             segment_bytes: 64 << 20,
             first_segment_bytes: 64 << 20,
+            segment_cap_bytes: None,
             max_entry_bytes: 16 << 20,
             max_batch_bytes: 8 << 20,
             purge_budget_bytes: 1 << 30,

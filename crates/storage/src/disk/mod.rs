@@ -7,6 +7,7 @@
 //! What is durable: file content after `sync_data`; names (created, renamed, removed) after
 //! `sync_dir` of their directory. Nothing else.
 
+mod descriptors;
 pub(crate) mod fault;
 pub(crate) mod real;
 pub(crate) mod sim;
@@ -60,6 +61,10 @@ pub trait DiskFile: Send + Sync {
     fn truncate(&self, len: u64) -> io::Result<()>;
     /// The length in bytes.
     fn len(&self) -> io::Result<u64>;
+    /// Whether overwriting the file needs free space, so that it is useless as a reserve.
+    fn is_copy_on_write(&self) -> io::Result<bool> {
+        Ok(false)
+    }
     /// Whether the file holds nothing.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)

@@ -2,18 +2,23 @@
 //!
 //! An exclusive lock on the file `lock` keeps two processes from sharing the directory.
 
+use super::descriptors::{Access, Descriptors, FileId};
 use super::{Disk, DiskFile};
-use rustix::fs::{FallocateFlags, FlockOperation};
+use rustix::fs::{FallocateFlags, FlockOperation, IFlags, fstatfs, ioctl_getflags, ioctl_setflags};
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// The `f_type` that `statfs` reports for btrfs.
+const BTRFS_MAGIC: u32 = 0x9123_683e;
+
 /// A directory of the operating system, locked for this process.
 #[derive(Debug)]
 pub struct RealDisk {
     root: PathBuf,
+    descriptors: Arc<Descriptors>,
     _lock: File,
 }
 
@@ -37,7 +42,17 @@ impl RealDisk {
                 ),
             )
         })?;
-        Ok(RealDisk { root, _lock: lock })
+        Ok(RealDisk {
+            descriptors: Arc::new(Descriptors::new(root.clone())),
+            root,
+            _lock: lock,
+        })
+    }
+
+    fn open_file(&self, path: &str, options: &mut OpenOptions) -> io::Result<Arc<dyn DiskFile>> {
+        let id = self.descriptors.open(path, options)?;
+        let descriptors = Arc::clone(&self.descriptors);
+        Ok(Arc::new(RealFile { descriptors, id }))
     }
 
     fn at(&self, path: &str) -> PathBuf {
@@ -54,29 +69,19 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, path: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let file = OpenOptions::new()
-            .create(true)
-            .truncate(true)
-            .read(true)
-            .write(true)
-            .open(self.at(path))?;
-        Ok(Arc::new(RealFile { file }))
+        self.open_file(path, OpenOptions::new().create(true).truncate(true))
     }
 
     fn open(&self, path: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(self.at(path))?;
-        Ok(Arc::new(RealFile { file }))
+        self.open_file(path, &mut OpenOptions::new())
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        std::fs::rename(self.at(from), self.at(to))
+        self.descriptors.rename(from, to)
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        std::fs::remove_file(self.at(path))
+        self.descriptors.remove(path)
     }
 
     fn remove_dir(&self, path: &str) -> io::Result<()> {
@@ -113,37 +118,68 @@ impl Disk for RealDisk {
 }
 
 struct RealFile {
-    file: File,
+    descriptors: Arc<Descriptors>,
+    id: FileId,
+}
+
+impl RealFile {
+    fn file(&self, access: Access) -> io::Result<Arc<File>> {
+        self.descriptors.get(self.id, access)
+    }
+}
+
+impl Drop for RealFile {
+    fn drop(&mut self) {
+        self.descriptors.close(self.id);
+    }
 }
 
 impl DiskFile for RealFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.file.read_at(buffer, offset)
+        self.file(Access::Read)?.read_at(buffer, offset)
     }
 
     fn write_vectored_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
-        Ok(rustix::io::pwritev(&self.file, slices, offset)?)
+        Ok(rustix::io::pwritev(
+            self.file(Access::Write)?,
+            slices,
+            offset,
+        )?)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
+        self.file(Access::Write)?.sync_data()
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len) {
+        let file = self.file(Access::Write)?;
+        // On btrfs, preallocation covers only the first write of each block unless the file is NOCOW. The flag
+        // can be set only while the file is empty.
+        if self.is_copy_on_write()?
+            && let Err(error) = ioctl_setflags(&file, IFlags::NOCOW)
+        {
+            tracing::warn!(%error, "failed to disable copy-on-write: a full disk may block receives and deletes");
+        }
+        match rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, len) {
             // Some file systems cannot preallocate; a long sparse file still works.
-            Err(rustix::io::Errno::OPNOTSUPP) if self.len()? < len => self.file.set_len(len),
+            Err(rustix::io::Errno::OPNOTSUPP) if self.len()? < len => file.set_len(len),
             Err(rustix::io::Errno::OPNOTSUPP) => Ok(()),
             other => Ok(other?),
         }
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        self.file(Access::Write)?.set_len(len)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.file(Access::Read)?.metadata()?.len())
+    }
+
+    fn is_copy_on_write(&self) -> io::Result<bool> {
+        let file = self.file(Access::Read)?;
+        let is_btrfs = fstatfs(&file).is_ok_and(|it| it.f_type as u32 == BTRFS_MAGIC);
+        Ok(is_btrfs && !ioctl_getflags(&file).is_ok_and(|it| it.contains(IFlags::NOCOW)))
     }
 }
 

@@ -39,13 +39,20 @@ pub(crate) struct Needs {
     pub(crate) segment_bytes: u64,
     /// Free beside it, for new messages to be taken.
     pub(crate) min_free_bytes: u64,
+    /// The most that deleting all messages could free.
+    pub(crate) reclaimable_bytes: u64,
 }
 
 impl Needs {
     /// How much has to be free for new messages. A disk that was short needs a segment more, so that
-    /// the answer does not change with every segment.
+    /// the answer does not change with every segment, unless the log has no segment left to free.
     pub(crate) fn for_messages(self, was_short: bool) -> u64 {
-        let more = if was_short { self.segment_bytes } else { 0 };
+        let can_free_more = self.reclaimable_bytes >= self.segment_bytes;
+        let more = if was_short && can_free_more {
+            self.segment_bytes
+        } else {
+            0
+        };
         let needed = self.segment_bytes.saturating_add(self.min_free_bytes);
         needed.saturating_add(more)
     }
@@ -70,6 +77,7 @@ mod tests {
     const NEEDS: Needs = Needs {
         segment_bytes: 10,
         min_free_bytes: 100,
+        reclaimable_bytes: 50,
     };
 
     #[test]

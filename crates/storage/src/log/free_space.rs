@@ -52,7 +52,9 @@ impl Shared {
     }
 
     fn needs(&self) -> Needs {
+        let state = self.state();
         Needs {
+            reclaimable_bytes: state.log_bytes() - state.active.bytes,
             segment_bytes: self.files.usual_bytes(),
             min_free_bytes: self.config.min_free_bytes,
         }

@@ -460,7 +460,8 @@ fn drain(shared: &Shared) -> io::Result<()> {
             file,
         };
         let wanted = shared.config.reserve_segments + EXTRA_SPARES;
-        if shared.files.suits(spare.bytes) && shared.files.spare_count() < wanted {
+        let is_reusable = shared.files.suits(spare.bytes) && !spare.file.is_copy_on_write()?;
+        if is_reusable && shared.files.spare_count() < wanted {
             shared.files.give(spare);
         } else {
             shared.files.discard(spare)?;
@@ -487,6 +488,13 @@ fn refill(shared: &Shared) -> io::Result<()> {
     }
     for replaced in files.take_unsuitable() {
         files.discard(replaced)?;
+    }
+    if !shared.has_room() {
+        // Extra spares may hold the very space that sends are waiting for.
+        for surplus in files.take_surplus(shared.config.reserve_segments + 1) {
+            files.discard(surplus)?;
+            shared.disk().sync_dir(LOG_DIR)?;
+        }
     }
     Ok(())
 }

@@ -6,7 +6,7 @@
 //! A segment is as large as its file. New ones grow with the log, from the first size to the largest that
 //! is configured, so that a small log is small on the disk.
 
-use crate::config::LogConfig;
+use crate::config::{FIRST_SEGMENT_MIN, LogConfig};
 use crate::disk::{Disk, DiskFile, is_full, write_at};
 use crate::segment::record::Tag;
 use crate::segment::{Heat, LOG_DIR, footer_path, segment_path, spare_path};
@@ -64,10 +64,14 @@ pub(crate) struct Files {
 
 impl Files {
     pub(crate) fn new(disk: Arc<dyn Disk>, config: &LogConfig) -> Files {
-        let first = config.first_segment_bytes.min(config.segment_bytes);
+        let cap = config
+            .segment_cap_bytes
+            .map_or(u64::MAX, |cap| cap.max(FIRST_SEGMENT_MIN));
+        let largest = config.segment_bytes.min(cap).next_multiple_of(PAGE);
+        let first = config.first_segment_bytes.min(largest);
         Files {
             disk,
-            sizes: first..=config.segment_bytes,
+            sizes: first..=largest,
             usual: AtomicU64::new(first),
             spares: Mutex::default(),
             next_spare: AtomicU64::new(1),
@@ -144,6 +148,14 @@ impl Files {
             .partition(|spare| self.suits(spare.bytes));
         *spares = keep;
         others
+    }
+
+    /// Takes out all spares but the `keep` smallest.
+    pub(crate) fn take_surplus(&self, keep: usize) -> Vec<Spare> {
+        let mut spares = self.lock();
+        spares.sort_by_key(|spare| spare.bytes);
+        let keep = keep.min(spares.len());
+        spares.split_off(keep)
     }
 
     /// The tag of a new segment. The salt only has to differ from what the file held before.

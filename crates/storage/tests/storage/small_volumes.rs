@@ -1,0 +1,58 @@
+//! Volumes that hold only a few segments. A KiB here stands for a MiB of the defaults.
+
+use crate::common::{GROUP, Sim, checkpoint, entry, id};
+use hikyaku_storage::{LogConfig, SimDisk};
+
+fn scaled_defaults() -> LogConfig {
+    LogConfig {
+        min_free_bytes: 256 << 10,
+        reserve_segments: LogConfig::default().reserve_segments,
+        reclaim_interval_ms: 3_600_000,
+        ..LogConfig::small()
+    }
+}
+
+fn volume(kibibytes: u64, config: LogConfig) -> Sim {
+    let disk = SimDisk::new(1);
+    disk.set_capacity(Some(kibibytes << 10));
+    let sim = Sim::open(disk, config);
+    sim.log.reclaim();
+    sim
+}
+
+/// Appends entries of about 4 KiB until sends are rejected, and returns the next index.
+fn fill(sim: &Sim, mut index: u64) -> u64 {
+    while sim.log.has_room() {
+        assert!(sim.append(GROUP, vec![entry(1, index, &[3_800])]));
+        sim.log.reclaim();
+        index += 1;
+    }
+    index
+}
+
+#[test]
+fn a_drained_volume_accepts_sends_without_a_restart() {
+    for kibibytes in (650..900).step_by(25) {
+        let sim = volume(kibibytes, scaled_defaults());
+        let mut next = 0;
+        for round in 0..3 {
+            next = fill(&sim, next);
+            let last = id(1, next - 1);
+            sim.group().write_checkpoint(checkpoint(last, &[])).unwrap();
+            assert!(sim.purge(GROUP, last));
+            sim.log.reclaim();
+            assert!(sim.log.has_room(), "{kibibytes} KiB, round {round}");
+        }
+    }
+}
+
+#[test]
+fn capped_segments_leave_most_of_a_volume_to_messages() {
+    let config = LogConfig {
+        segment_cap_bytes: Some(16 << 10),
+        min_free_bytes: 87 << 10,
+        ..scaled_defaults()
+    };
+    let entries = fill(&volume(700, config), 0);
+    assert!(entries * 4 > 350, "{entries}");
+}
