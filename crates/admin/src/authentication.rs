@@ -3,6 +3,7 @@
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+use crate::connection_slots::mark_authenticated;
 use crate::token::Token;
 
 /// The header with the token: `authorization: Bearer TOKEN`.
@@ -52,6 +53,7 @@ impl Interceptor for Authenticator {
         let head = request.metadata().get(HEADER);
         // A value that is not ASCII text is no token.
         if self.accepts(head.and_then(|head| head.to_str().ok())) {
+            mark_authenticated(request.extensions());
             return Ok(request);
         }
         tracing::warn!("a request without the operator's token was refused");

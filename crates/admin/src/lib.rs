@@ -15,6 +15,7 @@
 //! The commands that operators type are in the crate `cli`. This crate has no state.
 
 mod authentication;
+mod connection_slots;
 mod console;
 mod metrics_endpoint;
 mod metrics_pages;

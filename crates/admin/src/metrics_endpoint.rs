@@ -15,6 +15,7 @@ use tonic::codegen::http::{Method, Request, Response, StatusCode};
 use tonic::server::NamedService;
 
 use crate::authentication::Authenticator;
+use crate::connection_slots::mark_authenticated;
 use crate::console::guards::check_host;
 use crate::metrics_pages::{self, Filter};
 use crate::service::StartupState;
@@ -54,6 +55,7 @@ impl MetricsEndpoint {
         if !self.authenticator.accepts(token) && !for_metrics.is_some_and(|it| it.accepts(token)) {
             return (StatusCode::UNAUTHORIZED, "a token is wanted\n".to_owned());
         }
+        mark_authenticated(&head.extensions);
         if !matches!(head.method, Method::GET | Method::HEAD) {
             let text = "this page is for reading\n".to_owned();
             return (StatusCode::METHOD_NOT_ALLOWED, text);

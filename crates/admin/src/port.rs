@@ -7,27 +7,24 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Fuse, FusedFuture, FutureExt};
 use futures_util::stream::{self, Stream, StreamExt};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsAcceptor;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
 use crate::authentication::Authenticator;
+use crate::connection_slots::{ConnectionSlots, PROBATION_MAX, Slot};
 use crate::console::Console;
 use crate::metrics_endpoint::MetricsEndpoint;
 use crate::service::AdminService;
 use crate::tenant_actions::REQUEST_BYTES_MAX;
 use crate::token::Token;
 use hikyaku_proto::admin::admin_server::AdminServer;
-
-/// Connections at one time; further ones wait to be accepted. Operators are few.
-const CONNECTIONS: usize = 64;
 
 /// Requests at one time on one connection.
 const REQUESTS_PER_CONNECTION: usize = 8;
@@ -150,24 +147,24 @@ fn connections(
     listener: TcpListener,
     tls: Option<Arc<ServerConfig>>,
 ) -> impl Stream<Item = io::Result<Connection>> {
-    let room = Arc::new(Semaphore::new(CONNECTIONS));
-    let accepted = stream::unfold((listener, room), |(listener, room)| async move {
-        let place = Arc::clone(&room).acquire_owned().await;
-        let place = place.expect("the semaphore is never closed");
-        let stream = accept(&listener).await;
-        Some(((stream, place), (listener, room)))
+    let state = (listener, ConnectionSlots::new());
+    let accepted = stream::unfold(state, |(listener, mut slots)| async move {
+        // Lets an evicted connection close before the next one takes a file descriptor.
+        tokio::task::yield_now().await;
+        let (stream, from) = accept(&listener).await;
+        Some(((stream, slots.admit(from.ip())), (listener, slots)))
     });
     let tls = tls.map(TlsAcceptor::from);
     accepted
-        .map(move |(stream, place)| handshake(tls.clone(), stream, place))
-        .buffer_unordered(CONNECTIONS)
+        .map(move |(stream, slot)| admit(tls.clone(), stream, slot))
+        .buffer_unordered(PROBATION_MAX + 1)
         .filter_map(|connection| std::future::ready(connection.map(Ok)))
 }
 
-async fn accept(listener: &TcpListener) -> TcpStream {
+async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => return stream,
+            Ok(accepted) => return accepted,
             Err(error) => {
                 tracing::warn!(%error, "an operator's connection was not accepted");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -176,11 +173,21 @@ async fn accept(listener: &TcpListener) -> TcpStream {
     }
 }
 
-async fn handshake(
-    tls: Option<TlsAcceptor>,
-    stream: TcpStream,
-    place: OwnedSemaphorePermit,
-) -> Option<Connection> {
+/// Makes the handshake, unless the connection is evicted meanwhile.
+async fn admit(tls: Option<TlsAcceptor>, stream: TcpStream, slot: Arc<Slot>) -> Option<Connection> {
+    let mut revoked = Arc::clone(&slot).revoked().boxed().fuse();
+    let bytes = tokio::select! {
+        bytes = handshake(tls, stream) => bytes?,
+        () = &mut revoked => return None,
+    };
+    Some(Connection {
+        bytes,
+        slot,
+        revoked,
+    })
+}
+
+async fn handshake(tls: Option<TlsAcceptor>, stream: TcpStream) -> Option<Box<dyn ByteStream>> {
     let bytes: Box<dyn ByteStream> = match tls {
         None => Box::new(stream),
         Some(tls) => match tokio::time::timeout(HANDSHAKE_LIMIT, tls.accept(stream)).await {
@@ -195,10 +202,7 @@ async fn handshake(
             }
         },
     };
-    Some(Connection {
-        bytes,
-        _place: place,
-    })
+    Some(bytes)
 }
 
 trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -207,7 +211,18 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 /// A connection, which counts towards the limit until it is dropped.
 struct Connection {
     bytes: Box<dyn ByteStream>,
-    _place: OwnedSemaphorePermit,
+    slot: Arc<Slot>,
+    revoked: Fuse<BoxFuture<'static, ()>>,
+}
+
+impl Connection {
+    /// The stream, or an error once the slot is revoked. Revocation wakes the task.
+    fn stream(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut dyn ByteStream>> {
+        if self.revoked.is_terminated() || self.revoked.poll_unpin(cx).is_ready() {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        Ok(Pin::new(&mut *self.bytes))
+    }
 }
 
 impl AsyncRead for Connection {
@@ -216,7 +231,7 @@ impl AsyncRead for Connection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.bytes).poll_read(cx, buf)
+        self.stream(cx)?.poll_read(cx, buf)
     }
 }
 
@@ -226,20 +241,22 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.bytes).poll_write(cx, buf)
+        self.stream(cx)?.poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.bytes).poll_flush(cx)
+        self.stream(cx)?.poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.bytes).poll_shutdown(cx)
+        self.stream(cx)?.poll_shutdown(cx)
     }
 }
 
 impl Connected for Connection {
-    type ConnectInfo = ();
+    type ConnectInfo = Arc<Slot>;
 
-    fn connect_info(&self) {}
+    fn connect_info(&self) -> Arc<Slot> {
+        Arc::clone(&self.slot)
+    }
 }

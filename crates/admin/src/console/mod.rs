@@ -34,6 +34,7 @@ use tonic::codegen::{Body as HttpBody, BoxFuture, Bytes, Service, StdError};
 use tonic::service::Routes;
 
 use crate::authentication::Authenticator;
+use crate::connection_slots::mark_authenticated;
 use crate::service::AdminService;
 
 use answer::{Answer, JSON};
@@ -104,6 +105,7 @@ impl Console {
             if let Err(refused) = guards::check_caller(&head, &self.authenticator) {
                 return refused.into();
             }
+            mark_authenticated(&head.extensions);
             return api::answer(&self.service, path, &head, body).await;
         }
         if !matches!(head.method, Method::GET | Method::HEAD) {

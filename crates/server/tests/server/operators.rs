@@ -116,3 +116,30 @@ async fn the_token_for_metrics_allows_nothing_else() {
     assert_eq!(refused["grpc-status"], "16", "{refused:?}");
     port.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_connections_without_a_token_do_not_block_the_port() {
+    let port = Port::open().await;
+    let trusted = [&port.operators];
+    let connect = || async {
+        let connecting = Client::connect(port.address, &trusted);
+        let connected = tokio::time::timeout(std::time::Duration::from_secs(20), connecting).await;
+        connected.expect("the port accepts connections").unwrap()
+    };
+    let request = || {
+        let request = http::Request::get("/metrics/queues").header("Host", "localhost");
+        let request = request.header("Authorization", format!("Bearer {OPERATORS}"));
+        request.body(String::new()).unwrap()
+    };
+    let mut earlier = connect().await;
+    assert_eq!(earlier.ask(request()).await.0, 200);
+    let mut idle = Vec::new();
+    for _ in 0..100 {
+        let without_handshake = tokio::net::TcpStream::connect(port.address).await.unwrap();
+        idle.push((without_handshake, connect().await));
+    }
+    assert_eq!(connect().await.ask(request()).await.0, 200);
+    assert_eq!(earlier.ask(request()).await.0, 200, "it was not evicted");
+    drop(idle);
+    port.node.stop().await;
+}
