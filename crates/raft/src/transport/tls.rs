@@ -9,6 +9,7 @@
 //!
 //! [`Peers::pin`]: super::peers::Peers::pin
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use rustls::pki_types::{CertificateDer, DnsName, ServerName};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::certificate::{PeerCertificate, certificate_name};
@@ -33,8 +34,9 @@ const HTTP_2: &[u8] = b"h2";
 /// How long a handshake may take.
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(2);
 
-/// Handshakes that peers may be in at one time; further ones wait to be accepted.
-const HANDSHAKES: usize = 64;
+/// Handshakes that peers may be in at one time; a further one evicts the oldest, so that idle connections cannot
+/// block the port.
+const HANDSHAKES: usize = 128;
 
 /// Why credentials cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -214,10 +216,22 @@ impl Net for SecureNet {
         let handshakes = self.handshakes.clone();
         let listening = self.inner.listen(address);
         Box::pin(async move {
+            let mut in_progress = VecDeque::<oneshot::Sender<()>>::new();
             let proven = listening.await?.map(move |stream| {
                 let handshakes = handshakes.clone();
+                in_progress.retain(|slot| !slot.is_closed());
+                if in_progress.len() >= HANDSHAKES {
+                    in_progress.pop_front();
+                }
+                let (slot, evicted) = oneshot::channel();
+                in_progress.push_back(slot);
                 async move {
-                    let proven = handshakes.accept(stream?).await;
+                    let stream = stream?;
+                    let proven = tokio::select! {
+                        biased;
+                        proven = handshakes.accept(stream) => proven,
+                        _ = evicted => Err(io::Error::other("too many TLS handshakes in progress")),
+                    };
                     // A failed handshake concerns one connection, not the port.
                     Ok(proven
                         .inspect_err(
@@ -226,7 +240,7 @@ impl Net for SecureNet {
                         .ok())
                 }
             });
-            let proven = proven.buffer_unordered(HANDSHAKES);
+            let proven = proven.buffer_unordered(HANDSHAKES + 1);
             let proven = proven.filter_map(|result| async move { result.transpose() });
             Ok(proven.boxed())
         })

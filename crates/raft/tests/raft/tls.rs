@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use hikyaku_raft::{BoxedStream, Credentials, CredentialsError, Net, SecureNet};
@@ -307,4 +308,26 @@ async fn certificates_are_checked_end_to_end_through_tunnels() {
     let barrier = first.barrier(3, Default::default(), Duration::from_secs(1));
     let error = barrier.await.expect_err("not the sender's certificate");
     assert!(error.to_string().contains("certificate"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_connections_do_not_block_the_handshake_of_a_peer() {
+    let (authority, wires) = (Authority::new(), crate::wires::Wires::default());
+    let net = |node| {
+        let (_, credentials) = watch::channel(credentials(&[&authority], authority.node(node)));
+        SecureNet::new(wires.plug(node), CLUSTER, credentials).expect("a good name")
+    };
+    let address = crate::wires::address(1);
+    let mut incoming = net(1).listen(address.clone()).await.expect("listens");
+    let accepted = tokio::spawn(async move { incoming.next().await });
+    let mut idle = Vec::new();
+    for _ in 0..500 {
+        let connected = wires.plug(3).connect(address.clone()).await;
+        idle.push(connected.expect("connects"));
+    }
+    let _peer = net(2)
+        .connect(address)
+        .await
+        .expect("the handshake succeeds");
+    assert!(matches!(accepted.await, Ok(Some(Ok(_)))));
 }
