@@ -289,6 +289,11 @@ impl Gateway {
     ) -> Result<AuthenticatedRequest, SqsError> {
         let node = self.node.get().map(|node| &**node);
         let admitted = self.access().check_head(request, client.outer_host, node)?;
+        let (origins, headers) = (&self.config.cors_origins, &request.headers);
+        let is_signed = admitted.is_signed() || cors::has_signature_header(headers);
+        if !is_signed && cors::is_from_foreign_page(origins, headers, client.outer_host) {
+            return Err(cross_site_request());
+        }
         let room = self.bodies.take(body.most_bytes());
         let room = room.ok_or_else(SqsError::throttled)?;
         let phase = body.phase();
@@ -355,6 +360,9 @@ impl Gateway {
             }
         };
         let access = self.access();
+        // A policy that denies a user agent must also see one that is not ASCII.
+        let user_agent = request.headers.get(USER_AGENT);
+        let user_agent = user_agent.map(|it| String::from_utf8_lossy(it.as_bytes()));
         let mut call = Call {
             node,
             access: &access,
@@ -363,7 +371,7 @@ impl Gateway {
             tenant,
             granted: None,
             source: client.source,
-            user_agent: text_header(&request.headers, USER_AGENT.as_str()),
+            user_agent: user_agent.as_deref(),
             access_key: caller.access_key_id(),
             policies: &self.policies,
             limits: &self.config.limits,
@@ -469,6 +477,12 @@ enum Success {
 fn unknown_target(target: &str) -> SqsError {
     let message = format!("The target {target} is none of this service.");
     SqsError::new(ErrorCode::UnknownOperation, message)
+}
+
+fn cross_site_request() -> SqsError {
+    let message =
+        "Unsigned cross-site requests are rejected. Add the origin of the page to cors_origins.";
+    SqsError::new(ErrorCode::AccessDenied, message)
 }
 
 fn body_error(error: BodyError) -> SqsError {

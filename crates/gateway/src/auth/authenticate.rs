@@ -295,6 +295,11 @@ pub(crate) struct CheckedHead {
 }
 
 impl CheckedHead {
+    /// Whether there is a signature to verify.
+    pub(crate) fn is_signed(&self) -> bool {
+        self.claim.is_some()
+    }
+
     /// Verifies the signature with the body, and gives the caller.
     pub(crate) fn verify(self, body: &[u8]) -> Result<Caller, SqsError> {
         let proved = self.claim.as_ref().map_or(Ok(()), |it| it.verify(body));

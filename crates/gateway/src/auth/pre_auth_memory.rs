@@ -16,7 +16,10 @@ const FIRST_BYTES: usize = 8 << 10;
 
 /// The memory for all connections together.
 #[derive(Clone)]
-pub(crate) struct PreAuthMemory(Arc<Semaphore>);
+pub(crate) struct PreAuthMemory {
+    free: Arc<Semaphore>,
+    units: usize,
+}
 
 /// The part of this memory that one connection uses.
 pub(crate) struct MemoryPermit {
@@ -34,7 +37,16 @@ pub(crate) struct OutOfPreAuthMemory;
 impl PreAuthMemory {
     /// Memory of so many bytes.
     pub(crate) fn new(bytes: usize) -> Self {
-        Self(Arc::new(Semaphore::new(bytes / UNIT_BYTES)))
+        let units = bytes / UNIT_BYTES;
+        Self {
+            free: Arc::new(Semaphore::new(units)),
+            units,
+        }
+    }
+
+    /// Whether more than three quarters are in use.
+    pub(crate) fn is_scarce(&self) -> bool {
+        self.free.available_permits() < self.units / 4
     }
 
     /// A permit that holds nothing yet.
@@ -57,7 +69,7 @@ impl MemoryPermit {
             return Ok(());
         }
         let more = u32::try_from(needed - held).map_err(|_| OutOfPreAuthMemory)?;
-        let more = Arc::clone(&self.of.0).try_acquire_many_owned(more);
+        let more = Arc::clone(&self.of.free).try_acquire_many_owned(more);
         let more = more.map_err(|_| OutOfPreAuthMemory)?;
         match &mut self.held {
             Some(held) => held.merge(more),

@@ -15,6 +15,7 @@ use crate::http::client::RequestSource;
 use crate::http::connection::{self, ConnectionEnd, RequestBody, Response};
 use crate::http::connection_limits::CountedConnection;
 use crate::http::listener::{Listener, TcpPort};
+use crate::http::timeouts::Phase;
 use crate::http::tls;
 use crate::metrics::RefusedConnection;
 
@@ -23,6 +24,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The memory that a TLS handshake takes: its state, and buffers for the messages of both sides.
 const HANDSHAKE_BYTES: usize = 8 << 10;
+
+/// How long an unauthenticated connection may be idle while a limit is nearly reached.
+const SHED_AFTER: Duration = Duration::from_secs(1);
 
 /// A request being answered.
 type PendingAnswer<'a> = BoxFuture<'a, Response>;
@@ -92,13 +96,47 @@ impl Gateway {
         self: Arc<Self>,
         io: Io,
         address: IpAddr,
-        _admitted: CountedConnection,
+        admitted: CountedConnection,
+        stop: watch::Receiver<bool>,
+    ) where
+        Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        let phase = Phase::new(&self.pre_auth_memory);
+        tokio::select! {
+            biased;
+            () = self.handshake_and_serve(io, address, &phase, stop) => {}
+            () = self.until_shed(&admitted, &phase) => {
+                tracing::debug!("idle unauthenticated connection closed: a limit is nearly reached");
+            }
+        }
+    }
+
+    /// Completes when a connection has to make room for clients with credentials; never once it is authenticated.
+    async fn until_shed(&self, admitted: &CountedConnection, phase: &Phase) {
+        loop {
+            tokio::time::sleep(SHED_AFTER).await;
+            if phase.is_authenticated() {
+                return std::future::pending().await;
+            }
+            if phase.awaits_request()
+                && (self.pre_auth_memory.is_scarce() || admitted.is_near_limit())
+            {
+                return;
+            }
+        }
+    }
+
+    async fn handshake_and_serve<Io>(
+        &self,
+        io: Io,
+        address: IpAddr,
+        phase: &Phase,
         stop: watch::Receiver<bool>,
     ) where
         Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let Some(tls) = &self.tls else {
-            return self.serve_stream(io, address, stop).await;
+            return self.serve_stream(io, address, phase, stop).await;
         };
         let mut permit = self.pre_auth_memory.permit();
         if permit.count(HANDSHAKE_BYTES).is_err() {
@@ -114,7 +152,7 @@ impl Gateway {
         drop(permit);
         match shaken {
             // Boxed, so that connections without TLS do not take memory for it.
-            Ok(stream) => Box::pin(self.serve_stream(stream, address, stop)).await,
+            Ok(stream) => Box::pin(self.serve_stream(stream, address, phase, stop)).await,
             Err(error) => {
                 self.metrics.count_failed_handshake();
                 tracing::debug!(%error, "no TLS handshake");
@@ -122,8 +160,13 @@ impl Gateway {
         }
     }
 
-    async fn serve_stream<Io>(&self, io: Io, address: IpAddr, stop: watch::Receiver<bool>)
-    where
+    async fn serve_stream<Io>(
+        &self,
+        io: Io,
+        address: IpAddr,
+        phase: &Phase,
+        stop: watch::Receiver<bool>,
+    ) where
         Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let handler = |parts: Parts, body: RequestBody| {
@@ -139,7 +182,7 @@ impl Gateway {
             answer
         };
         let limits = &self.config.limits;
-        let served = connection::serve(io, handler, limits, &self.pre_auth_memory, stop.clone());
+        let served = connection::serve(io, handler, limits, phase, stop.clone());
         match served.await {
             ConnectionEnd::OutOfPreAuthMemory => self.count_out_of_pre_auth_memory(),
             ConnectionEnd::Closed => {}

@@ -45,7 +45,7 @@ impl<'r> Client<'r> {
         }
         let mut hops = 0;
         for hop in list(headers, "x-forwarded-for").iter().rev() {
-            let Some(client) = address_of(hop) else {
+            let Some(client) = ascii(hop).and_then(address_of) else {
                 break;
             };
             address = client;
@@ -62,23 +62,26 @@ impl<'r> Client<'r> {
             values.get(place).copied().filter(|value| !value.is_empty())
         };
         let encrypted = match outermost("x-forwarded-proto") {
-            Some(scheme) => scheme.eq_ignore_ascii_case("https"),
+            Some(scheme) => scheme.eq_ignore_ascii_case(b"https"),
             None => direct.encrypted,
         };
         Self {
             source: RequestSource { address, encrypted },
-            outer_host: outermost("x-forwarded-host"),
+            outer_host: outermost("x-forwarded-host").and_then(ascii),
         }
     }
 }
 
-/// The values of a header that holds a list, in order, from all of its lines.
-fn list<'r>(headers: &'r HeaderMap, name: &str) -> Vec<&'r str> {
+/// The values of a header that holds a list, in order, from all of its lines. They are split as bytes, so that
+/// nothing a client writes can hide what a proxy appends to the same line.
+fn list<'r>(headers: &'r HeaderMap, name: &str) -> Vec<&'r [u8]> {
     let lines = headers.get_all(name).iter();
-    let texts = lines.filter_map(|line| line.to_str().ok());
-    texts
-        .flat_map(|text| text.split(',').map(str::trim))
-        .collect()
+    let values = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
+    values.map(<[u8]>::trim_ascii).collect()
+}
+
+fn ascii(value: &[u8]) -> Option<&str> {
+    std::str::from_utf8(value).ok().filter(|it| it.is_ascii())
 }
 
 /// The address of a hop; some proxies add the port.

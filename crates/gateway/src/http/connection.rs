@@ -17,7 +17,6 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
-use crate::auth::pre_auth_memory::PreAuthMemory;
 use crate::config::GatewayLimits;
 use crate::http::timeouts::{Phase, TimeoutStream};
 
@@ -135,7 +134,7 @@ pub(crate) async fn serve<Io, H, F>(
     io: Io,
     handler: H,
     limits: &GatewayLimits,
-    pre_auth_memory: &PreAuthMemory,
+    phase: &Phase,
     mut stop: watch::Receiver<bool>,
 ) -> ConnectionEnd
 where
@@ -143,7 +142,6 @@ where
     H: Fn(Parts, RequestBody) -> F,
     F: Future<Output = Response> + Send,
 {
-    let phase = Phase::new(pre_auth_memory);
     let ended = || {
         if phase.is_out_of_memory() {
             ConnectionEnd::OutOfPreAuthMemory

@@ -87,6 +87,17 @@ impl ConnectionLimits {
     }
 }
 
+impl CountedConnection {
+    /// Whether more than three quarters of a limit that this connection counts towards are in use.
+    pub(crate) fn is_near_limit(&self) -> bool {
+        let limits = &self.connections;
+        let open = limits.open();
+        let is_near = |count: usize, max: usize| count > max / 4 * 3;
+        is_near(open.all, limits.total_max)
+            || is_near(open.by_client[&self.client], limits.per_address_max)
+    }
+}
+
 impl Drop for CountedConnection {
     fn drop(&mut self) {
         let mut open = self.connections.open();

@@ -102,6 +102,16 @@ impl Phase {
         pre_auth.permit.release();
     }
 
+    /// Whether any request of this connection was authenticated.
+    pub(crate) fn is_authenticated(&self) -> bool {
+        self.pre_auth().authenticated
+    }
+
+    /// Whether the connection waits for the head of a request.
+    pub(crate) fn awaits_request(&self) -> bool {
+        matches!(self.now().0, Wait::Head | Wait::Idle)
+    }
+
     /// A request is answered before its body was read. The connection closes after the answer.
     pub(crate) fn leave_body_unread(&self) {
         self.pre_auth().unread_body = true;

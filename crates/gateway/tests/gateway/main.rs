@@ -4,6 +4,7 @@
 
 mod access;
 mod contract;
+mod guards;
 mod harness;
 mod limits;
 mod message_metrics;

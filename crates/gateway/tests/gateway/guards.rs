@@ -1,0 +1,133 @@
+//! Guards that must not fail open: headers that are not ASCII, requests of web pages, and idle connections.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_gateway::{Access, GatewayConfig, GatewayLimits};
+use http::HeaderValue;
+use serde_json::json;
+use tokio::io::AsyncWriteExt;
+
+use crate::harness::{Setup, TestServer};
+use crate::signers::{ALICE, BOB, FixedClock, json_request, now, send};
+
+#[tokio::test]
+async fn a_deny_holds_for_headers_that_are_not_ascii() {
+    let server = TestServer::start_as(Setup {
+        config: GatewayConfig {
+            trusted_proxies: vec!["127.0.0.1".parse().unwrap()],
+            ..GatewayConfig::default()
+        },
+        access: Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock)),
+        ..Setup::default()
+    })
+    .await;
+    let mut proxy = server.client().await;
+    let deny = |condition| {
+        json!({
+            "Effect": "Deny", "Principal": "*", "Action": "sqs:SendMessage", "Resource": "*", "Condition": condition,
+        })
+    };
+    let policy = json!({ "Statement": [
+        { "Effect": "Allow", "Principal": "*", "Action": "sqs:SendMessage", "Resource": "*" },
+        deny(json!({ "IpAddress": { "aws:SourceIp": "203.0.113.9" } })),
+        deny(json!({ "StringLike": { "aws:UserAgent": "legacy*" } })),
+        deny(json!({ "Bool": { "aws:SecureTransport": "true" } })),
+    ] });
+    let members = json!({ "QueueName": "orders", "Attributes": { "Policy": policy.to_string() } });
+    let mut create = json_request("CreateQueue", &members);
+    ALICE.sign("sqs", now(), &mut create);
+    assert_eq!(send(&mut proxy, create).await.status, 200);
+    let url = format!("http://localhost/{}/orders", ALICE.tenant);
+    for (name, value, status) in [
+        ("x-forwarded-for", "é, 203.0.113.8".as_bytes(), 200),
+        ("x-forwarded-for", "é, 203.0.113.9".as_bytes(), 403),
+        ("x-forwarded-for", b"\xff,203.0.113.9", 403),
+        ("x-forwarded-proto", b"\xff, https", 403),
+        ("user-agent", b"current \xff", 200),
+        ("user-agent", b"legacy \xff", 403),
+    ] {
+        let mut request = json_request(
+            "SendMessage",
+            &json!({ "QueueUrl": url, "MessageBody": "a" }),
+        );
+        BOB.sign("sqs", now(), &mut request);
+        let value = HeaderValue::from_bytes(value).unwrap();
+        request.headers_mut().insert(name, value.clone());
+        assert_eq!(send(&mut proxy, request).await.status, status, "{value:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_allowed_web_pages_may_send_unsigned_requests() {
+    const CROSS_SITE: (&str, &str) = ("sec-fetch-site", "cross-site");
+    const APP: &str = "https://app.example";
+    for (allowed, headers, status) in [
+        (APP, &[CROSS_SITE][..], 403),
+        (APP, &[("sec-fetch-site", "same-site")], 403),
+        (APP, &[("origin", "https://other.example")], 403),
+        (APP, &[("origin", "null")], 403),
+        (APP, &[CROSS_SITE, ("authorization", "Basic YTpi")], 403),
+        (
+            APP,
+            &[CROSS_SITE, ("authorization", "AWS4-HMAC-SHA256 x")],
+            200,
+        ),
+        (APP, &[CROSS_SITE, ("origin", APP)], 200),
+        (APP, &[("sec-fetch-site", "none")], 200),
+        (APP, &[("origin", "http://localhost:9324")], 200),
+        (APP, &[], 200),
+        ("*", &[CROSS_SITE], 200),
+    ] {
+        let server = TestServer::start_with(GatewayConfig {
+            cors_origins: vec![allowed.to_owned()],
+            ..GatewayConfig::default()
+        })
+        .await;
+        let (mut client, _) = server.client_with_queue().await;
+        // Any page can add a signature that is not verified to a URL.
+        let path = "/000000000000/orders?Action=DeleteQueue&X-Amz-Signature=0";
+        let mut request = http::Request::get(path).header("host", "localhost:9324");
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let response = client.send(request, "").await;
+        assert_eq!(response.status, status, "{headers:?}: {response:?}");
+        assert_eq!(response.body.contains("cors_origins"), status == 403);
+        let queues = client.act("ListQueues", json!({})).await.to_string();
+        assert_eq!(queues.contains("orders"), status == 403, "{headers:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_unauthenticated_connections_give_way_at_each_limit() {
+    let usual = GatewayLimits::default;
+    for limits in [
+        GatewayLimits {
+            connections: 8,
+            ..usual()
+        },
+        GatewayLimits {
+            connections_per_address: 8,
+            ..usual()
+        },
+        GatewayLimits {
+            unproved_bytes: 64 << 10,
+            ..usual()
+        },
+    ] {
+        let config = GatewayConfig {
+            limits,
+            ..GatewayConfig::default()
+        };
+        let server = TestServer::start_with(config).await;
+        let (mut authenticated, _) = server.client_with_queue().await;
+        let mut idle: Vec<_> = (0..8).map(|_| server.connect()).collect();
+        for connection in &mut idle {
+            connection.write_all(b"P").await.unwrap();
+        }
+        tokio::time::sleep(Duration::from_millis(1_100)).await;
+        server.client().await.act("ListQueues", json!({})).await;
+        authenticated.act("ListQueues", json!({})).await;
+    }
+}
