@@ -33,7 +33,8 @@ impl Config {
         match self.command {
             Command::Check { file } => {
                 let file = file.filter(|file| !file.as_os_str().is_empty());
-                let loaded = Loaded::load(None, file.as_deref(), variables(), [])?;
+                let loaded =
+                    Loaded::load(None, file.as_deref(), variables(), [])?.fit_to_machine()?;
                 for warning in &loaded.warnings {
                     // If standard error is closed the warning is lost.
                     let _ = writeln!(stderr(), "hikyaku: {warning}");

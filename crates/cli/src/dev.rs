@@ -61,7 +61,8 @@ impl Dev {
         let operators = operators_port()?;
         let address = operators.local_addr()?;
         let preset = preset(&data_dir, address);
-        let mut loaded = Loaded::load(Some(preset), None, environment, self.flags.0)?;
+        let mut loaded =
+            Loaded::load(Some(preset), None, environment, self.flags.0)?.fit_to_machine()?;
         if loaded.config.admin.listen == Some(address) {
             loaded.config.admin.listener = Some(Arc::new(operators));
         } else {

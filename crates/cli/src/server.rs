@@ -25,7 +25,8 @@ pub struct Server {
 
 impl Server {
     pub fn run(self) -> anyhow::Result<()> {
-        let mut loaded = Loaded::load(None, self.config.as_deref(), variables(), self.flags.0)?;
+        let mut loaded = Loaded::load(None, self.config.as_deref(), variables(), self.flags.0)?
+            .fit_to_machine()?;
         if self.print_config {
             for warning in &loaded.warnings {
                 // If standard error is closed the warning is lost.

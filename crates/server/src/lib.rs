@@ -9,6 +9,7 @@ pub mod config;
 mod credentials;
 mod error;
 mod listeners;
+mod memory_limit;
 mod open_files;
 pub mod run;
 mod serve;

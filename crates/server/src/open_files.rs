@@ -5,7 +5,8 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Descriptors that are reserved for segments, checkpoints, the catalogue and connections of other nodes.
+/// Descriptors that are reserved for segments, checkpoints, the catalogue and connections of other nodes and of
+/// operators. The log keeps a bounded number of its files open, however large it is.
 const RESERVED: usize = 1_024;
 
 /// Raises the limit as far as the machine allows, and gives the new limit.

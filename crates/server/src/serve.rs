@@ -4,7 +4,7 @@
 //! writes are on disk. After SIGHUP a daemon reads its files again; a process in a terminal stops, unless it was started
 //! with SIGHUP ignored, as `nohup` does.
 
-use crate::config::{ConfigError, Limits, Loaded};
+use crate::config::{ConfigError, Limits, Loaded, Origin};
 use crate::error::RunError;
 use crate::open_files;
 use crate::run::run_reloading;
@@ -52,6 +52,11 @@ pub fn serve(mut loaded: Loaded, on_hangup: OnHangup) -> Result<(), ServeError> 
     telemetry::start(&loaded.config.log)?;
     for warning in &loaded.warnings {
         warn!(warning, "configuration");
+    }
+    for (key, value, origin) in loaded.lines() {
+        if matches!(origin, Origin::Derived(..)) {
+            info!(key = key.name, value, %origin, "default lowered");
+        }
     }
     limit_connections(&mut loaded.config.limits);
     let mut runtime = tokio::runtime::Builder::new_multi_thread();

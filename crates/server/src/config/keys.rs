@@ -92,7 +92,7 @@ keys! {
     limits.threads =>
         "Threads that run the node, beside those that wait for disks; empty: TOKIO_WORKER_THREADS, or half as many as \
          there are processors";
-    limits.memory_bytes => "Memory for the state of queues, in bytes";
+    limits.memory_bytes => "Memory for the state of queues, in bytes; the default is lower under a memory limit below 2GiB";
     limits.connections => "Client connections at one time";
     limits.connections_per_address => "Client connections at one time from one address, or one /64 network of IPv6";
     limits.request_bytes => "The largest request body, in bytes";
@@ -130,7 +130,7 @@ keys! {
     storage.compaction_bytes_per_second => "The most that compaction copies, in bytes a second";
     storage.scrub_bytes_per_second => "The most that is read to find damage, in bytes a second; 0: nothing is";
     storage.scrub_pause_ms => "Between the end of such a reading and the start of the next, in ms";
-    storage.min_free_bytes => "Sends are refused when the disk has less free, in bytes";
+    storage.min_free_bytes => "Sends are refused when the disk has less free, in bytes; the default is at most an eighth of the volume";
     log.format => "json or text";
     log.level => "off, error, warn, info, debug or trace; by module: info,MODULE=debug";
     metrics.queues =>

@@ -6,6 +6,7 @@
 use super::auth::{HIDDEN, key_list};
 use super::keys::{KEYS, Key};
 use super::node_config::Config;
+use super::resources::{Resources, memory_budgets, min_free_bytes, segment_cap_bytes};
 use super::rules::{Counterpart, Disagreement};
 use super::service_links::is_service_link;
 use super::users::user_list;
@@ -20,6 +21,8 @@ use toml::{Table, Value as Toml};
 pub enum Origin {
     /// The default.
     Default,
+    /// A default that was lowered to fit a resource: its name, and its size in bytes.
+    Derived(&'static str, u64),
     /// The command that was started, such as `hikyaku dev`.
     Preset(&'static str),
     /// A file.
@@ -99,6 +102,11 @@ impl fmt::Display for Origin {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => formatter.write_str("default"),
+            Self::Derived(resource, bytes) => write!(
+                formatter,
+                "derived from the {resource} of {} MiB",
+                bytes >> 20
+            ),
             Self::Preset(name) => write!(formatter, "set by {name}"),
             Self::File(path) => write!(formatter, "from {}", path.display()),
             Self::Environment(variable) => write!(formatter, "from {variable}"),
@@ -140,6 +148,54 @@ impl Loaded {
             .check()
             .map_err(|broken| loaded.explain(&broken))?;
         Ok(loaded)
+    }
+
+    /// Lowers the budgets that no source has set to fit this process's memory limit and volume.
+    pub fn fit_to_machine(self) -> Result<Self, ConfigError> {
+        let resources = Resources::detect(&self.config.data_dir);
+        self.fit_to(resources)
+    }
+
+    /// Lowers the budgets that no source has set to fit these resources.
+    pub fn fit_to(mut self, resources: Resources) -> Result<Self, ConfigError> {
+        let has_storage = self.config.roles.storage;
+        if let Some(limit) = resources.memory_bytes {
+            for (key, bytes) in memory_budgets(&self.config, limit) {
+                self.set_default(key, bytes, Origin::Derived("memory limit", limit))?;
+            }
+            let budget = self.config.limits.memory_bytes as u64;
+            if has_storage && budget > limit / 2 {
+                self.warnings.push(format!(
+                    "limits.memory_bytes ({budget}) exceeds half of the memory limit ({limit}), so a restart with a \
+                     full backlog may run out of memory"
+                ));
+            }
+        }
+        if let Some(size) = resources.volume_bytes.filter(|_| has_storage) {
+            if let Some(bytes) = min_free_bytes(size) {
+                let origin = Origin::Derived("volume size", size);
+                self.set_default("storage.min_free_bytes", bytes, origin)?;
+            }
+            if self.is_unset("storage.segment_bytes") {
+                let mut cap = segment_cap_bytes(size);
+                if !self.is_unset("storage.first_segment_bytes") {
+                    cap = cap.max(self.config.storage.first_segment_bytes);
+                }
+                self.config.storage.segment_cap_bytes = Some(cap);
+            }
+        }
+        Ok(self)
+    }
+
+    fn is_unset(&self, name: &str) -> bool {
+        *self.origin(name) == Origin::Default
+    }
+
+    fn set_default(&mut self, name: &str, bytes: u64, origin: Origin) -> Result<(), ConfigError> {
+        if self.is_unset(name) {
+            self.set(name, &bytes.to_string(), origin)?;
+        }
+        Ok(())
     }
 
     /// Checks what a node needs to serve. The configuration can be printed without it.

@@ -10,5 +10,6 @@ mod access;
 mod configuration;
 mod harness;
 mod operators;
+mod resources;
 mod secrets;
 mod tls;

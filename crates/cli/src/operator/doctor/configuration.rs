@@ -9,7 +9,7 @@ use std::path::Path;
 
 /// Checks the file, what it names, and the volume. `None` if no node can have this configuration.
 pub fn check(file: &Path, report: &mut Report) -> Option<Config> {
-    let loaded = Loaded::load(None, Some(file), variables(), []);
+    let loaded = Loaded::load(None, Some(file), variables(), []).and_then(Loaded::fit_to_machine);
     let loaded = loaded.and_then(|loaded| loaded.check_servable().map(|()| loaded));
     let Loaded {
         config, warnings, ..

@@ -1,0 +1,139 @@
+//! Finds the memory that this process may use: the lowest limit of its cgroup and that cgroup's ancestors (v1 or v2),
+//! or the physical memory if that is less.
+
+use std::path::{Path, PathBuf};
+
+/// The limit in bytes; `None` if the kernel's files cannot be read.
+pub(crate) fn detect() -> Option<u64> {
+    lowest_limit(&|path| {
+        // The name of an unrelated mount need not be UTF-8.
+        let bytes = std::fs::read(path).ok()?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
+    })
+}
+
+fn lowest_limit(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
+    let text = |path: &Path| read(path).unwrap_or_default();
+    let memberships = text(Path::new("/proc/self/cgroup"));
+    let mounts = text(Path::new("/proc/self/mountinfo"));
+    let physical_kib = field(&text(Path::new("/proc/meminfo")), "MemTotal:");
+    let mut limits = vec![physical_kib.map(|kib| kib.saturating_mul(1 << 10))];
+    for mount in mounts.lines().filter_map(CgroupMount::parse) {
+        let Some(own) = mount.own_cgroup(&memberships) else {
+            continue;
+        };
+        for cgroup in own.ancestors() {
+            let file = |name| text(&mount.point.join(cgroup).join(name));
+            // No limit is written as `max`. Above `memory.high` the kernel stalls the process.
+            let names = ["memory.max", "memory.high", "memory.limit_in_bytes"];
+            limits.extend(names.map(|name| file(name).trim().parse().ok()));
+            // In v1 this covers ancestors that a container cannot see.
+            limits.push(field(&file("memory.stat"), "hierarchical_memory_limit"));
+        }
+    }
+    limits.into_iter().flatten().min()
+}
+
+/// The number on the line that starts with `name`.
+fn field(text: &str, name: &str) -> Option<u64> {
+    let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
+    rest.split_whitespace().next()?.parse().ok()
+}
+
+/// A mounted cgroup hierarchy that can limit memory.
+struct CgroupMount {
+    /// The cgroup that is mounted. In a container it is not the top of the hierarchy.
+    root: PathBuf,
+    point: PathBuf,
+    /// As `/proc/self/cgroup` names it: `memory` in v1, empty in v2.
+    controller: &'static str,
+}
+
+impl CgroupMount {
+    /// Parses a line of `/proc/self/mountinfo`; `None` for other mounts.
+    fn parse(line: &str) -> Option<Self> {
+        let (mount, file_system) = line.split_once(" - ")?;
+        let mut words = file_system.split([' ', ',']);
+        let controller = match words.next()? {
+            "cgroup2" => "",
+            "cgroup" if words.any(|option| option == "memory") => "memory",
+            _ => return None,
+        };
+        let unescape = |path: &str| path.replace("\\040", " ").replace("\\134", "\\").into();
+        let mut paths = mount.split(' ').skip(3).map(unescape);
+        Some(Self {
+            root: paths.next()?,
+            point: paths.next()?,
+            controller,
+        })
+    }
+
+    /// The cgroup of this process, relative to the mount point.
+    fn own_cgroup<'m>(&self, memberships: &'m str) -> Option<&'m Path> {
+        memberships.lines().find_map(|line| {
+            let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+            controllers.split(',').find(|it| *it == self.controller)?;
+            Path::new(path).strip_prefix(&self.root).ok()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const V1: &str = r"40 36 0:36 /pod\134x2d1/c /cg rw shared:9 - cgroup cgroup rw,cpu,memory";
+    const V2: &str = "46 36 0:42 / /cg rw - cgroup2 cgroup2 rw";
+    const PHYSICAL: u64 = 8 << 10;
+
+    fn limit(mounts: &str, memberships: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let proc = [
+            ("/proc/self/mountinfo", mounts),
+            ("/proc/self/cgroup", memberships),
+            ("/proc/meminfo", "MemTotal:    8 kB\nMemFree: 1 kB\n"),
+        ];
+        lowest_limit(&|path| {
+            let file = proc.iter().chain(files).find(|it| Path::new(it.0) == path);
+            file.map(|it| it.1.to_owned())
+        })
+    }
+
+    #[test]
+    fn the_lowest_limit_of_nested_v2_cgroups_counts() {
+        let files = [
+            ("/cg/a/memory.max", "300\n"),
+            ("/cg/a/b/memory.max", "max\n"),
+            ("/cg/a/b/c/memory.max", "500\n"),
+            ("/cg/a/other/memory.high", "100\n"),
+        ];
+        assert_eq!(limit(V2, "0::/a/b/c\n", &files), Some(300));
+        assert_eq!(limit(V2, "0::/a/other\n", &files), Some(100));
+        assert_eq!(limit(V2, "0::/\n", &[("/cg/memory.max", "7\n")]), Some(7));
+    }
+
+    #[test]
+    fn a_v1_container_sees_its_own_limit_and_that_of_its_pod() {
+        let own = "5:pids:/x\n4:cpu,memory:/pod\\x2d1/c\n0::/\n";
+        let container = ("/cg/memory.limit_in_bytes", "500\n");
+        let pod = ("/cg/memory.stat", "rss 1\nhierarchical_memory_limit 300\n");
+        assert_eq!(limit(V1, own, &[container]), Some(500));
+        assert_eq!(limit(V1, own, &[container, pod]), Some(300));
+        let unlimited = ("/cg/memory.limit_in_bytes", "9223372036854771712\n");
+        assert_eq!(limit(V1, own, &[unlimited]), Some(PHYSICAL));
+    }
+
+    #[test]
+    fn malformed_files_invent_no_limit() {
+        assert_eq!(lowest_limit(&|_| None), None);
+        for line in [V1, V2, "0::/a", "4:memory:/a"] {
+            for from in 0..line.len() {
+                for to in from..=line.len() {
+                    let broken = format!("{}é{}", &line[..from], &line[to..]);
+                    let files = [("/cg/memory.max", &*broken)];
+                    assert_eq!(limit(&broken, "0::/", &files), Some(PHYSICAL));
+                    assert_eq!(limit(V2, &broken, &files), Some(PHYSICAL));
+                }
+            }
+        }
+    }
+}
