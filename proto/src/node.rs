@@ -2364,6 +2364,9 @@ pub struct Answers {
     /// on the answering node's disk; absent: unknown
     #[prost(message, optional, tag = "4")]
     pub space: ::core::option::Option<DiskSpace>,
+    /// the responding node exceeds its budget for the state of queues
+    #[prost(bool, tag = "40")]
+    pub out_of_memory: bool,
 }
 /// Begins a stream without HTTP/2, with the head that a request has there. The answer is StreamOpened; then Requests go one
 /// way and Answers the other.

@@ -69,6 +69,7 @@ pub struct RaftNode {
     /// What other nodes' replicas had confirmed.
     remembered: RememberedReplicas,
     beats: AtomicBool,
+    out_of_memory: watch::Sender<bool>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     stop: watch::Sender<bool>,
     server: Mutex<Option<JoinHandle<()>>>,
@@ -110,6 +111,7 @@ impl RaftNode {
             fetcher,
             remembered,
             beats: AtomicBool::new(false),
+            out_of_memory: watch::Sender::new(false),
             tasks: Mutex::default(),
             stop: watch::Sender::new(false),
             server: Mutex::default(),
@@ -254,6 +256,7 @@ impl RaftNode {
             batch_bytes: self.peers().batch_bytes(),
             timeout: FLUSH_TIMEOUT,
             space: self.log.watch_space(),
+            out_of_memory: self.out_of_memory.subscribe(),
         };
         let plain = PlainServer {
             peers: self.peers().clone(),
@@ -331,6 +334,11 @@ impl RaftNode {
     /// Whether the log takes new message bodies; entries without bodies fit its reserve.
     pub fn has_room(&self) -> bool {
         self.log.has_room()
+    }
+
+    /// Reports to the leaders of this node's groups whether it exceeds its memory budget.
+    pub fn set_out_of_memory(&self, out_of_memory: bool) {
+        self.out_of_memory.send_replace(out_of_memory);
     }
 
     /// Follows the space on this node's disk: notified when the level changes.

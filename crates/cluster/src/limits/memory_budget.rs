@@ -1,7 +1,7 @@
 //! How much memory the state machines of this node hold together.
 //!
-//! Each partition's leader task reports its share once a second. Sends are refused while the sum exceeds the
-//! budget, so that the process never runs out of memory. The log tells the operator when that begins and
+//! Each replica reports its share once a second, and a leader also after each entry. Sends are refused while the sum
+//! exceeds the budget, so that the process never runs out of memory. The log tells the operator when that begins and
 //! ends.
 
 use std::sync::Arc;
@@ -34,6 +34,11 @@ impl MemoryBudget {
         }
     }
 
+    /// Bytes that all machines may hold.
+    pub fn budget_bytes(&self) -> usize {
+        self.budget_bytes
+    }
+
     /// Bytes held by all machines, as last reported.
     pub fn total_bytes(&self) -> usize {
         self.total.load(Ordering::Relaxed)
@@ -61,10 +66,9 @@ pub struct MemoryShare {
 impl MemoryShare {
     /// Sets what the partition holds now.
     pub fn report(&mut self, bytes: usize) {
-        self.budget.total.fetch_add(bytes, Ordering::Relaxed);
-        self.budget
-            .total
-            .fetch_sub(self.reported, Ordering::Relaxed);
+        // In one step, so that no other partition sees this share counted twice.
+        let growth = bytes.wrapping_sub(self.reported);
+        self.budget.total.fetch_add(growth, Ordering::Relaxed);
         self.reported = bytes;
         let (held_bytes, limit_bytes) = (self.budget.total_bytes(), self.budget.budget_bytes);
         match self.budget.change() {

@@ -9,6 +9,7 @@ pub mod leadership_transfer;
 mod local_replicas;
 pub mod log_time_notes;
 mod member_addresses;
+mod memory_monitor;
 mod peer_requests;
 mod settings;
 mod settings_sync;

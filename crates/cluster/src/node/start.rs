@@ -16,6 +16,7 @@ use super::join_monitor::monitor_joins;
 use super::local_replicas::{LocalReplicas, until};
 use super::log_time_notes::TimeKeeper;
 use super::member_addresses::{AddressSearch, process_elsewhere};
+use super::memory_monitor::monitor_memory;
 use super::peer_requests::PeerRequestHandler;
 use super::settings::{NodeParts, NodeSettings, StartError};
 use super::settings_sync::SettingsSync;
@@ -151,6 +152,8 @@ impl Node {
                 let announce = announce(Arc::clone(&control), catalogue, place, refusal.clone());
                 tasks.spawn(until(stop.subscribe(), announce));
             }
+            let monitor = monitor_memory(Arc::clone(&view), Arc::clone(raft), memory.clone());
+            tasks.spawn(until(stop.subscribe(), monitor));
             if settings.grow_spreads {
                 let scaler = SpreadScaler {
                     control: Arc::clone(&control),

@@ -5,6 +5,7 @@ use hikyaku_queue::{Command, Operation, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::pending_deliveries::Contention;
 use super::unconfirmed_deliveries::UnconfirmedDeliveries;
 use crate::consumer::Consumer;
 
@@ -52,6 +53,7 @@ impl Call {
         self.finish(Ok(Answered {
             reply,
             unconfirmed: None,
+            contention: Contention::default(),
             now_ms,
         }));
     }
@@ -80,6 +82,8 @@ pub struct Answered {
     pub reply: Reply,
     /// The messages that a receive handed out.
     pub unconfirmed: Option<UnconfirmedDeliveries>,
+    /// For an empty receive, the deliveries that may yet return to its queue.
+    pub(super) contention: Contention,
     /// Log time when the command was applied, or when a receive was found to be empty, in milliseconds.
     pub now_ms: u64,
 }
@@ -107,7 +111,7 @@ pub enum SubmitError {
         /// Whether this attempt certainly had no effect.
         no_effect: bool,
     },
-    /// Too many calls wait, or the memory budget is used up. No effect.
+    /// Too many calls wait, or there is no memory for state or bodies. No effect.
     #[error("the partition is overloaded")]
     Overloaded,
     /// There is no space for new bodies. No effect.

@@ -127,7 +127,12 @@ impl PartitionHandle {
             Err(mpsc::error::TrySendError::Closed(_)) => return Err(stopped(true)),
         }
         // The leader's task drops a call without an answer only when it stops.
-        waiting.await.unwrap_or_else(|_| Err(stopped(false)))
+        let mut answered = waiting.await.unwrap_or_else(|_| Err(stopped(false)))?;
+        let contention = std::mem::take(&mut answered.contention);
+        if contention.hides_messages().await {
+            return Err(SubmitError::Overloaded);
+        }
+        Ok(answered)
     }
 
     /// Reads the bodies of deliveries: at most `most_bytes`, and as many as there is memory for. The other

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use hikyaku_queue::{
     Command, Descriptor, Feature, FormatLevel, Operation, Outcome, PartitionId, QueueId, QueueKind,
     RequestId,
@@ -27,6 +27,7 @@ use super::handle::PartitionHandle;
 use super::holders::Holders;
 use super::long_polls::LongPolls;
 use super::message_rates::RateCounter;
+use super::pending_deliveries::PendingDeliveries;
 use super::return_path::ToLeader;
 use super::unconfirmed_deliveries::ReturnPath;
 use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
@@ -70,7 +71,7 @@ const OWN_BUDGET_MS: u64 = 20_000;
 pub struct PartitionLimits {
     /// Calls that may wait for the leader's task.
     pub calls: usize,
-    /// Long polls that may wait at once. Further ones are answered at once, as if their wait were over.
+    /// Long polls that may wait at once. Further ones are throttled.
     pub parked_polls: usize,
 }
 
@@ -131,6 +132,7 @@ pub struct LeaderTask {
     without_descriptor: BTreeMap<QueueId, Vec<Call>>,
     long_polls: LongPolls,
     cancelled: CancelledReceives,
+    pending_deliveries: PendingDeliveries,
     holders: Arc<Holders>,
     rates: SendRates,
     message_rates: RateCounter,
@@ -212,6 +214,7 @@ impl LeaderTask {
             without_descriptor: BTreeMap::new(),
             long_polls: LongPolls::default(),
             cancelled: CancelledReceives::default(),
+            pending_deliveries: PendingDeliveries::default(),
             holders,
             rates: SendRates::default(),
             message_rates,
@@ -224,6 +227,7 @@ impl LeaderTask {
 
     async fn run(mut self, mut stop: watch::Receiver<bool>) {
         let mut arrived = Vec::with_capacity(CALLS_AT_ONCE);
+        self.report_memory();
         self.observe_leadership();
         loop {
             let wake_at = self.wake_at();
@@ -235,6 +239,7 @@ impl LeaderTask {
                     if count == 0 {
                         break;
                     }
+                    self.finish_applied();
                     for call in arrived.drain(..) {
                         self.admit(call);
                     }
@@ -377,6 +382,13 @@ impl LeaderTask {
         }
     }
 
+    /// Follows up the entries that the machine has applied, so that new calls see their deliveries as pending.
+    fn finish_applied(&mut self) {
+        while let Some(Some((result, calls))) = self.proposals.next().now_or_never() {
+            self.finish(result, calls);
+        }
+    }
+
     fn finish(&mut self, result: Result<Applied<Vec<Outcome>>, ProposeError>, calls: Vec<Call>) {
         let applied = match result {
             Ok(applied) => applied,
@@ -386,7 +398,10 @@ impl LeaderTask {
             applied.reply.len() == calls.len(),
             "every command of an entry is answered"
         );
-        let now_ms = self.group.with_machine(|machine| machine.0.now());
+        let (now_ms, state_bytes) = self
+            .group
+            .with_machine(|machine| (machine.0.now(), machine.0.state_bytes()));
+        self.memory.report(state_bytes);
         for (call, outcome) in calls.into_iter().zip(applied.reply) {
             self.answer(call, outcome.reply, now_ms);
             self.follow_up(outcome.effects);
@@ -442,7 +457,7 @@ impl LeaderTask {
         let now = Instant::now();
         let now_ms = self.now_ms();
         for call in self.long_polls.take_expired(now) {
-            call.answer_empty(now_ms);
+            self.answer_without_messages(call, now_ms);
         }
         for queue in self.long_polls.take_due(now_ms) {
             self.grant(queue);
@@ -452,10 +467,10 @@ impl LeaderTask {
             let since = now + HOUSEKEEPING_INTERVAL - self.housekeeping_at;
             self.housekeeping_at = now + HOUSEKEEPING_INTERVAL;
             self.long_polls.remove_abandoned();
+            self.pending_deliveries.prune(now);
             self.report_busy_queues(since, now_ms);
             self.message_rates.close_period(since);
-            self.memory
-                .report(self.group.with_machine(|machine| machine.0.state_bytes()));
+            self.report_memory();
             let due = self
                 .group
                 .with_machine(|machine| machine.0.housekeeping_due(now_ms));
@@ -474,6 +489,11 @@ impl LeaderTask {
             self.space_entry_at = now + SPACE_ENTRY_INTERVAL;
         }
         due
+    }
+
+    fn report_memory(&mut self) {
+        let state_bytes = self.group.with_machine(|machine| machine.0.state_bytes());
+        self.memory.report(state_bytes);
     }
 
     fn report_busy_queues(&mut self, since: Duration, now_ms: u64) {

@@ -22,6 +22,7 @@ mod leader_task;
 mod long_polls;
 mod message_rates;
 mod peek;
+mod pending_deliveries;
 mod return_path;
 mod unconfirmed_deliveries;
 

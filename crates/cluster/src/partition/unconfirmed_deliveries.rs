@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use hikyaku_queue::{Delivery, RequestId};
 
+use super::pending_deliveries::DeliveryGuard;
+
 /// Takes back deliveries that their client has not seen.
 pub trait ReturnPath: Send + Sync {
     /// Makes the deliveries receivable again, uncounted. Never waits, and may fail silently.
@@ -19,6 +21,7 @@ pub struct UnconfirmedDeliveries {
     receive: RequestId,
     deliveries: Vec<Delivery>,
     return_path: Arc<dyn ReturnPath>,
+    guard: DeliveryGuard,
 }
 
 impl UnconfirmedDeliveries {
@@ -27,11 +30,13 @@ impl UnconfirmedDeliveries {
         receive: RequestId,
         deliveries: Vec<Delivery>,
         return_path: Arc<dyn ReturnPath>,
+        guard: DeliveryGuard,
     ) -> Self {
         Self {
             receive,
             deliveries,
             return_path,
+            guard,
         }
     }
 
@@ -40,9 +45,12 @@ impl UnconfirmedDeliveries {
         &self.deliveries
     }
 
-    /// The client's side has the first `count` of them. The others return to their queue.
+    /// The client's side has the first `count` of them. The others found no memory, and return to their queue.
     pub fn confirm(mut self, count: usize) {
         self.deliveries.drain(..count);
+        if !self.deliveries.is_empty() {
+            self.guard.report_lack_of_memory();
+        }
     }
 }
 

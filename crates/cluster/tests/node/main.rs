@@ -8,6 +8,7 @@ mod formats;
 mod full_disks;
 mod health;
 mod membership;
+mod memory;
 mod message_limit;
 mod move_tasks;
 mod network;

@@ -51,6 +51,18 @@ impl Start {
         disk: &Arc<SimDisk>,
         config: RaftConfig,
     ) -> Arc<Node> {
+        self.adjusted(wires, node, disk, config, |_| {}).await
+    }
+
+    /// Starts a node whose settings `adjust` has changed.
+    pub async fn adjusted(
+        self,
+        wires: &Wires,
+        node: u64,
+        disk: &Arc<SimDisk>,
+        config: RaftConfig,
+        adjust: impl Fn(&mut NodeSettings),
+    ) -> Arc<Node> {
         let log = Log::open(Arc::clone(disk) as _, LogConfig::small(), Work::Task).expect("opens");
         let addresses: Vec<(u64, String)> = (1..=3).map(|node| (node, address(node))).collect();
         let net = Arc::new(wires.clone());
@@ -59,11 +71,12 @@ impl Start {
         let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
         let raft = RaftNode::new(config, log, peers, wall_clock, Work::Task);
         let raft = Arc::new(raft.expect("valid"));
-        let settings = NodeSettings {
+        let mut settings = NodeSettings {
             announces: self.announces,
             founds_groups: self.founds_groups,
             ..settings(node, addresses)
         };
+        adjust(&mut settings);
         let parts = NodeParts {
             peers: raft.peers().clone(),
             replicas: Some(Arc::clone(&raft)),

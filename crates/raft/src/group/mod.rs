@@ -308,6 +308,11 @@ impl<M: Machine> Group<M> {
         self.core.space.refuses_messages()
     }
 
+    /// Whether this replica leads, and a reachable follower exceeds its memory budget.
+    pub fn has_follower_out_of_memory(&self) -> bool {
+        self.core.space.has_follower_out_of_memory()
+    }
+
     /// Whether this replica leads, and a member is short of space on its disk.
     pub fn is_short_of_space(&self) -> bool {
         self.core.space.is_short()

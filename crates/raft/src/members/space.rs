@@ -15,6 +15,8 @@ pub struct Spaces {
     pub refuses_messages: bool,
     /// A member is short of space.
     pub is_short: bool,
+    /// A reachable follower exceeds its memory budget. Unlike a full disk, more entries would kill its process.
+    pub has_follower_out_of_memory: bool,
     /// The replicas that get no entries.
     pub paused: BTreeSet<u64>,
 }
@@ -26,6 +28,10 @@ impl GroupSpace {
 
     pub fn refuses_messages(&self) -> bool {
         self.now().refuses_messages
+    }
+
+    pub fn has_follower_out_of_memory(&self) -> bool {
+        self.now().has_follower_out_of_memory
     }
 
     pub fn is_short(&self) -> bool {

@@ -21,7 +21,12 @@ impl GroupCore {
         let view = self.view();
         let level = |node| peers.space(node).map(|space| space.level);
         let spaces = if view.leads {
-            view.spaces((self.replica, own), |node| level(node).unwrap_or_default())
+            let out_of_memory = peers.out_of_memory();
+            let mut reachable = view.heard.iter().filter_map(|it| view.nodes.get(it));
+            Spaces {
+                has_follower_out_of_memory: reachable.any(|node| out_of_memory.contains(node)),
+                ..view.spaces((self.replica, own), |node| level(node).unwrap_or_default())
+            }
         } else {
             Spaces::default()
         };
@@ -73,6 +78,7 @@ impl View {
             refuses_messages,
             is_short: self.nodes.keys().any(is_short),
             paused: paused.copied().collect(),
+            ..Spaces::default()
         }
     }
 }

@@ -77,4 +77,7 @@ pub trait Destination: Send + Sync + 'static {
 
     /// Notes what the node said of the space on its disk.
     fn has_space(&self, space: Option<DiskSpace>);
+
+    /// Records whether the node exceeds its memory budget.
+    fn set_out_of_memory(&self, out_of_memory: bool);
 }

@@ -102,6 +102,14 @@ impl Destination for OnePeer {
         }
     }
 
+    fn set_out_of_memory(&self, out_of_memory: bool) {
+        if let Some(peers) = self.peers.upgrade()
+            && let Some(peer) = peers.lock().get_mut(&self.node)
+        {
+            peer.out_of_memory = out_of_memory;
+        }
+    }
+
     fn has_space(&self, space: Option<DiskSpace>) {
         if let Some(peers) = self.peers.upgrade() {
             peers.set_space(self.node, space);
@@ -121,6 +129,8 @@ struct Peer {
     reached: Option<Instant>,
     /// On its disk, as it said last; none when it says nothing.
     space: Option<DiskSpace>,
+    /// Whether it exceeds its memory budget, as it last reported.
+    out_of_memory: bool,
     /// For requests that are not Raft's. It connects on first use and again after a failure.
     channel: Option<Channel>,
     /// When data last arrived on `channel`.
@@ -200,6 +210,7 @@ impl Peers {
                     certificate_name: None,
                     reached: None,
                     space: None,
+                    out_of_memory: false,
                     channel: None,
                     received: Progress::default(),
                     forward: None,
@@ -270,6 +281,13 @@ impl Peers {
             space.is_some_and(DiskSpace::refuses_sends)
         });
         short.map(|(node, _)| *node).collect()
+    }
+
+    /// The nodes that exceed their memory budget.
+    pub(crate) fn out_of_memory(&self) -> Vec<u64> {
+        let known = self.lock();
+        let exhausted = known.iter().filter(|(_, peer)| peer.out_of_memory);
+        exhausted.map(|(node, _)| *node).collect()
     }
 
     fn set_space(&self, node: u64, space: Option<DiskSpace>) {

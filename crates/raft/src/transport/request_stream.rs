@@ -513,6 +513,10 @@ impl Conversation {
         }
         let wall_clock_ms = answers.wall_clock_ms;
         self.note_space(answers.space);
+        // Taken from one stream only, so that an older report cannot overtake a newer one.
+        if matches!(self.kind, StreamKind::Control) {
+            self.destination.set_out_of_memory(answers.out_of_memory);
+        }
         if self
             .probe
             .as_ref()

@@ -64,6 +64,8 @@ pub struct RequestServer {
     pub batch_bytes: usize,
     /// The space on this node's disk.
     pub space: watch::Receiver<DiskSpace>,
+    /// Whether this node exceeds its memory budget.
+    pub out_of_memory: watch::Receiver<bool>,
 }
 
 impl RequestServer {
@@ -139,6 +141,7 @@ impl Conversation {
         self.ready_bytes = 0;
         answers.wall_clock_ms = self.server.clocks.wall_clock_ms();
         answers.space = Some(space_to_wire(*self.server.space.borrow()));
+        answers.out_of_memory = *self.server.out_of_memory.borrow();
         Some(Ok(answers))
     }
 

@@ -85,6 +85,8 @@ struct EmptyAnswers {
     over_in_flight_limit: bool,
     attempt_spent: bool,
     failure: Option<CallError>,
+    /// A failure for lack of resources, which an empty response of another partition must not hide.
+    throttled: Option<CallError>,
 }
 
 impl EmptyAnswers {
@@ -98,6 +100,9 @@ impl EmptyAnswers {
             Err(error) if self.is_queue_gone() => {
                 tracing::debug!(%error, "a receive of a queue that is gone");
             }
+            Err(error @ (CallError::Overloaded | CallError::NoRoom { .. })) => {
+                self.throttled = Some(error);
+            }
             Err(error) => self.failure = Some(error),
         }
         None
@@ -110,11 +115,11 @@ impl EmptyAnswers {
     /// The result of a receive without messages. One partition that answered that it has none is enough: SQS
     /// asks a sample of its servers too.
     fn result(&self) -> Result<Vec<Delivered>, ReceiveError> {
-        match self.failure {
-            Some(CallError::QueueGone) => Err(CallError::QueueGone.into()),
+        match self.throttled.or(self.failure) {
+            _ if self.is_queue_gone() => Err(CallError::QueueGone.into()),
             _ if self.attempt_spent => Err(ReceiveError::AttemptSpent),
             _ if self.over_in_flight_limit => Err(ReceiveError::OverInFlightLimit),
-            Some(error) if !self.answered => Err(error.into()),
+            Some(error) if self.throttled.is_some() || !self.answered => Err(error.into()),
             Some(_) | None => Ok(Vec::new()),
         }
     }
@@ -149,5 +154,14 @@ mod tests {
         let spent = ReceiveError::AttemptSpent;
         assert_eq!(error_after([Ok(Empty), Ok(AttemptSpent)]), Some(spent));
         assert_eq!(error_after([]), None, "no partition was asked");
+    }
+
+    #[test]
+    fn an_empty_partition_does_not_hide_a_throttled_one() {
+        let failed = CallError::Unavailable { no_effect: false };
+        for throttled in [CallError::Overloaded, CallError::NoRoom { bytes: 1 }] {
+            let responses = [Err(throttled), Ok(PartitionAnswer::Empty), Err(failed)];
+            assert_eq!(error_after(responses), Some(throttled.into()));
+        }
     }
 }

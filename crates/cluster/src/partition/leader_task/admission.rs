@@ -85,7 +85,7 @@ impl LeaderTask {
     fn shortage(&self) -> Option<Shortage> {
         if !self.raft.has_room() || self.group.refuses_messages() {
             Some(Shortage::Disk)
-        } else if self.memory.is_exceeded() {
+        } else if self.memory.is_exceeded() || self.group.has_follower_out_of_memory() {
             Some(Shortage::Memory)
         } else {
             None
@@ -178,15 +178,14 @@ impl LeaderTask {
     pub(super) fn park_or_answer(&mut self, call: Call, now_ms: u64) {
         let queue = call.command.queue;
         match call.wait_until {
-            Some(until)
-                if !self.is_cancelled(&call)
-                    && until > Instant::now()
-                    && self.long_polls.len() < self.limits.parked_polls =>
-            {
+            Some(until) if !self.is_cancelled(&call) && until > Instant::now() => {
+                if self.long_polls.len() >= self.limits.parked_polls {
+                    return call.refuse(SubmitError::Overloaded);
+                }
                 self.long_polls.park(call, until);
                 self.refresh_deadline(queue);
             }
-            _ => call.answer_empty(now_ms),
+            _ => self.answer_without_messages(call, now_ms),
         }
     }
 

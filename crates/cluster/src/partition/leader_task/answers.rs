@@ -8,6 +8,7 @@ use hikyaku_queue::{Delivery, Descriptor, Effects, Operation, QueueId, Reply, Se
 use super::{LeaderTask, MetadataUnreachable};
 use crate::consumer::Consumer;
 use crate::partition::call::{Answered, Call, SubmitError, own_call};
+use crate::partition::pending_deliveries::Contention;
 use crate::partition::unconfirmed_deliveries::UnconfirmedDeliveries;
 
 impl LeaderTask {
@@ -28,6 +29,9 @@ impl LeaderTask {
             }
             _ => {}
         }
+        if let Operation::ReturnUnread { receive, .. } = call.command.operation {
+            self.pending_deliveries.returned(queue, receive);
+        }
         match reply {
             Reply::DescriptorNeeded { .. } => self.wait_for_descriptor(call, queue),
             Reply::TargetNeeded { target } => self.wait_for_descriptor(call, target),
@@ -38,13 +42,16 @@ impl LeaderTask {
                     self.note_holder(consumer, &deliveries, now_ms);
                 }
                 let return_path = Arc::clone(&self.return_path);
-                let unconfirmed = UnconfirmedDeliveries::new(receive, deliveries, return_path);
+                let guard = self.pending_deliveries.track(queue, receive);
+                let unconfirmed =
+                    UnconfirmedDeliveries::new(receive, deliveries, return_path, guard);
                 // Deliveries that are dropped return to their queue.
                 let unconfirmed = (!self.is_cancelled(&call)).then_some(unconfirmed);
                 let reply = Reply::Received(Vec::new());
                 call.finish(Ok(Answered {
                     reply,
                     unconfirmed,
+                    contention: Contention::default(),
                     now_ms,
                 }));
             }
@@ -57,6 +64,20 @@ impl LeaderTask {
             self.grant(queue);
             self.refresh_deadline(queue);
         }
+    }
+
+    /// Responds to a receive that found no message and waits no longer.
+    pub(super) fn answer_without_messages(&self, call: Call, now_ms: u64) {
+        if matches!(call.command.operation, Operation::Receive { max: 0, .. }) {
+            return call.answer_empty(now_ms);
+        }
+        let contention = self.pending_deliveries.contention(call.command.queue);
+        call.finish(Ok(Answered {
+            reply: Reply::Received(Vec::new()),
+            unconfirmed: None,
+            contention,
+            now_ms,
+        }));
     }
 
     fn note_holder(&self, consumer: Consumer, deliveries: &[Delivery], now_ms: u64) {

@@ -1,0 +1,129 @@
+//! Nodes that run out of memory for message bodies, for state or for long polls.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hikyaku_cluster::{
+    BodyMemory, CallError, ConditionKind, Node, NodeSettings, Outgoing, ReceiveError, SendFailure,
+};
+use hikyaku_raft::RaftConfig;
+use tokio::time::sleep;
+
+use super::network::Wires;
+use super::three_nodes::{Start, disks};
+use super::{Expect, message, ordered, queue, send, start_with_queue, try_send, up_to, waiting};
+
+async fn cluster_with(adjust: impl Fn(&mut NodeSettings)) -> Vec<Arc<Node>> {
+    let wires = Wires::default();
+    let mut nodes = Vec::new();
+    for (disk, node) in disks().iter().zip(1..) {
+        let start = Start {
+            announces: None,
+            founds_groups: true,
+        };
+        nodes.push(
+            start
+                .adjusted(&wires, node, disk, RaftConfig::default(), &adjust)
+                .await,
+        );
+    }
+    while !nodes.iter().all(|node| node.is_ready()) {
+        sleep(Duration::from_millis(10)).await;
+    }
+    nodes
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_polls_are_throttled_while_messages_wait_for_memory() {
+    let (node, queue) = start_with_queue().await;
+    node.share_body_memory(BodyMemory::new(30_000, 30_000));
+    for number in 0..40 {
+        let large = Outgoing {
+            body: vec![number; 7_000].into(),
+            ..message(number)
+        };
+        send(&node, &queue, vec![large]).await;
+    }
+    let polls = join_all((0..40).map(|_| node.receive(&queue, up_to(10)))).await;
+    for poll in &polls {
+        match poll {
+            Ok(received) => assert!(!received.is_empty(), "the queue is not empty"),
+            Err(ReceiveError::Call(CallError::Overloaded | CallError::NoRoom { .. })) => {}
+            Err(other) => panic!("{other}"),
+        }
+    }
+    drop(polls);
+    for _ in 0..36 {
+        assert_eq!(node.received(&queue, up_to(1)).await[0].receive_count, 1);
+    }
+    assert!(node.received(&queue, up_to(1)).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_polls_that_lose_a_race_for_messages_are_not_throttled() {
+    let (node, queue) = start_with_queue().await;
+    send(&node, &queue, (0..10).map(message).collect()).await;
+    let polls = join_all((0..40).map(|_| node.received(&queue, up_to(1)))).await;
+    assert_eq!(polls.iter().filter(|it| it.is_empty()).count(), 30);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_poll_that_cannot_be_parked_is_throttled() {
+    let nodes = cluster_with(|settings| settings.limits.parked_polls = 2).await;
+    let orders = queue(&nodes[0], "orders", false).await;
+    let polls = join_all((0..3).map(|_| nodes[0].receive(&orders, waiting(2)))).await;
+    let errors: Vec<_> = polls.into_iter().filter_map(Result::err).collect();
+    assert_eq!(errors, [ReceiveError::Call(CallError::Overloaded)]);
+}
+
+/// Each node has the small budget in turn, so that it is a follower's in most rounds.
+#[tokio::test(start_paused = true)]
+async fn the_memory_budget_of_any_replica_throttles_sends() {
+    const BUDGET_BYTES: usize = 64 << 10;
+    for small in 0..3 {
+        let nodes = cluster_with(|settings| {
+            if settings.node == small as u64 + 1 {
+                settings.memory_bytes = BUDGET_BYTES;
+            }
+        })
+        .await;
+        let (node, small) = (&nodes[0], &nodes[small]);
+        let orders = queue(node, "orders.fifo", true).await;
+        let mut rejected = None;
+        for group in 0..500 {
+            let message = ordered(&format!("{group:0>120}"), 0);
+            rejected = try_send(node, &orders, vec![message]).await.err();
+            if rejected.is_some() {
+                break;
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+        assert_eq!(rejected, Some(SendFailure::Call(CallError::Overloaded)));
+        assert!(small.state_bytes() < 2 * BUDGET_BYTES);
+        let is_reported = || small.conditions().is_raised(ConditionKind::MemoryExhausted);
+        sleep(Duration::from_secs(1)).await;
+        assert!(is_reported());
+
+        loop {
+            let received = node.received(&orders, up_to(10)).await;
+            if received.is_empty() {
+                break;
+            }
+            let handles: Vec<&str> = received.iter().map(|it| &*it.receipt_handle).collect();
+            assert!(
+                node.delete(&orders, &handles)
+                    .await
+                    .iter()
+                    .all(Result::is_ok)
+            );
+        }
+        // Responses are remembered for retries this long.
+        sleep(Duration::from_secs(45)).await;
+        assert!(!is_reported());
+        send(node, &orders, vec![ordered("again", 0)]).await;
+        for node in &nodes {
+            node.stop().await;
+        }
+    }
+}
