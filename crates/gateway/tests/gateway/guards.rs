@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
 use crate::harness::{Setup, TestServer};
-use crate::signers::{ALICE, BOB, FixedClock, json_request, now, send};
+use crate::signers::{ALICE, FixedClock, json_request, now, send};
 
 #[tokio::test]
 async fn a_deny_holds_for_headers_that_are_not_ascii() {
@@ -18,7 +18,7 @@ async fn a_deny_holds_for_headers_that_are_not_ascii() {
             trusted_proxies: vec!["127.0.0.1".parse().unwrap()],
             ..GatewayConfig::default()
         },
-        access: Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock)),
+        access: Access::of_keys([ALICE.key()], None, Arc::new(FixedClock)),
         ..Setup::default()
     })
     .await;
@@ -51,7 +51,7 @@ async fn a_deny_holds_for_headers_that_are_not_ascii() {
             "SendMessage",
             &json!({ "QueueUrl": url, "MessageBody": "a" }),
         );
-        BOB.sign("sqs", now(), &mut request);
+        ALICE.sign("sqs", now(), &mut request);
         let value = HeaderValue::from_bytes(value).unwrap();
         request.headers_mut().insert(name, value.clone());
         assert_eq!(send(&mut proxy, request).await.status, status, "{value:?}");
