@@ -10,8 +10,10 @@ const MIB: u64 = 1 << 20;
 const NODE_BYTES: u64 = 2_048 * MIB;
 const ROUTER_BYTES: u64 = 1_024 * MIB;
 
-/// Memory outside all budgets: the program, its threads, and the segment that recovery reads.
-const OVERHEAD_BYTES: u64 = 96 * MIB;
+/// Memory outside all budgets: the program, its threads, what the allocator retains and, on a node, the segment that
+/// recovery reads.
+const NODE_OVERHEAD_BYTES: u64 = 160 * MIB;
+const ROUTER_OVERHEAD_BYTES: u64 = 96 * MIB;
 
 /// The smallest budget for requests: a dozen of the largest messages.
 const REQUESTS_MIN_BYTES: u64 = 16 * MIB;
@@ -75,14 +77,21 @@ pub(super) fn memory_budgets(config: &Config, limit_bytes: u64) -> Vec<(&'static
             ("storage.read_ahead_bytes", storage.read_ahead_bytes, MIB),
         ]);
     }
-    let needed = if config.roles.storage {
-        NODE_BYTES
+    let (needed, overhead) = if config.roles.storage {
+        (NODE_BYTES, NODE_OVERHEAD_BYTES)
     } else {
-        ROUTER_BYTES
+        (ROUTER_BYTES, ROUTER_OVERHEAD_BYTES)
     };
-    let available = limit_bytes.min(needed).saturating_sub(OVERHEAD_BYTES);
+    if limit_bytes >= needed {
+        return Vec::new();
+    }
+    let mut available = limit_bytes.saturating_sub(overhead);
+    if config.roles.storage {
+        // A small budget is easily filled by one partition, whose checkpoint then more than doubles the state.
+        available = available / 4 * 3;
+    }
     let lowered = budgets.into_iter().filter_map(|(key, default, least)| {
-        let scaled = default as u64 / MIB * available / (needed - OVERHEAD_BYTES) * MIB;
+        let scaled = default as u64 / MIB * available / (needed - overhead) * MIB;
         let bytes = scaled.max(least);
         (bytes < default as u64).then_some((key, bytes))
     });
