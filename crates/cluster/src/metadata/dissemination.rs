@@ -183,7 +183,7 @@ impl Dissemination {
 
 /// What this node hears from others.
 impl Dissemination {
-    /// Follows the other nodes until `stop` is true, as long as some group has no replica here.
+    /// Follows the other nodes until `stop` is true, as long as some group has no replica here that knows its leader.
     pub async fn run(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         let mut followed: BTreeMap<u64, AbortHandle> = BTreeMap::new();
         let mut tasks = JoinSet::new();
@@ -230,14 +230,13 @@ impl Dissemination {
                 }
             }
         }
-        let hosts_all = self
-            .view
-            .router
-            .routes()
-            .iter()
-            .all(|route| route.is_hosted());
+        // A replica that waits for a snapshot does not know the members yet, and so not the leader's node.
+        let knows_leaders = self.view.router.routes().iter().all(|route| {
+            let replica = route.replica();
+            replica.is_some_and(|it| it.leadership().leader_node.is_some())
+        });
         // The metadata leader follows all nodes, to see which are alive.
-        if hosts_all && self.votes_on_metadata() && self.view.control.leads().is_none() {
+        if knows_leaders && self.votes_on_metadata() && self.view.control.leads().is_none() {
             return Vec::new();
         }
         self.view.peers.nodes()

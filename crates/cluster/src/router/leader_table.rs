@@ -97,7 +97,10 @@ impl<H: Clone> GroupRoute<H> {
                 term,
                 node: leader_node,
             };
-            self.learn(|now| std::mem::replace(now, leader) != leader);
+            // An empty replica knows less than what the leader has announced.
+            if leader_node.is_some() || group.watch_applied().borrow().index > 0 {
+                self.learn(|now| std::mem::replace(now, leader) != leader);
+            }
             notifier.notify();
             if leadership.changed().await.is_err() {
                 return;

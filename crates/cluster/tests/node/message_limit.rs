@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_cluster::{ConditionKind, Node, Outgoing};
-use hikyaku_metadata::TenantId;
+use hikyaku_metadata::{Command, JoinNode, NodeState, Role, SetNodeState, TenantId};
 use hikyaku_raft::RaftConfig;
 use hikyaku_storage::{CrashKind, SimDisk};
 use tokio::time::sleep;
 
 use super::network::Wires;
-use super::three_nodes::{Start, disks};
+use super::three_nodes::{Start, address, disks};
 use super::{Expect, message, queue, send, up_to};
 
 const LIMIT: usize = 8 << 10;
@@ -21,9 +21,16 @@ async fn start(wires: &Wires, node: u64, disk: &Arc<SimDisk>, limit: usize) -> A
         message_bytes_max: limit,
         ..RaftConfig::default()
     };
+    let joins = JoinNode {
+        node,
+        address: address(node),
+        zone: String::new(),
+        certificate_name: None,
+        storage: true,
+    };
     let start = Start {
-        announces: None,
-        founds_groups: true,
+        announces: (node > 3).then_some(joins),
+        founds_groups: node <= 3,
     };
     start.configured(wires, node, disk, config).await
 }
@@ -113,4 +120,36 @@ async fn a_failing_snapshot_raises_a_condition_until_it_succeeds() {
     until("cleared", || detail().is_none() && third.is_ready()).await;
     nodes.pop().expect("two").stop().await;
     send(&third, &orders, sized(1)).await;
+}
+
+/// The lower limit of node 4 keeps the snapshot of the queue's partition from arriving.
+#[tokio::test(start_paused = true)]
+async fn a_node_serves_a_partition_while_its_replica_waits_for_a_snapshot() {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks(), 8 * LIMIT).await;
+    let orders = queue(&nodes[0], "orders", false).await;
+    for _ in 0..200 {
+        send(&nodes[0], &orders, sized(5_000)).await;
+        sleep(Duration::from_millis(100)).await;
+    }
+    let fourth = start(&wires, 4, &Arc::new(SimDisk::new(4)), LIMIT).await;
+    until("ready", || fourth.is_ready()).await;
+    let (node, state) = (3, NodeState::Draining);
+    let drain = Command::SetNodeState(SetNodeState { node, state });
+    nodes[0].control().execute(drain).await.expect("executed");
+    let count = |role| {
+        let replicas = fourth.catalogue().replicas_on(4).into_iter();
+        replicas.filter(|(_, (_, it))| *it == role).count()
+    };
+    until("placed", || {
+        (count(Role::Voter), count(Role::Joining)) == (2, 1)
+    })
+    .await;
+    sleep(Duration::from_secs(5)).await;
+    send(&fourth, &orders, sized(1)).await;
+
+    let partition = orders.descriptor.visited().next().expect("has one");
+    let leader = nodes.iter().find(|node| node.router().leads(partition));
+    leader.expect("is led").stop().await;
+    send(&fourth, &orders, sized(1)).await;
 }
