@@ -107,8 +107,16 @@ impl Deduplication {
 
     pub fn write(&self, writer: &mut Writer) {
         writer.length(self.in_order.len());
-        for key in &self.in_order {
-            let first = &self.by_key[key];
+        // The partition waits for this, and one sort is much faster than a lookup for each id. Ids nearly always
+        // arrive in the order of their messages' names.
+        let mut by_name: Vec<_> = self.by_key.iter().collect();
+        by_name.sort_by_cached_key(|(_, first)| first.name);
+        for (key, (candidate, first)) in self.in_order.iter().zip(by_name) {
+            let first = if key == candidate {
+                first
+            } else {
+                &self.by_key[key]
+            };
             writer.text(key);
             writer.number(first.sent_at);
             writer.message_id(first.id);

@@ -39,6 +39,9 @@ pub struct AppliedPoint {
     pub term: u64,
 }
 
+/// Bytes of commands applied before other tasks get a turn. An entry may hold thousands of messages.
+const YIELD_BYTES: usize = 128 << 10;
+
 /// The error for a core that was replaced.
 const SUPERSEDED: &str = "the group was opened again";
 
@@ -328,6 +331,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
+        let mut head_bytes = 0;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let reply = apply_or_fail(&*self.machine, self.generation, &entry)?;
@@ -336,6 +340,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             // After a start there may be hundreds of thousands; other groups have to be heard meanwhile.
             consume_budget().await;
+            if let EntryPayload::Normal(data) = &entry.payload {
+                head_bytes += data.head.len();
+            }
+            if head_bytes >= YIELD_BYTES {
+                head_bytes = 0;
+                tokio::task::yield_now().await;
+            }
         }
         Ok(())
     }

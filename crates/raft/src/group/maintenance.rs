@@ -13,6 +13,7 @@
 //! then while it is. A replica that gets no entries because its disk is full learns of what was deleted from a
 //! snapshot, which it gets when the entries that it lacks are purged.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hikyaku_storage::Log;
@@ -30,9 +31,14 @@ const CHECKPOINT_LIMIT: Duration = Duration::from_secs(60);
 /// How long openraft may take to begin a checkpoint before it is asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
+/// While the disk has room, a group's next checkpoint waits this many times as long as its last one took. A snapshot
+/// transfer or a slow follower can keep the log over its budget, and a large group would do little but encode.
+const CHECKPOINT_PAUSE_FACTOR: u32 = 4;
+
 /// Runs until it is aborted.
 pub async fn run(directory: Directory, log: Log, settings: RaftConfig) {
     let mut relieve_at = Instant::now() + PAUSED_SNAPSHOT_INTERVAL;
+    let mut paused_until = BTreeMap::new();
     loop {
         tokio::time::sleep(settings.maintenance_interval()).await;
         let wanted = log.wanted_checkpoints().borrow().clone();
@@ -42,12 +48,17 @@ pub async fn run(directory: Directory, log: Log, settings: RaftConfig) {
         }
         let groups = directory.all();
         log.set_has_followers(groups.is_empty() || groups.iter().any(|core| core.has_others()));
+        paused_until.retain(|_, until| log.has_room() && Instant::now() < *until);
         for core in groups {
             let pins_segments = wanted.iter().any(|group| group.0 == core.id);
             let is_short = core.space.has_paused() || !log.has_room();
             let purges = pins_segments || (relieves && is_short);
-            if purges || entries_behind(&core) >= settings.checkpoint_every_entries {
+            let is_due = purges || entries_behind(&core) >= settings.checkpoint_every_entries;
+            if is_due && !paused_until.contains_key(&core.id) {
+                let began = Instant::now();
                 checkpoint(&core).await;
+                let pause = CHECKPOINT_LIMIT.min(began.elapsed() * CHECKPOINT_PAUSE_FACTOR);
+                paused_until.insert(core.id, Instant::now() + pause);
             }
             if purges {
                 purge(&core).await;

@@ -13,6 +13,8 @@ const PIECE: u64 = 1024;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LiveSet {
     pieces: Vec<LiveRun>,
+    /// The most log indexes that a piece has after its first.
+    reach: u64,
 }
 
 impl LiveSet {
@@ -31,12 +33,27 @@ impl LiveSet {
             }
         }
         pieces.sort_unstable();
-        LiveSet { pieces }
+        // A FIFO backlog may have a run for each message, and every search would scan them.
+        pieces.dedup_by(|next, piece| {
+            let end = (
+                piece.first_index,
+                piece.entries,
+                piece.ordinal + piece.count,
+            );
+            let adjoins = end == (next.first_index, next.entries, next.ordinal);
+            if adjoins {
+                piece.count += next.count;
+            }
+            adjoins
+        });
+        pieces.shrink_to_fit();
+        let reach = pieces.iter().map(|it| it.entries - 1).max().unwrap_or(0);
+        LiveSet { pieces, reach }
     }
 
     /// The pieces that may contain indexes of `low..=high`.
     fn around(&self, low: u64, high: u64) -> impl Iterator<Item = &LiveRun> {
-        let from = low.saturating_sub(PIECE - 1);
+        let from = low.saturating_sub(self.reach);
         let start = self
             .pieces
             .partition_point(|piece| piece.first_index < from);

@@ -29,16 +29,19 @@ impl Fifo {
                 .for_each(|name| writer.number(name.bits()));
             group.untouched.write(writer);
         }
-        let positions: BTreeMap<u32, u64> = self.by_key.values().copied().zip(0..).collect();
+        let mut positions = vec![0; self.groups.len()];
+        for (slot, position) in self.by_key.values().zip(0..) {
+            positions[*slot as usize] = position;
+        }
         writer.length(self.turns.len());
         self.turns
             .iter()
-            .for_each(|(_, slot)| writer.number(positions[&slot]));
+            .for_each(|(_, slot)| writer.number(positions[slot as usize]));
         writer.length(self.delayed.len());
         for delayed in &self.delayed {
             writer.number(delayed.sent_at);
             writer.number(delayed.first.bits());
-            writer.number(positions[&delayed.group]);
+            writer.number(positions[delayed.group as usize]);
             writer.number(u64::from(delayed.messages));
         }
         self.deduplication.write(writer);
