@@ -359,7 +359,7 @@ impl RaftNode {
     /// Whether a snapshot of the group is being received or installed now.
     pub fn is_receiving_snapshot(&self, group: u64) -> bool {
         let core = self.directory.group(group);
-        core.is_some_and(|core| core.incoming.partial.try_lock().is_err())
+        core.is_some_and(|core| core.incoming.is_active())
     }
 
     /// The snapshots that this node repeatedly fails to send.

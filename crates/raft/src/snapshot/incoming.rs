@@ -16,9 +16,11 @@ const KEPT: Duration = Duration::from_secs(300);
 
 /// A group's snapshot that is not complete yet, if there is one. The transfer that writes to it holds the
 /// lock.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct Incoming {
     pub partial: Arc<Mutex<Option<Partial>>>,
+    /// Cloned for as long as a complete snapshot is being installed.
+    pub installing: Arc<()>,
     /// The group is closed here: nothing is taken any longer.
     closed: Arc<watch::Sender<bool>>,
 }
@@ -35,6 +37,11 @@ pub struct Partial {
 }
 
 impl Incoming {
+    /// Whether a snapshot is being received or installed.
+    pub fn is_active(&self) -> bool {
+        self.partial.try_lock().is_err() || Arc::strong_count(&self.installing) > 1
+    }
+
     /// Drops what came of a transfer that was not continued.
     pub fn drop_abandoned(&self) {
         if let Ok(mut partial) = self.partial.try_lock()

@@ -251,6 +251,7 @@ impl Receiving {
     async fn install(mut self, state: wire::SnapshotState) -> Result<wire::Vote, Status> {
         let partial = self.slot.take();
         let partial = partial.ok_or_else(|| internal("no transfer under way"))?;
+        let _installing = Arc::clone(&self.core.incoming.installing);
         drop(self.slot);
         let received = on_disk(self.core.work, move || partial.finish(state)).await?;
         let snapshot = Snapshot {
