@@ -287,46 +287,46 @@ async fn a_purge_takes_effect_after_descriptor_versions_were_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_moved_in_the_lost_history_is_kept() {
-    let mut cluster = Cluster::of(5).await;
-    let queues = fill_queues(&cluster).await;
+async fn replicas_that_moved_in_the_lost_history_are_kept() {
+    let mut cluster = Cluster::of(6).await;
     let metadata = cluster.hosts(GroupKey::Metadata);
+    // A partition with a majority on nodes that are not restored.
+    let mut queues = fill_queues(&cluster).await.into_iter();
+    let found = queues.find_map(|queue| {
+        let group = GroupKey::Partition(queue.descriptor.spread[0]);
+        let mut others = cluster
+            .hosts(group)
+            .into_iter()
+            .filter(|it| !metadata.contains(it));
+        Some((queue, group, [others.next()?, others.next()?]))
+    });
+    let (queue, group, drained) = found.expect("three nodes have replicas of two partitions");
     sleep(SETTLE).await;
     let images = cluster.images(&metadata);
-    // The replicas of the other two nodes move to nodes that the images do not know.
-    for node in &metadata {
-        cluster.set_state(*node, NodeState::Cordoned).await;
+    for node in 1..=6 {
+        cluster.set_state(node, NodeState::Cordoned).await;
     }
-    for node in [6, 7] {
+    for node in [7, 8] {
         cluster.start(node, SimDisk::new(node)).await;
     }
     sleep(SETTLE).await;
-    for node in (1..=5).filter(|node| !metadata.contains(node)) {
+    for node in drained {
         cluster.set_state(node, NodeState::Draining).await;
     }
     wait_until_placed(cluster.any(), "drained", |groups| {
-        groups
-            .iter()
-            .flatten()
-            .all(|node| metadata.contains(node) || *node > 5)
+        groups.iter().flatten().all(|node| !drained.contains(node))
     })
     .await;
-    for queue in &queues {
-        send(cluster.any(), queue, vec![message(2)]).await;
-    }
+    send(cluster.any(), &queue, vec![message(2)]).await;
     sleep(SETTLE).await;
     cluster.restore(images).await;
     sleep(SETTLE * 3).await;
-    for queue in &queues {
-        assert_eq!(
-            bodies(&cluster.any().received(queue, up_to(10)).await),
-            [1, 2]
-        );
-    }
-    wait_until_placed(cluster.any(), "replicated", |groups| {
-        groups.iter().all(|it| it.len() == 3)
-    })
-    .await;
+    assert_eq!(
+        bodies(&cluster.any().received(&queue, up_to(10)).await),
+        [1, 2]
+    );
+    let replicas = cluster.any().catalogue().replicas(group).expect("placed");
+    assert!(!replicas.is_lost(), "{replicas:?}");
 }
 
 #[tokio::test(start_paused = true)]
