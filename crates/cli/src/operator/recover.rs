@@ -11,8 +11,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 #[derive(Debug, Args)]
 pub struct Recover {
-    /// A node that is lost for good: its id, the beginning of its id, or its address. Repeat it for each.
-    #[arg(long, value_name = "NODE", required = true)]
+    /// A permanently lost node: its id, a prefix of its id, or its address. Repeat it for each. Omit it if all nodes
+    /// run, but groups have no quorum after a restore.
+    #[arg(long, value_name = "NODE")]
     lost: Vec<String>,
 
     /// Start partitions anew, without messages, of which no replica is left.
@@ -47,7 +48,10 @@ impl Recover {
             note(&effect(&planned));
             note_rollback(&planned);
         }
-        confirm("give up the lost nodes for ever", self.yes)?;
+        confirm(
+            "force the recovery and permanently remove any lost nodes",
+            self.yes,
+        )?;
         request.plan_only = false;
         print(args, &connection.recover(request).await?)
     }
