@@ -47,6 +47,14 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
     };
     let recover = ["cluster", "recover", "--lost", first, "--lost", second];
 
+    let status = operate(&admin, &["cluster", "status"]).await?;
+    let problems = &status.shown["troubles"];
+    assert_eq!(problems.as_array().map(Vec::len), Some(1), "{problems}");
+    assert!(
+        problems.to_string().contains(&recover.join(" ")),
+        "{problems}"
+    );
+
     let asked = operate(&admin, &recover).await?;
     assert_eq!(asked.code, 1, "{asked:?}");
     assert!(asked.said.contains("give --yes"), "{asked:?}");
