@@ -1,17 +1,16 @@
 //! Nodes of the product on simulated disks, clocks and networks.
 //!
-//! Three of them found the cluster; a fourth may join, and one of the three may leave. The seed
+//! Three or five of them bootstrap the cluster; another may join, and one of the first may leave. The seed
 //! draws their faults. At the end all faults are over, and every replica of a group must have the same state.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster_tests::applied_entries::AppliedEntries;
 use hikyaku_cluster_tests::forgotten_time::ForgottenTime;
-use hikyaku_cluster_tests::history::{History, Mark, lines};
+use hikyaku_cluster_tests::history::{Mark, lines};
 use hikyaku_cluster_tests::replay;
 use hikyaku_storage::{CrashKind, Operation, SimDisk};
 use rand::rngs::StdRng;
@@ -20,16 +19,16 @@ use turmoil::Sim;
 
 use super::clients::{self, DeadLetters, Spread};
 use super::faults::{Change, Fault, FaultPlan, Faults, Frequency};
-use super::machine::{Ended, FOUNDERS, Machine};
+use super::machine::{Ended, Machine};
 use super::ports::{MachineClocks, Slept};
 use super::queues::Kind;
-use super::runner::FIRED;
+use super::runner::{FIRED, Outcome};
+use super::site::{HOSTS, Site, Topology, host, simulation};
+use super::tenants::Load;
 use super::{bit_rot, replicas};
 
 /// When set, what the replicas applied is written to this file, a command a line.
 const ENTRIES: &str = "HIKYAKU_ENTRIES";
-
-const SERVERS: [&str; 4] = ["node-1", "node-2", "node-3", "node-4"];
 
 const MESSAGES_PER_PRODUCER: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(150);
@@ -67,6 +66,11 @@ const HEARS_WITHIN: Duration = Duration::from_secs(12);
 /// What a full disk has left, in bytes.
 const LEFT_ON_A_FULL_DISK: u64 = 10_000;
 
+/// The bandwidth of a slow link, in bytes per second: around what the clients need.
+const SLOW_LINK: std::ops::Range<u64> = 20_000..200_000;
+
+const LONGEST_FLUSH_MS: u64 = 2_000;
+
 /// Which calls on a broken disk fail.
 const BREAKING: [Operation; 5] = [
     Operation::Sync,
@@ -94,6 +98,10 @@ const FAULT_PLAN: FaultPlan = FaultPlan {
         often(Fault::Join, 0..2, 1..2),
         often(Fault::Leave, 0..2, 1..2),
         often(Fault::OldDisk, 0..2, 7_000..16_000),
+        often(Fault::SlowLinks, 0..2, 2_000..8_000),
+        often(Fault::SlowDisk, 0..3, 2_000..8_000),
+        often(Fault::OneWay, 0..2, 1_000..8_000),
+        often(Fault::PartialConnectivity, 0..2, 1_000..8_000),
     ],
 };
 
@@ -112,7 +120,7 @@ const fn often(
 /// The machines of a run, and what is known of them.
 struct Place {
     machines: BTreeMap<&'static str, Arc<Machine>>,
-    leaves: Arc<Mutex<Option<u64>>>,
+    site: Arc<Site>,
     memory: ForgottenTime,
     slept: Slept,
     slot: clients::RecorderSlot,
@@ -126,35 +134,27 @@ struct Place {
 ///
 /// # Panics
 /// When clients cannot do their work, replicas differ, or the cluster does not become whole again.
-pub fn run(seed: u64, kind: Kind, spread: Spread, dead_letters: Option<DeadLetters>) -> History {
+pub fn run(
+    seed: u64,
+    topology: Topology,
+    kind: Kind,
+    spread: Spread,
+    dead_letters: Option<DeadLetters>,
+) -> Outcome {
     let mut rng = StdRng::seed_from_u64(seed);
-    let mut sim = turmoil::Builder::new()
-        .rng_seed(seed)
-        .simulation_duration(LONGEST_RUN)
-        .tick_duration(Duration::from_millis(1))
-        .min_message_latency(Duration::from_millis(1))
-        .max_message_latency(Duration::from_millis(15))
-        .tcp_capacity(1 << 16)
-        .build();
-    let leaves = Arc::default();
-    let applied = AppliedEntries::default();
+    let mut sim = simulation(seed, LONGEST_RUN);
+    let site = Arc::new(Site::new(topology));
+    let servers = &HOSTS[..topology.spare() as usize];
     let slept = Slept::default();
     let mut machines = BTreeMap::new();
-    for (server, number) in SERVERS.into_iter().zip(1..) {
+    for (server, number) in servers.iter().copied().zip(1..) {
         let off_ms = rng.random_range(-MOST_SKEW_MS..=MOST_SKEW_MS);
         let ppm = rng.random_range(-MONOTONIC_PPM..=MONOTONIC_PPM);
         let disk = SimDisk::new(rng.random());
         let clocks = MachineClocks::new(off_ms, ppm, slept.clone());
-        let machine = Machine::new(number, disk, clocks, &leaves, applied.clone());
-        machines.insert(server, Arc::clone(&machine));
-        sim.host(server, move || {
-            let machine = Arc::clone(&machine);
-            async move {
-                machine.live().await;
-                Ok(())
-            }
-        });
+        machines.insert(server, Machine::add(&mut sim, number, disk, clocks, &site));
     }
+    site.tenants.set_load(Load::SendAndReceive);
     let work = clients::Work {
         kind,
         spread,
@@ -163,10 +163,16 @@ pub fn run(seed: u64, kind: Kind, spread: Spread, dead_letters: Option<DeadLette
         pause: PAUSE,
     };
     let clock_bound_ms = 2 * MOST_SKEW_MS.unsigned_abs();
-    let slot = clients::start(&mut sim, &SERVERS, work, clock_bound_ms);
-    let (founders, others) = SERVERS.split_at(FOUNDERS as usize);
+    let slot = clients::start(&mut sim, servers, work, clock_bound_ms);
+    let (founders, others) = servers.split_at(topology.founders as usize);
     let mut faults = Faults::of(seed, &FAULT_PLAN, founders, others);
-    let place = RefCell::new(Place::new(machines, leaves, slept, Arc::clone(&slot), rng));
+    let place = RefCell::new(Place::new(
+        machines,
+        Arc::clone(&site),
+        slept,
+        Arc::clone(&slot),
+        rng,
+    ));
     let mut next_look = LOOK;
     let mut compared = 0;
     let mut pass = |sim: &mut Sim<'_>| {
@@ -182,6 +188,7 @@ pub fn run(seed: u64, kind: Kind, spread: Spread, dead_letters: Option<DeadLette
     clients::drive(&mut sim, &slot, |sim| {
         pass(sim);
     });
+    site.tenants.set_load(Load::ReceiveOnly);
     let until = sim.elapsed() + MENDED_WITHIN;
     loop {
         let calm = pass(&mut sim);
@@ -210,26 +217,26 @@ pub fn run(seed: u64, kind: Kind, spread: Spread, dead_letters: Option<DeadLette
     history.marks.extend(place.memory.marks());
     history.marks.extend(place.gone);
     if let Some(file) = std::env::var_os(ENTRIES) {
-        std::fs::write(file, applied.text()).expect("the file can be written");
+        std::fs::write(file, site.applied.text()).expect("the file can be written");
     }
-    if let Err(wrong) = replay::check(&applied, &history) {
+    if let Err(wrong) = replay::check(&site.applied, &history) {
         panic!("{wrong:#?}; {}", lines::kept(&history));
     }
-    history
+    Outcome::History(history)
 }
 
 impl Place {
     fn new(
         machines: BTreeMap<&'static str, Arc<Machine>>,
-        leaves: Arc<Mutex<Option<u64>>>,
+        site: Arc<Site>,
         slept: Slept,
         slot: clients::RecorderSlot,
         rng: StdRng,
     ) -> Self {
         Self {
             machines,
-            leaves,
-            memory: ForgottenTime::new(&SERVERS[..FOUNDERS as usize], HEARS_WITHIN),
+            memory: ForgottenTime::new(&HOSTS[..site.topology.founders as usize], HEARS_WITHIN),
+            site,
             slept,
             slot,
             rng,
@@ -248,14 +255,15 @@ impl Place {
     }
 
     fn leaver(&self) -> Option<u64> {
-        *self.leaves.lock().unwrap_or_else(PoisonError::into_inner)
+        self.site.leaver.get().copied()
     }
 
     fn missing(&self) -> Result<(), String> {
         let machines = self.machines.values();
-        let here = machines.filter(|it| self.joined || it.number() <= FOUNDERS);
+        let here = machines.filter(|it| self.joined || it.number() <= self.site.topology.founders);
         let here: Vec<&Machine> = here.map(|machine| &**machine).collect();
-        replicas::missing(&here, self.leaver())
+        replicas::missing(&here, &self.site)?;
+        self.site.tenants.all_delivered()
     }
 
     /// Something happens to a server; whether it does.
@@ -303,13 +311,32 @@ impl Place {
             }
             Change::Begins(Fault::OldDisk) => machine.take_image(),
             Change::Ends(Fault::OldDisk) => machine.put_back_image(),
+            Change::Begins(Fault::SlowDisk) => {
+                let flush_ms = self.rng.random_range(1..=LONGEST_FLUSH_MS);
+                disk.set_flush_time(Duration::from_millis(flush_ms));
+            }
+            Change::Ends(Fault::SlowDisk) => disk.set_flush_time(Duration::ZERO),
+            Change::Begins(Fault::SlowLinks) => {
+                let bytes_per_second = self.rng.random_range(SLOW_LINK);
+                self.set_bandwidth(machine.number(), Some(bytes_per_second));
+            }
+            Change::Ends(Fault::SlowLinks) => self.set_bandwidth(machine.number(), None),
+            Change::Begins(Fault::OneWay) => {
+                let inbound: bool = self.rng.random();
+                self.set_blocked(machine.number(), |_| (inbound, !inbound));
+            }
+            Change::Begins(Fault::PartialConnectivity) => {
+                self.set_blocked(machine.number(), |rng| rng.random())
+            }
+            Change::Ends(Fault::OneWay | Fault::PartialConnectivity) => {
+                self.set_blocked(machine.number(), |_| (false, false))
+            }
             Change::Begins(Fault::Join) => return self.join(now),
             Change::Begins(Fault::Leave) if self.leaver().is_none() => {
-                // Three must be left.
+                // Enough nodes for all replicas must be left.
                 self.join(now);
                 self.memory.killed(server, now);
-                let mut leaves = self.leaves.lock().unwrap_or_else(PoisonError::into_inner);
-                *leaves = Some(machine.number());
+                self.site.leaver.get_or_init(|| machine.number());
             }
             Change::Killed => self.killed(server, CrashKind::ProcessDeath, now),
             Change::Started => self.memory.started(server, now),
@@ -318,12 +345,30 @@ impl Place {
         true
     }
 
+    fn set_bandwidth(&self, machine: u64, bytes_per_second: Option<u64>) {
+        for other in 1..=self.site.topology.spare() {
+            self.site
+                .links
+                .set_bandwidth(machine, other, bytes_per_second);
+        }
+    }
+
+    /// `blocks` decides for each other machine whether connections from it, and to it, are blocked.
+    fn set_blocked(&mut self, machine: u64, blocks: impl Fn(&mut StdRng) -> (bool, bool)) {
+        for other in (1..=self.site.topology.spare()).filter(|it| *it != machine) {
+            let (inbound, outbound) = blocks(&mut self.rng);
+            self.site.links.set_blocked(other, machine, inbound);
+            self.site.links.set_blocked(machine, other, outbound);
+        }
+    }
+
     fn join(&mut self, now: Duration) -> bool {
         let joins = !self.joined;
         if joins {
             self.joined = true;
-            self.memory.joined(SERVERS[3], now);
-            self.machines[SERVERS[3]].admit();
+            let spare = host(self.site.topology.spare());
+            self.memory.joined(spare, now);
+            self.machines[spare].admit();
         }
         joins
     }

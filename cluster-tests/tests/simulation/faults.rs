@@ -50,6 +50,14 @@ pub enum Fault {
     Leave,
     /// An image of a server's disk is taken, and put back later. It is the same server as for `BitRot`.
     OldDisk,
+    /// A server's links to the other servers have little bandwidth.
+    SlowLinks,
+    /// Each flush of a server's log takes up to two seconds.
+    SlowDisk,
+    /// A server accepts no connections from other servers, or cannot open any.
+    OneWay,
+    /// A random part of the connections to and from a server is blocked.
+    PartialConnectivity,
 }
 
 impl Fault {

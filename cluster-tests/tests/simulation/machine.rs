@@ -6,11 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use anyhow::Context;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hikyaku_cluster::{
     Clock, MemoryCopy, Node, NodeParts, NodeSettings, PartitionLimits, PeerWallClock, SystemEntropy,
 };
-use hikyaku_cluster_tests::applied_entries::AppliedEntries;
 use hikyaku_gateway::{Access, Gateway, GatewayConfig, GatewayLimits};
 use hikyaku_metadata::{
     Command, JoinNode, JoinNodeError, NodeState, PlacementLimits, SetNodeState,
@@ -18,22 +17,18 @@ use hikyaku_metadata::{
 use hikyaku_proto::founding;
 use hikyaku_raft::{FoundingCalls, Identity, Peers, RaftConfig, RaftNode};
 use hikyaku_storage::{CrashKind, Log, LogConfig, OpenError, SimDisk, Work, quarantine};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
+use turmoil::Sim;
 use turmoil::net::TcpListener;
 
 use super::ports::{ClientListener, MachineClocks, NodeClock, Notes, SimulatedNet};
 use super::queues::PORT;
-
-/// How many nodes found the cluster; their numbers begin with 1.
-pub const FOUNDERS: u64 = 3;
+use super::site::{Site, host};
 
 const PEER_PORT: u16 = 9325;
 const CLUSTER: u128 = 0x5eed;
-const PARTITIONS: u32 = 3;
+pub const PARTITIONS: u32 = 3;
 const MEMORY_BYTES: usize = 64 << 20;
-
-/// Longer than a request's budget in the cluster, so that most outcomes are known.
-const REQUEST_BUDGET: Duration = Duration::from_secs(4);
 
 /// A queue is purged and made again within one storm.
 const COOLDOWN_MS: u64 = 500;
@@ -46,9 +41,6 @@ const LOOK: Duration = Duration::from_millis(500);
 
 /// Entries between two checkpoints: few, so that there are many.
 const CHECKPOINT_EVERY: u64 = 150;
-
-/// What a node of this size has of its log: little, so that followers fall behind it.
-const PURGE_BUDGET: u64 = 192 << 10;
 
 /// The scrub reads all there is every few seconds.
 const SCRUB_PAUSE_MS: u64 = 3_000;
@@ -79,14 +71,16 @@ pub struct Machine {
     founded: AtomicBool,
     ended: Mutex<Option<Ended>>,
     running: Mutex<Option<Running>>,
-    /// The node that is to leave the cluster, as every machine knows it.
-    leaves: Arc<Mutex<Option<u64>>>,
-    /// What replicas of all machines have applied.
-    applied: AppliedEntries,
+    site: Arc<Site>,
 }
 
+/// Requests that a scenario makes inside a process.
+pub type Job = Box<dyn FnOnce(Arc<Node>) -> LocalBoxFuture<'static, ()> + Send>;
+
 struct Running {
-    log: Log,
+    /// `None` on a router.
+    log: Option<Log>,
+    jobs: mpsc::Sender<Job>,
     node: Weak<Node>,
 }
 
@@ -111,9 +105,9 @@ fn address(number: u64) -> String {
     format!("node-{number}:{PEER_PORT}")
 }
 
-fn log_config() -> LogConfig {
+fn log_config(purge_budget_bytes: u64) -> LogConfig {
     LogConfig {
-        purge_budget_bytes: PURGE_BUDGET,
+        purge_budget_bytes,
         scrub_bytes_per_second: 64 << 20,
         scrub_pause_ms: SCRUB_PAUSE_MS,
         ..LogConfig::small()
@@ -121,16 +115,16 @@ fn log_config() -> LogConfig {
 }
 
 impl Machine {
-    /// A machine with an empty disk.
-    pub fn new(
+    /// Adds a machine with an empty disk to the simulation.
+    pub fn add(
+        sim: &mut Sim<'_>,
         number: u64,
         disk: SimDisk,
         clocks: MachineClocks,
-        leaves: &Arc<Mutex<Option<u64>>>,
-        applied: AppliedEntries,
+        site: &Arc<Site>,
     ) -> Arc<Self> {
-        let is_founder = number <= FOUNDERS;
-        Arc::new(Self {
+        let is_founder = number <= site.topology.founders;
+        let machine = Arc::new(Self {
             number,
             disk: Mutex::new(Arc::new(disk)),
             image: Mutex::default(),
@@ -141,9 +135,17 @@ impl Machine {
             founded: AtomicBool::new(!is_founder),
             ended: Mutex::default(),
             running: Mutex::default(),
-            leaves: Arc::clone(leaves),
-            applied,
-        })
+            site: Arc::clone(site),
+        });
+        let hosted = Arc::clone(&machine);
+        sim.host(host(number), move || {
+            let machine = Arc::clone(&hosted);
+            async move {
+                machine.live().await;
+                Ok(())
+            }
+        });
+        machine
     }
 
     /// The number that its node has.
@@ -171,10 +173,27 @@ impl Machine {
     /// Damage on the disk that is not repaired yet; `None` while no node runs.
     pub fn open_damage(&self) -> Option<u64> {
         self.node()?;
+        Some(self.log()?.stats().damage.open)
+    }
+
+    /// Whether this node can bring a new replica up to date only with a snapshot.
+    pub fn has_purged_every_group(&self) -> bool {
+        self.log().is_some_and(|log| {
+            log.groups()
+                .into_iter()
+                .all(|it| log.group(it).state().last_purged.is_some())
+        })
+    }
+
+    fn log(&self) -> Option<Log> {
+        lock(&self.running).as_ref()?.log.clone()
+    }
+
+    /// Runs a job in the process.
+    pub fn submit(&self, job: Job) {
         let running = lock(&self.running);
-        running
-            .as_ref()
-            .map(|running| running.log.stats().damage.open)
+        let jobs = &running.as_ref().expect("the process runs").jobs;
+        jobs.try_send(job).expect("one job runs at a time");
     }
 
     /// Lets a machine join the cluster that was not among the first.
@@ -216,7 +235,7 @@ impl Machine {
 
     /// Runs the process. When it has ended, [`Machine::take_end`] says so, and the host is to be
     /// crashed: only that closes what the process left open.
-    pub async fn live(self: Arc<Self>) {
+    async fn live(self: Arc<Self>) {
         let ended = match self.serve().await {
             Ok(ended) => ended,
             Err(error) => Ended::Failed(format!("{error:#}")),
@@ -230,45 +249,69 @@ impl Machine {
         // The sender is this machine's.
         admitted.wait_for(|admitted| *admitted).await.ok();
         let founds_groups = !self.founded.load(Ordering::Relaxed);
-        let log = self.open_log(founds_groups).context("the log")?;
-        let founders: Vec<(u64, String)> = (1..=FOUNDERS).map(|n| (n, address(n))).collect();
+        let topology = self.site.topology;
+        let log = (self.number != topology.router()).then(|| self.open_log(founds_groups));
+        let log = log.transpose().context("the log")?;
+        let founders: Vec<(u64, String)> =
+            (1..=topology.founders).map(|n| (n, address(n))).collect();
+        let net = SimulatedNet {
+            machine: self.number,
+            links: self.site.links.clone(),
+        };
         let identity = Identity::new(self.number);
-        let peers = Peers::new(Arc::new(SimulatedNet), identity, founders.clone());
+        let peers = Peers::new(Arc::new(net), identity, founders.clone());
         let clock: Arc<dyn Clock> = Arc::new(NodeClock::new(&self.clocks));
         let told = Arc::new(PeerWallClock(Arc::clone(&clock)));
+        if let Some(bytes) = topology.message_bytes {
+            peers.set_message_bytes_max(bytes);
+        }
         let config = RaftConfig {
+            message_bytes_max: peers.message_bytes_max(),
             checkpoint_every_entries: CHECKPOINT_EVERY,
             ..RaftConfig::default()
         };
-        let raft = Arc::new(RaftNode::new(config, log.clone(), peers, told, Work::Task)?);
+        let mut replicas = None;
+        if let Some(log) = &log {
+            let raft = RaftNode::new(config, log.clone(), peers.clone(), told, Work::Task)?;
+            raft.serve(address(self.number), Arc::new(Settled)).await?;
+            replicas = Some(Arc::new(raft));
+        }
         let settings = self.settings(founders, founds_groups);
-        let settled = Arc::new(Settled);
-        raft.serve(address(self.number), settled).await?;
         let parts = NodeParts {
-            peers: raft.peers().clone(),
-            replicas: Some(raft),
+            peers,
+            replicas,
             clock,
             entropy: Arc::new(SystemEntropy),
             catalogue: Arc::new(MemoryCopy::default()),
-            time_notes: Some(Arc::clone(&self.notes) as _),
-            observer: Some(Arc::new(self.applied.clone())),
+            time_notes: log.is_some().then(|| Arc::clone(&self.notes) as _),
+            observer: Some(Arc::new(self.site.applied.clone())),
         };
         let node = Node::start(settings, parts).await.context("the node")?;
         self.founded.store(true, Ordering::Relaxed);
+        let (jobs, submitted) = mpsc::channel(1);
         *lock(&self.running) = Some(Running {
+            jobs,
             log: log.clone(),
             node: Arc::downgrade(&node),
         });
-        let ended = self.run(&node).await?;
+        let ended = self.run(&node, submitted).await?;
         node.stop().await;
-        log.close().await;
+        if let Some(log) = log {
+            log.close().await;
+        }
         Ok(ended)
     }
 
     /// As the daemon does: a damaged log is set aside, if others have replicas of all that was in it.
     fn open_log(&self, founds_groups: bool) -> anyhow::Result<Log> {
         let disk = self.disk();
-        let open = || Log::open(Arc::clone(&disk) as _, log_config(), Work::Task);
+        let open = || {
+            Log::open(
+                Arc::clone(&disk) as _,
+                log_config(self.site.topology.purge_budget_bytes),
+                Work::Task,
+            )
+        };
         match open() {
             Err(OpenError::Damaged { .. }) if !founds_groups => {
                 quarantine(&*disk)?;
@@ -294,12 +337,12 @@ impl Machine {
                 certificate_name: None,
                 storage: true,
             }),
-            replication: 3,
+            replication: self.site.topology.replication,
             placement: PlacementLimits::default(),
             partitions: PARTITIONS,
             limits: PartitionLimits::default(),
             memory_bytes: MEMORY_BYTES,
-            request_budget: REQUEST_BUDGET,
+            request_budget: self.site.topology.request_budget,
             grow_spreads: true,
             auto_finalize: false,
             cooldown_ms: Some(COOLDOWN_MS),
@@ -307,7 +350,7 @@ impl Machine {
     }
 
     /// Serves clients until the process is to stop or the cluster refuses it.
-    async fn run(&self, node: &Arc<Node>) -> anyhow::Result<Ended> {
+    async fn run(&self, node: &Arc<Node>, mut jobs: mpsc::Receiver<Job>) -> anyhow::Result<Ended> {
         let listener = ClientListener(TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?);
         let config = GatewayConfig {
             limits: GatewayLimits {
@@ -320,6 +363,11 @@ impl Machine {
         let (close, closed) = watch::channel(false);
         let serving = gateway.serve(listener, closed);
         let mut stop = self.stop.subscribe();
+        let run_jobs = async {
+            while let Some(job) = jobs.recv().await {
+                job(Arc::clone(node)).await;
+            }
+        };
         let told = async {
             tokio::select! {
                 // The sender is this machine's.
@@ -329,6 +377,8 @@ impl Machine {
                     Ended::Left
                 }
                 () = self.dismiss(node) => Ended::Stopped,
+                () = self.site.tenants.run(node) => Ended::Stopped,
+                () = run_jobs => Ended::Stopped,
             }
         };
         let ended = async {
@@ -344,7 +394,7 @@ impl Machine {
     async fn dismiss(&self, node: &Node) {
         loop {
             tokio::time::sleep(LOOK).await;
-            let leaver = *lock(&self.leaves);
+            let leaver = self.site.leaver.get().copied();
             let cluster = node.catalogue().cluster();
             let record = cluster.as_ref().zip(leaver);
             let record = record.and_then(|(cluster, leaver)| cluster.node(leaver));

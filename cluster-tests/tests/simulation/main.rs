@@ -5,6 +5,8 @@
 //! gives the same run, so a failure can be repeated. For that each run is a process of its own, in which
 //! clocks and random numbers follow the simulation, those of libraries too.
 //!
+//! The cases in [`scenarios`] keep one fault in place instead, and check that the cluster makes progress meanwhile.
+//!
 //! ```sh
 //! cargo test -p hikyaku-cluster-tests --test simulation              # a few seeds of every case
 //! HIKYAKU_SEEDS=5000 cargo test ... --test simulation a_good         # a long night of some cases
@@ -30,46 +32,62 @@ mod clients;
 mod cluster;
 mod fake_server;
 mod faults;
+mod links;
 mod machine;
 mod ports;
 mod queue_owners;
 mod queues;
 mod replicas;
 mod runner;
+mod scenarios;
+mod site;
+mod tenants;
 
 use clients::{DeadLetters, Spread};
 use fake_server::Mistake;
 use queue_owners::DeadLetterOwner;
 use queues::Kind;
-use runner::{Case, Expected};
+use runner::{Case, Expected, Outcome};
+use scenarios::{connectivity, large_state, recovery, slowness};
+use site::Topology;
+
+const THREE: Topology = Topology::THREE_REPLICAS;
 
 /// What is run; the names read as sentences.
 const CASES: &[Case] = &[
     Case {
         name: "three_nodes_keep_their_promises_on_a_standard_queue",
-        run: |seed| cluster::run(seed, Kind::Standard, Spread::OfItsKind, None),
+        run: |seed| cluster::run(seed, THREE, Kind::Standard, Spread::OfItsKind, None),
         expected: Expected::Kept,
     },
     Case {
         name: "three_nodes_keep_their_promises_while_a_standard_queue_spreads_and_shrinks",
-        run: |seed| cluster::run(seed, Kind::Standard, Spread::Changing, None),
+        run: |seed| cluster::run(seed, THREE, Kind::Standard, Spread::Changing, None),
         expected: Expected::Kept,
     },
     Case {
         name: "three_nodes_keep_their_promises_on_a_fifo_queue",
-        run: |seed| cluster::run(seed, Kind::Fifo, Spread::OfItsKind, None),
+        run: |seed| cluster::run(seed, THREE, Kind::Fifo, Spread::OfItsKind, None),
         expected: Expected::Kept,
     },
     Case {
         name: "three_nodes_keep_their_promises_on_a_fifo_queue_of_many_partitions",
-        run: |seed| cluster::run(seed, Kind::FifoByMessageGroup, Spread::OfItsKind, None),
+        run: |seed| {
+            cluster::run(
+                seed,
+                THREE,
+                Kind::FifoByMessageGroup,
+                Spread::OfItsKind,
+                None,
+            )
+        },
         expected: Expected::Kept,
     },
     Case {
         name: "three_nodes_keep_their_promises_on_dead_letters_of_a_spreading_queue_that_move_back",
         run: |seed| {
             let moves = dead_letters(2, DeadLetterOwner::Moves);
-            cluster::run(seed, Kind::Standard, Spread::Changing, moves)
+            cluster::run(seed, THREE, Kind::Standard, Spread::Changing, moves)
         },
         expected: Expected::Kept,
     },
@@ -77,7 +95,13 @@ const CASES: &[Case] = &[
         name: "three_nodes_keep_their_promises_on_dead_letters_of_a_fifo_queue_that_move_back",
         run: |seed| {
             let moves = dead_letters(1, DeadLetterOwner::Moves);
-            cluster::run(seed, Kind::FifoByMessageGroup, Spread::OfItsKind, moves)
+            cluster::run(
+                seed,
+                THREE,
+                Kind::FifoByMessageGroup,
+                Spread::OfItsKind,
+                moves,
+            )
         },
         expected: Expected::Kept,
     },
@@ -85,43 +109,115 @@ const CASES: &[Case] = &[
         name: "three_nodes_keep_their_promises_on_dead_letters_whose_queue_is_purged_and_made_again",
         run: |seed| {
             let ends = dead_letters(2, DeadLetterOwner::Ends);
-            cluster::run(seed, Kind::Standard, Spread::OfItsKind, ends)
+            cluster::run(seed, THREE, Kind::Standard, Spread::OfItsKind, ends)
         },
         expected: Expected::Kept,
     },
     Case {
+        name: "five_replicas_keep_their_promises_with_small_peer_messages",
+        run: |seed| {
+            let topology = Topology::FIVE_REPLICAS.with_small_messages();
+            cluster::run(
+                seed,
+                topology,
+                Kind::FifoByMessageGroup,
+                Spread::OfItsKind,
+                None,
+            )
+        },
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_a_majority_of_five_replaces_a_leader_that_reaches_one_follower",
+        run: connectivity::leader_reaches_one_follower,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_queues_are_served_while_a_leader_connects_one_way",
+        run: connectivity::leader_connects_one_way,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_queues_are_served_while_a_leader_is_partly_reachable",
+        run: connectivity::leader_is_partly_reachable,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_a_leader_is_elected_on_slow_disks",
+        run: slowness::election_on_slow_disks,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_a_node_catches_up_on_slow_links",
+        run: slowness::catch_up_on_slow_links,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_a_node_and_a_router_join_with_state_beyond_the_message_limit",
+        run: large_state::node_and_router_join,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_tenants_stay_isolated_after_forced_recovery_of_three_nodes",
+        run: |seed| recovery::from_stale_metadata(seed, 3),
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_tenants_stay_isolated_after_forced_recovery_of_five_nodes",
+        run: |seed| recovery::from_stale_metadata(seed, 5),
+        expected: Expected::Kept,
+    },
+    Case {
         name: "a_good_server_keeps_its_promises_on_a_standard_queue",
-        run: |seed| fake_server::run(seed, Kind::Standard, Mistake::None),
+        run: |seed| Outcome::History(fake_server::run(seed, Kind::Standard, Mistake::None)),
         expected: Expected::Kept,
     },
     Case {
         name: "a_good_server_keeps_its_promises_on_a_fifo_queue",
-        run: |seed| fake_server::run(seed, Kind::Fifo, Mistake::None),
+        run: |seed| Outcome::History(fake_server::run(seed, Kind::Fifo, Mistake::None)),
         expected: Expected::Kept,
     },
     Case {
         name: "an_acknowledgement_before_the_disk_is_noticed",
-        run: |seed| fake_server::run(seed, Kind::Standard, Mistake::AcknowledgesTooSoon),
+        run: |seed| {
+            Outcome::History(fake_server::run(
+                seed,
+                Kind::Standard,
+                Mistake::AcknowledgesTooSoon,
+            ))
+        },
         expected: Expected::Broken(Rule::AcknowledgedSend),
     },
     Case {
         name: "forgotten_receives_are_noticed",
-        run: |seed| fake_server::run(seed, Kind::Standard, Mistake::ForgetsReceives),
+        run: |seed| {
+            Outcome::History(fake_server::run(
+                seed,
+                Kind::Standard,
+                Mistake::ForgetsReceives,
+            ))
+        },
         expected: Expected::Broken(Rule::ReceiveCount),
     },
     Case {
         name: "forgotten_deletes_are_noticed",
-        run: |seed| fake_server::run(seed, Kind::Fifo, Mistake::ForgetsDeletes),
+        run: |seed| Outcome::History(fake_server::run(seed, Kind::Fifo, Mistake::ForgetsDeletes)),
         expected: Expected::Broken(Rule::Delete),
     },
     Case {
         name: "forgotten_deduplication_is_noticed",
-        run: |seed| fake_server::run(seed, Kind::Fifo, Mistake::ForgetsDeduplication),
+        run: |seed| {
+            Outcome::History(fake_server::run(
+                seed,
+                Kind::Fifo,
+                Mistake::ForgetsDeduplication,
+            ))
+        },
         expected: Expected::Broken(Rule::Deduplication),
     },
     Case {
         name: "a_clock_that_jumps_is_noticed",
-        run: |seed| fake_server::run(seed, Kind::Standard, Mistake::ClockJumps),
+        run: |seed| Outcome::History(fake_server::run(seed, Kind::Standard, Mistake::ClockJumps)),
         expected: Expected::Broken(Rule::Visibility),
     },
 ];

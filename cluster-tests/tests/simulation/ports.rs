@@ -12,32 +12,61 @@ use hikyaku_gateway::Listener;
 use hikyaku_raft::{BoxedStream, Net};
 use turmoil::net::{TcpListener, TcpStream};
 
-/// The network between nodes.
-pub struct SimulatedNet;
+use super::links::Links;
+
+/// The network between nodes, as one machine uses it.
+pub struct SimulatedNet {
+    pub machine: u64,
+    pub links: Links,
+}
+
+/// The number of the machine with this host name or address.
+fn machine_at(address: &str) -> io::Result<u64> {
+    let number = address
+        .split(['-', ':'])
+        .nth(1)
+        .and_then(|it| it.parse().ok());
+    number.ok_or_else(|| io::ErrorKind::InvalidInput.into())
+}
 
 impl Net for SimulatedNet {
     fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
-        Box::pin(async move { TcpStream::connect(address).await.map(BoxedStream::new) })
+        let (client, links) = (self.machine, self.links.clone());
+        Box::pin(async move {
+            let server = machine_at(&address)?;
+            links.unblocked(client, server).await;
+            let stream = TcpStream::connect(address).await?;
+            Ok(BoxedStream::new(links.shape(
+                stream,
+                client,
+                (client, server),
+            )))
+        })
     }
 
     fn listen(
         &self,
         address: String,
     ) -> BoxFuture<'static, io::Result<BoxStream<'static, io::Result<BoxedStream>>>> {
+        let (server, links) = (self.machine, self.links.clone());
         Box::pin(async move {
             let port = address
                 .rsplit_once(':')
                 .and_then(|(_, port)| port.parse::<u16>().ok());
             let port = port.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
             let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await?;
-            let accept = |listener: TcpListener| async move {
-                let accepted = listener
-                    .accept()
-                    .await
-                    .map(|(stream, _)| BoxedStream::new(stream));
-                Some((accepted, listener))
-            };
-            Ok(stream::unfold(listener, accept).boxed())
+            let accept =
+                |listener: TcpListener| async move { Some((listener.accept().await, listener)) };
+            let shaped = stream::unfold(listener, accept).map(move |accepted| {
+                let (stream, peer) = accepted?;
+                let client = machine_at(&turmoil::reverse_lookup(peer.ip()).unwrap_or_default())?;
+                Ok(BoxedStream::new(links.shape(
+                    stream,
+                    server,
+                    (client, server),
+                )))
+            });
+            Ok(shaped.boxed())
         })
     }
 }

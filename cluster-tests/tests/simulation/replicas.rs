@@ -12,6 +12,7 @@ use hikyaku_metadata::{GroupKey, NodeState, Role};
 use hikyaku_raft::Machine as _;
 
 use super::machine::Machine;
+use super::site::Site;
 
 /// What a replica has applied, and the state that it has by that.
 type States = BTreeMap<u64, Vec<u8>>;
@@ -60,8 +61,9 @@ pub fn compare(machines: &[&Machine]) -> usize {
 }
 
 /// What is missing until the cluster is whole: all nodes up, nothing damaged or moving, each group on
-/// three nodes that stay, and all of its replicas at the same index.
-pub fn missing(machines: &[&Machine], left: Option<u64>) -> Result<(), String> {
+/// enough nodes that stay, and all of its replicas at the same index.
+pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
+    let left = site.leaver.get().copied();
     let mut nodes = Vec::new();
     for machine in machines {
         let number = machine.number();
@@ -82,16 +84,17 @@ pub fn missing(machines: &[&Machine], left: Option<u64>) -> Result<(), String> {
         return Err(format!("node {} is {:?}", record.node, record.state));
     }
     let states = states(&nodes);
+    let wanted = nodes.len().min(site.topology.replication.into());
     for (group, replicas) in known.catalogue().groups() {
         let voting = |role: Role| matches!(role, Role::Voter);
         let members: BTreeSet<u64> = replicas.members.values().map(|it| it.node).collect();
         let settled = replicas.members.values().all(|it| voting(it.role));
-        if !settled || members.len() != 3 || left.is_some_and(|left| members.contains(&left)) {
+        if !settled || members.len() != wanted || left.is_some_and(|left| members.contains(&left)) {
             return Err(format!("{group} is on {:?}", replicas.members));
         }
         let here = states.get(&group).map_or(&[][..], Vec::as_slice);
         let applied: Vec<u64> = here.iter().map(|(index, _)| *index).collect();
-        if applied.len() != 3 || applied.windows(2).any(|pair| pair[0] != pair[1]) {
+        if applied.len() != wanted || applied.windows(2).any(|pair| pair[0] != pair[1]) {
             return Err(format!("{group} has applied {applied:?}"));
         }
     }

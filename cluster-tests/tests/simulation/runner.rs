@@ -28,7 +28,7 @@ const LOG: &str = "HIKYAKU_LOG";
 /// When set, the history of a single seed is kept, whether a promise is broken or not.
 const KEEP: &str = "HIKYAKU_KEEP";
 
-/// Without `HIKYAKU_SEEDS`: 21 over the cases of three nodes.
+/// Seeds of each case without `HIKYAKU_SEEDS`.
 const DEFAULT_SEEDS: u64 = 3;
 
 /// A fault must show within so many seeds.
@@ -51,9 +51,17 @@ pub struct Case {
     /// A sentence.
     pub name: &'static str,
     /// One run; panics when clients could not do their work.
-    pub run: fn(u64) -> History,
+    pub run: fn(u64) -> Outcome,
     /// What the history checker must report.
     pub expected: Expected,
+}
+
+/// The result of one run.
+pub enum Outcome {
+    /// What clients saw, for the history checker.
+    History(History),
+    /// The run made its own checks. Equal runs have equal digests.
+    Checked { digest: u64 },
 }
 
 /// What a case is to show.
@@ -132,7 +140,13 @@ fn child_main(cases: &[Case], child: &str) -> ExitCode {
         let log = log.with_writer(std::io::stderr).with_ansi(false);
         Registry::default().with(log.with_filter(filter)).init();
     }
-    let history = (case.run)(seed);
+    let history = match (case.run)(seed) {
+        Outcome::History(history) => history,
+        Outcome::Checked { digest } => {
+            println!("{COURSE}{digest:016x}");
+            return ExitCode::SUCCESS;
+        }
+    };
     let verdict = history_checker::check(&history);
     println!("{}", history.summary());
     for violation in &verdict.violations {

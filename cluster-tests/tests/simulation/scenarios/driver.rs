@@ -1,0 +1,300 @@
+//! A simulated cluster under the tenants' load, which a scenario drives step by step. All times are simulated.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hikyaku_cluster::{ConditionKind, Node};
+use hikyaku_metadata::GroupKey;
+use hikyaku_queue::PartitionId;
+use hikyaku_storage::{CrashKind, SimDisk};
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
+use turmoil::Sim;
+
+use crate::machine::{Ended, Machine, PARTITIONS};
+use crate::ports::{MachineClocks, Slept};
+use crate::replicas;
+use crate::runner::Outcome;
+use crate::site::{Site, Topology, host, simulation};
+use crate::tenants::{self, Load, PROBED, Queue, Tenants};
+
+const LONGEST_RUN: Duration = Duration::from_secs(900);
+
+/// The limit of a step whose duration is not what a scenario tests.
+pub const EVENTUALLY: Duration = Duration::from_secs(120);
+
+/// Between two checks of what is awaited.
+const POLL: Duration = Duration::from_millis(200);
+
+/// The product's default, which a request needs when every flush takes seconds.
+const REQUEST_BUDGET: Duration = Duration::from_secs(20);
+
+/// How often in a row progress has to be shown, so that one lucky moment does not pass.
+const PROGRESS_ROUNDS: usize = 3;
+
+/// Concurrent clients that fill or drain a queue.
+const CLIENTS: usize = 5;
+
+pub struct Driver {
+    pub site: Arc<Site>,
+    pub rng: StdRng,
+    sim: Sim<'static>,
+    machines: BTreeMap<u64, Arc<Machine>>,
+    running: BTreeSet<u64>,
+}
+
+impl Driver {
+    /// Bootstraps a cluster with a router, and waits until all of it serves the tenants.
+    pub fn new(seed: u64, topology: Topology) -> Self {
+        let site = Arc::new(Site::new(Topology {
+            request_budget: REQUEST_BUDGET,
+            ..topology
+        }));
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut sim = simulation(seed, LONGEST_RUN);
+        let machines = (1..=topology.router()).map(|number| {
+            let clocks = MachineClocks::new(0, 0, Slept::default());
+            (
+                number,
+                Machine::add(&mut sim, number, SimDisk::new(rng.random()), clocks, &site),
+            )
+        });
+        let machines = machines.collect();
+        let running = (1..=topology.founders).collect();
+        let mut driver = Self {
+            site,
+            rng,
+            sim,
+            machines,
+            running,
+        };
+        driver.expect_replicated(EVENTUALLY);
+        driver.start(topology.router());
+        let partitions = driver.call(1, async |node, _| {
+            let mut partitions = BTreeSet::new();
+            for queue in PROBED {
+                let record = tenants::create(&node, queue, BTreeMap::new()).await?;
+                partitions.insert(record.descriptor.spread[0]);
+            }
+            Some(partitions.len())
+        });
+        assert_eq!(partitions, PARTITIONS as usize, "every partition is probed");
+        driver.site.tenants.set_load(Load::SendAndReceive);
+        driver.wait("first requests", EVENTUALLY, |it| {
+            it.site.tenants.progressed(&it.running(), Duration::ZERO)
+        });
+        let offset = Duration::from_millis(driver.rng.random_range(0..1_000));
+        driver.run_for(offset);
+        driver
+    }
+
+    pub fn machine(&self, number: u64) -> &Machine {
+        &self.machines[&number]
+    }
+
+    pub fn node(&self, number: u64) -> Arc<Node> {
+        self.machine(number).node().expect("the node runs")
+    }
+
+    /// The nodes that run, and the router.
+    pub fn running(&self) -> Vec<u64> {
+        self.running.iter().copied().collect()
+    }
+
+    pub fn random_group(&mut self) -> GroupKey {
+        match self.rng.random_range(0..=PARTITIONS) {
+            PARTITIONS => GroupKey::Metadata,
+            partition => GroupKey::Partition(PartitionId(partition)),
+        }
+    }
+
+    /// The leader of a group, and its followers in random order.
+    pub fn roles(&mut self, group: GroupKey) -> (u64, Vec<u64>) {
+        let status = self.call(self.running()[0], async |node, _| {
+            node.cluster_status().await
+        });
+        let (leader, _) = status.leader(group).expect("the group has a leader");
+        let members = status.groups[&group].members.values().map(|it| it.node);
+        let mut followers: Vec<u64> = members.filter(|it| *it != leader).collect();
+        followers.shuffle(&mut self.rng);
+        self.note(&format!(
+            "{group} is led by {leader}, followed by {followers:?}"
+        ));
+        (leader, followers)
+    }
+
+    /// Cuts the power of a machine.
+    pub fn kill(&mut self, number: u64) {
+        self.note(&format!("{number} goes down"));
+        self.running.remove(&number);
+        self.sim.crash(host(number));
+        self.machine(number).died(CrashKind::PowerCut);
+    }
+
+    pub fn start(&mut self, number: u64) {
+        self.running.insert(number);
+        self.machine(number).admit();
+        self.sim.bounce(host(number));
+        self.wait(&format!("start of {number}"), EVENTUALLY, |it| {
+            it.machine(number)
+                .node()
+                .map(drop)
+                .ok_or("not running".to_owned())
+        });
+    }
+
+    pub fn run_for(&mut self, duration: Duration) {
+        let until = self.sim.elapsed() + duration;
+        while self.sim.elapsed() < until {
+            self.sim.step().expect("no host fails");
+        }
+        for number in self.running() {
+            if let Some(ended) = self.machine(number).take_end() {
+                assert_eq!(ended, Ended::Left, "process {number} exited");
+                self.kill(number);
+            }
+        }
+    }
+
+    /// Runs until `check` passes.
+    #[track_caller]
+    pub fn wait<T>(
+        &mut self,
+        what: &str,
+        limit: Duration,
+        check: impl Fn(&Self) -> Result<T, String>,
+    ) -> T {
+        let began = self.sim.elapsed();
+        loop {
+            let waited = self.sim.elapsed() - began;
+            match check(self) {
+                Ok(value) => {
+                    self.note(&format!("{what} after {waited:?}"));
+                    return value;
+                }
+                Err(why) => assert!(waited < limit, "no {what} within {limit:?}: {why}"),
+            }
+            self.run_for(POLL);
+        }
+    }
+
+    /// Makes requests in the process of a machine. They have to succeed.
+    #[track_caller]
+    pub fn call<T: Send + 'static>(
+        &mut self,
+        number: u64,
+        requests: impl AsyncFnOnce(Arc<Node>, Tenants) -> Option<T> + Send + 'static,
+    ) -> T {
+        let (sender, result) = mpsc::channel();
+        let tenants = self.site.tenants.clone();
+        self.machine(number).submit(Box::new(move |node| {
+            Box::pin(async move { drop(sender.send(requests(node, tenants).await)) })
+        }));
+        let result = self.wait(&format!("response from {number}"), EVENTUALLY, |_| {
+            result.try_recv().map_err(|error| error.to_string())
+        });
+        result.expect("the requests succeed")
+    }
+
+    /// Creates a queue and sends it batches of `batch` messages.
+    pub fn fill(
+        &mut self,
+        through: u64,
+        queue: Queue<'static>,
+        (batches, batch): (usize, usize),
+        body_bytes: usize,
+    ) {
+        self.call(through, async move |node, tenants| {
+            tenants::create(&node, queue, BTreeMap::new()).await?;
+            for _ in 0..batches {
+                tenants.send(&node, queue, batch, body_bytes).await?;
+            }
+            Some(())
+        });
+    }
+
+    /// Receives until every acknowledged message of the tenants is delivered.
+    pub fn drain(&mut self, through: u64, queue: Queue<'static>) {
+        self.site.tenants.set_load(Load::ReceiveOnly);
+        self.call(through, async move |node, tenants| {
+            while tenants.all_delivered().is_err() {
+                join_all((0..CLIENTS).map(|_| tenants.receive(&node, queue))).await;
+                tokio::time::sleep(POLL).await;
+            }
+            Some(())
+        });
+    }
+
+    /// Every queue has to be served through each of these machines, repeatedly and each time within `limit`.
+    #[track_caller]
+    pub fn expect_progress(&mut self, machines: &[u64], limit: Duration) {
+        self.site.tenants.set_load(Load::SendAndReceive);
+        for _ in 0..PROGRESS_ROUNDS {
+            let since = self.sim.elapsed();
+            self.wait("progress", limit, |it| {
+                it.site.tenants.progressed(machines, since)
+            });
+        }
+    }
+
+    /// Stops sends. Every group then has to get all its replicas, with equal state.
+    #[track_caller]
+    pub fn expect_replicated(&mut self, limit: Duration) {
+        self.site.tenants.set_load(Load::ReceiveOnly);
+        self.wait("full replication", limit, |it| {
+            replicas::missing(&it.storage_nodes(), &it.site)
+        });
+        replicas::compare(&self.storage_nodes());
+    }
+
+    /// The final checks: every process serves, no acknowledged message is lost, replicas and catalogues agree, and
+    /// health conditions have cleared.
+    pub fn finish(mut self) -> Outcome {
+        self.expect_progress(&self.running(), EVENTUALLY);
+        self.expect_replicated(EVENTUALLY);
+        self.wait("delivery", EVENTUALLY, |it| it.site.tenants.all_delivered());
+        self.wait("agreement of catalogues", EVENTUALLY, |it| {
+            let queues = |number| it.node(number).catalogue().all();
+            match it
+                .running()
+                .windows(2)
+                .find(|pair| queues(pair[0]) != queues(pair[1]))
+            {
+                Some(pair) => Err(format!("those of {pair:?} differ")),
+                None => Ok(()),
+            }
+        });
+        self.wait("health", EVENTUALLY, Self::check_conditions);
+        Outcome::Checked {
+            digest: self.site.tenants.digest(),
+        }
+    }
+
+    pub fn note(&self, event: &str) {
+        println!("{:?} {event}", self.sim.elapsed());
+    }
+
+    fn check_conditions(&self) -> Result<(), String> {
+        // Orphaned messages wait for an operator.
+        let kinds = ConditionKind::ALL.into_iter();
+        for kind in kinds.filter(|it| *it != ConditionKind::OrphanedMessages) {
+            for number in self.running() {
+                if let Some(detail) = self.node(number).conditions().detail(kind) {
+                    return Err(format!("{number} reports {kind:?}: {detail}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn storage_nodes(&self) -> Vec<&Machine> {
+        let nodes = self
+            .running
+            .iter()
+            .filter(|it| **it != self.site.topology.router());
+        nodes.map(|number| self.machine(*number)).collect()
+    }
+}

@@ -1,0 +1,11 @@
+//! Faults that last until the cluster has shown that it works in spite of them.
+//!
+//! Random faults end after seconds, so a cluster that merely waits them out passes. In a scenario the fault stays, and a
+//! connected majority of intact replicas has to serve every queue meanwhile. The seed selects victims, severity and
+//! timing.
+
+pub mod connectivity;
+mod driver;
+pub mod large_state;
+pub mod recovery;
+pub mod slowness;

@@ -1,0 +1,76 @@
+//! Disks and links that work, but slowly.
+
+use std::time::Duration;
+
+use rand::RngExt;
+
+use super::driver::{Driver, EVENTUALLY};
+use crate::runner::Outcome;
+use crate::site::Topology;
+use crate::tenants::{Queue, TENANT_A};
+
+/// Seeds take turns among these durations of a flush, in ms.
+const FLUSH_MS: [u64; 3] = [1_200, 2_000, 600];
+
+const BACKLOG: Queue<'static> = (TENANT_A, "backlog");
+const BACKLOG_MESSAGES: usize = 300;
+const BODY_BYTES: usize = 12 << 10;
+
+/// A leader fails while every flush of every node takes up to two seconds.
+pub fn election_on_slow_disks(seed: u64) -> Outcome {
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS.with_small_messages());
+    let group = cluster.random_group();
+    let (leader, followers) = cluster.roles(group);
+    let flush = Duration::from_millis(FLUSH_MS[seed as usize % FLUSH_MS.len()]);
+    for node in &followers {
+        cluster.machine(*node).disk().set_flush_time(flush);
+    }
+    cluster.kill(leader);
+    cluster.expect_progress(&cluster.running(), EVENTUALLY);
+    for node in followers {
+        cluster.machine(node).disk().set_flush_time(Duration::ZERO);
+    }
+    cluster.start(leader);
+    cluster.finish()
+}
+
+/// A node catches up over links on which one full append request takes seconds: from the log with odd seeds, from a
+/// snapshot with even ones.
+pub fn catch_up_on_slow_links(seed: u64) -> Outcome {
+    let mut topology = Topology::THREE_REPLICAS;
+    if seed % 2 == 1 {
+        topology.purge_budget_bytes = 64 << 20;
+    }
+    let mut cluster = Driver::new(seed, topology);
+    let group = cluster.random_group();
+    let (behind, others) = cluster.roles(group);
+    cluster.kill(behind);
+    cluster.fill(others[0], BACKLOG, (BACKLOG_MESSAGES, 1), BODY_BYTES);
+
+    let links = cluster.site.links.clone();
+    let bytes_per_second = cluster.rng.random_range(250_000..600_000);
+    for other in &others {
+        links.set_bandwidth(*other, behind, Some(bytes_per_second));
+    }
+    let sent_bytes = || {
+        others
+            .iter()
+            .map(|it| links.sent_bytes(*it, behind))
+            .sum::<u64>()
+    };
+    let before = sent_bytes();
+    cluster.start(behind);
+    cluster.expect_progress(&others, Duration::from_secs(5));
+    let backlog = (BACKLOG_MESSAGES * BODY_BYTES) as u64;
+    cluster.expect_replicated(Duration::from_secs(2 * backlog / bytes_per_second));
+    let sent = sent_bytes() - before;
+    cluster.note(&format!(
+        "sent {sent} bytes for a backlog of {backlog} at {bytes_per_second} per second"
+    ));
+    assert!(
+        (backlog..backlog * 3 / 2).contains(&sent),
+        "sent {sent} bytes for {backlog}"
+    );
+    cluster.drain(others[0], BACKLOG);
+    cluster.finish()
+}
