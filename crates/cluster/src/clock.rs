@@ -186,6 +186,13 @@ impl LogClock {
         time_ms.saturating_add_signed(self.day_offset_ms())
     }
 
+    /// How long this replica has been the leader; `None` on a follower.
+    pub fn leading_for(&self) -> Option<Duration> {
+        let state = self.lock();
+        let since = state.known.filter(|_| state.leading)?.at;
+        Some(self.clock.elapsed().saturating_sub(since))
+    }
+
     /// How long ago a leader was heard: zero on the leader itself, `None` when none was. Other followers do
     /// not count.
     pub fn leader_age(&self) -> Option<Duration> {

@@ -33,6 +33,10 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(5);
 /// majority, or this node was removed from the group. Longer than an election.
 const LEADER_GONE_AFTER: Duration = Duration::from_secs(5);
 
+/// How long after an election commands wait for a format level that can store their dates, and how often they check.
+const DATES_LIMIT: Duration = Duration::from_secs(3);
+const DATES_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The metadata leader did not answer in time. A command may have had its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the metadata leader did not answer in time")]
@@ -253,8 +257,20 @@ impl ControlPlane {
         }
     }
 
+    /// Whether a date written now would be wrong, and will soon be right. At the first format level, dates are log
+    /// time, which keeps the error of the clock at bootstrap. A new leader raises the level once all members respond.
+    fn awaits_correct_dates(&self) -> bool {
+        let clock = self.route.clock();
+        clock.leading_for().is_some_and(|it| it < DATES_LIMIT)
+            && clock.day_offset_ms().unsigned_abs() > DAY_TOLERANCE_MS
+            && self.with_metadata(|it| it.formats().supports(Feature::WallClockTime)) == Some(false)
+    }
+
     /// Runs a command on this node, if it leads the metadata.
     pub async fn execute_here(&self, envelope: &Envelope) -> Result<Executed, NotHere> {
+        while writes_date(&envelope.command) && self.awaits_correct_dates() {
+            tokio::time::sleep(DATES_INTERVAL).await;
+        }
         if self.with_metadata(|it| self.fence.holds_back(it, &envelope.command)) == Some(true) {
             return Err(self.elsewhere());
         }
@@ -488,6 +504,17 @@ fn changed_day(metadata: &Metadata, offset_ms: i64) -> Option<SetTimeOfDay> {
     let understood = metadata.formats().supports(Feature::WallClockTime);
     let changed = metadata.day_offset_ms().abs_diff(offset_ms) > DAY_TOLERANCE_MS;
     (understood && changed).then_some(SetTimeOfDay { offset_ms })
+}
+
+fn writes_date(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::CreateQueue(_)
+            | Command::SetAttributes(_)
+            | Command::ReplacePolicy(_)
+            | Command::CreateTenant(_)
+            | Command::CreateAccessKey(_)
+    )
 }
 
 fn not_here(error: ProposeError) -> NotHere {

@@ -189,3 +189,21 @@ async fn without_a_note_the_time_goes_on_from_the_last_entry() {
     assert!(received[1].sent_at_ms.abs_diff(now_ms) < MINUTE_MS);
     node.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_first_queue_after_a_restart_with_a_corrected_clock_has_the_right_date() {
+    for first_run_s in [0, 5] {
+        let machine = Machine::new();
+        machine.set_wall_clock(365 * DAY_MS);
+        let node = machine.start().await;
+        tokio::time::sleep(Duration::from_secs(first_run_s)).await;
+        node.stop().await;
+        machine.set_wall_clock(0);
+
+        let node = machine.start().await;
+        let created_ms = queue(&node, "orders", false).await.created_at_ms;
+        let error_ms = created_ms.abs_diff(machine.clocks.wall_ms());
+        assert!(error_ms < MINUTE_MS, "after {first_run_s} s: {error_ms}");
+        node.stop().await;
+    }
+}
