@@ -2561,6 +2561,11 @@ pub struct ReplicaProgress {
 pub struct RememberedReplicas {
     #[prost(message, repeated, tag = "1")]
     pub replicas: ::prost::alloc::vec::Vec<ReplicaProgress>,
+    /// Local replicas that must not vote, without term and log. Earlier releases ignore both fields.
+    #[prost(message, repeated, tag = "35")]
+    pub stale: ::prost::alloc::vec::Vec<ReplicaProgress>,
+    #[prost(message, repeated, tag = "36")]
+    pub diverged: ::prost::alloc::vec::Vec<ReplicaProgress>,
 }
 /// Tells what replicas of the sender have confirmed. One that only asks what is remembered of it says
 /// nothing of term and log.
@@ -2581,7 +2586,7 @@ pub struct ProgressResponse {
     #[prost(message, repeated, tag = "3")]
     pub confirmed: ::prost::alloc::vec::Vec<ReplicaProgress>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HostedReplica {
     /// the end of its log, committed or not
     #[prost(message, optional, tag = "1")]
@@ -2591,6 +2596,12 @@ pub struct HostedReplica {
     /// it leads, and hears from a majority without the replica that was named
     #[prost(bool, tag = "3")]
     pub leads_without: bool,
+    /// it has recently accepted a request from a leader
+    #[prost(bool, tag = "35")]
+    pub follows_leader: bool,
+    /// only in response to a query
+    #[prost(message, optional, tag = "36")]
+    pub history: ::core::option::Option<TermHistory>,
 }
 /// Nested message and enum types in `HostedReplica`.
 pub mod hosted_replica {
@@ -2614,6 +2625,8 @@ pub mod hosted_replica {
         Current = 2,
         /// its log lacks something that it had confirmed
         Old = 3,
+        /// it has committed entries that its group does not have
+        Diverged = 4,
     }
     impl Standing {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -2626,6 +2639,7 @@ pub mod hosted_replica {
                 Self::Checking => "STANDING_CHECKING",
                 Self::Current => "STANDING_CURRENT",
                 Self::Old => "STANDING_OLD",
+                Self::Diverged => "STANDING_DIVERGED",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2635,10 +2649,20 @@ pub mod hosted_replica {
                 "STANDING_CHECKING" => Some(Self::Checking),
                 "STANDING_CURRENT" => Some(Self::Current),
                 "STANDING_OLD" => Some(Self::Old),
+                "STANDING_DIVERGED" => Some(Self::Diverged),
                 _ => None,
             }
         }
     }
+}
+/// The most recent terms of the entries that a replica has applied.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TermHistory {
+    /// ascending
+    #[prost(message, repeated, tag = "1")]
+    pub starts: ::prost::alloc::vec::Vec<TermStart>,
+    #[prost(uint64, tag = "2")]
+    pub last_index: u64,
 }
 /// What a node has of the groups; asked for an operator who has them go on after most replicas were lost.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

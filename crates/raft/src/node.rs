@@ -24,9 +24,10 @@ use crate::group::maintenance;
 use crate::group::open::{DropGroupError, GroupSpec, Hosting, OpenGroupError, Opener};
 use crate::group::repair;
 use crate::machine::Machine;
-use crate::old_copy::Checker;
 use crate::old_copy::participation::CopyStatus;
-use crate::old_copy::remembered::RememberedReplicas;
+use crate::old_copy::remembered::{Mark, RememberedReplicas};
+use crate::old_copy::volume::Volume;
+use crate::old_copy::{Checker, divergence};
 use crate::recovery::{self, Survivor};
 use crate::snapshot::failures::SnapshotFailure;
 use crate::snapshot::send::Sender;
@@ -68,6 +69,7 @@ pub struct RaftNode {
     fetcher: BodyFetcher,
     /// What other nodes' replicas had confirmed.
     remembered: RememberedReplicas,
+    volume: Volume,
     beats: AtomicBool,
     out_of_memory: watch::Sender<bool>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -102,6 +104,7 @@ impl RaftNode {
         let directory = Directory::default();
         let remembered = RememberedReplicas::open(log.clone(), work);
         Ok(Self {
+            volume: Volume::new(log.clone(), sessions.peers().identity().node()),
             hosting: Hosting::new(opener, log.clone(), directory.clone()),
             log,
             settings,
@@ -176,6 +179,8 @@ impl RaftNode {
                 directory: self.directory.clone(),
                 peers: self.peers().clone(),
                 remembered: self.remembered.clone(),
+                volume: self.volume.clone(),
+                clocks: self.sessions.clocks().clone(),
             };
             self.own(tokio::spawn(checker.run()));
         }
@@ -220,6 +225,23 @@ impl RaftNode {
             )
         });
         old.map(|core| core.id).collect()
+    }
+
+    /// The groups whose local replica is from a stale volume, and has neither been dropped nor caught up.
+    pub fn stale_replicas(&self) -> Vec<u64> {
+        self.remembered.marked_groups(Mark::Stale)
+    }
+
+    /// The groups whose local replica has committed entries that the group does not have.
+    pub fn diverged_replicas(&self) -> Vec<u64> {
+        self.remembered.marked_groups(Mark::Diverged)
+    }
+
+    /// Compares the local replica of a group with the others. If true, it may hold the only copy of committed entries
+    /// and must not be dropped.
+    pub async fn may_have_diverged(&self, group: u64) -> bool {
+        self.diverged_replicas().contains(&group)
+            || divergence::may_have_diverged(&self.directory, group).await
     }
 
     /// Whether the records of all replicas here were set aside, damaged, and the cluster may not know of

@@ -12,6 +12,7 @@ use std::io;
 use std::time::Duration;
 
 use hikyaku_proto::node as wire;
+use hikyaku_proto::node::hosted_replica::Standing;
 use hikyaku_proto::node::peer_client::PeerClient;
 use hikyaku_storage::{GroupId, Log, LogId};
 use openraft::async_runtime::WatchReceiver;
@@ -47,7 +48,7 @@ pub struct Survivor {
 
 impl GroupCore {
     /// Makes this replica the only voter of its group, without asking the others.
-    async fn continue_alone(&self, above_term: u64) -> io::Result<()> {
+    pub async fn continue_alone(&self, above_term: u64) -> io::Result<()> {
         let written = self.alone_order.give(above_term);
         // A core that died already is about to be opened again.
         self.raft().shutdown().await.ok();
@@ -130,7 +131,7 @@ pub fn from_wire(response: wire::SurvivorsResponse) -> Vec<Survivor> {
             group: told.group,
             replica: told.replica,
             last: end.last.map(|LogId { leader, index }| (leader.term, index)),
-            is_old: standing == wire::hosted_replica::Standing::Old,
+            is_old: matches!(standing, Standing::Old | Standing::Diverged),
             voters: voters
                 .map(|set| set.replicas.into_iter().collect())
                 .collect(),

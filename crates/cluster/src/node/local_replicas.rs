@@ -3,7 +3,7 @@
 //! A node opens all replicas on its volume, whatever it knows of the cluster. A replica that the metadata
 //! place here and that the volume lacks is opened empty, and learns from its leader. One that they no longer
 //! place here is dropped, but only behind a read barrier: the copy of the metadata may be older than the
-//! replica.
+//! replica. A replica that has diverged from its group is never dropped.
 //!
 //! A replica whose records are damaged or lost is closed and reported, and never votes again. It stays closed
 //! until the metadata no longer place it here, and is dropped then. The group gets a new replica under
@@ -216,7 +216,7 @@ impl LocalReplicas {
 
     /// Closes and reports damaged replicas. `false` when not all could be reported.
     async fn close_damaged(&self) -> bool {
-        let mut reported = true;
+        let mut closed_replicas = Vec::new();
         for (number, cause) in self.raft.damaged() {
             let group = group_with_number(number);
             let open = self.open.lock().await;
@@ -231,7 +231,12 @@ impl LocalReplicas {
                 let kept = OpenReplica::new(replica);
                 self.open.lock().await.insert(group, kept);
             }
-            reported &= self.report(group, ReplicaId(replica), &cause).await;
+            closed_replicas.push((group, ReplicaId(replica), cause));
+        }
+        // Only now: a report needs the metadata, whose other voter may be waiting for the replica here to be closed.
+        let mut reported = true;
+        for (group, replica, cause) in closed_replicas {
+            reported &= self.report(group, replica, &cause).await;
         }
         reported
     }
@@ -318,6 +323,9 @@ impl LocalReplicas {
     }
 
     async fn drop_replica(&self, group: GroupKey, replica: u64) -> bool {
+        if self.raft.may_have_diverged(group_number(group)).await {
+            return false;
+        }
         tracing::info!(%group, "dropping a replica that is placed here no more");
         self.close(group).await;
         let dropped = self.raft.drop_group(group_number(group), replica).await;

@@ -17,6 +17,7 @@ mod snapshot_monitor;
 mod spread_scaler;
 mod start;
 mod stop;
+mod volume_monitor;
 
 pub use settings::{NodeParts, NodeSettings, StartError};
 

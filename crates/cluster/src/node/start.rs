@@ -22,6 +22,7 @@ use super::settings::{NodeParts, NodeSettings, StartError};
 use super::settings_sync::SettingsSync;
 use super::snapshot_monitor::monitor_snapshots;
 use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
+use super::volume_monitor::monitor_volume;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
@@ -146,6 +147,8 @@ impl Node {
             let transfer = transfer_while_full(Arc::clone(&view), raft.watch_space());
             tasks.spawn(until(stop.subscribe(), transfer));
             let monitor = monitor_joins(Arc::clone(&dissemination), Arc::clone(raft));
+            tasks.spawn(until(stop.subscribe(), monitor));
+            let monitor = monitor_volume(Arc::clone(&view), Arc::clone(raft));
             tasks.spawn(until(stop.subscribe(), monitor));
             if let Some(place) = settings.announces.clone() {
                 let catalogue = Arc::clone(&catalogue);

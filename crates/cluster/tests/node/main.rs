@@ -19,6 +19,7 @@ mod routers;
 mod settings_sync;
 mod slow_disks;
 mod spread;
+mod stale_volumes;
 mod storage_quota;
 mod three_nodes;
 mod time;

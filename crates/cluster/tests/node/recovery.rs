@@ -14,7 +14,7 @@ use super::network::Wires;
 use super::three_nodes::{Start, address, cluster, disks};
 use super::{Expect, bodies, message, queue, send, try_send, up_to, waiting};
 
-fn order(lost: &[u64]) -> RecoveryOrder {
+pub fn order(lost: &[u64]) -> RecoveryOrder {
     RecoveryOrder {
         lost: lost.iter().copied().collect(),
         start_empty: false,
@@ -26,13 +26,13 @@ fn groups(recovered: &[RecoveredGroup]) -> Vec<GroupKey> {
     recovered.iter().map(|it| it.group).collect()
 }
 
-async fn lose(wires: &Wires, node: Arc<Node>) {
+pub async fn lose(wires: &Wires, node: Arc<Node>) {
     wires.unplug(&address(node.id()));
     node.stop().await;
 }
 
 /// Receives until so many messages have come.
-async fn receive_all(node: &Node, queue: &QueueRecord, messages: usize) -> BTreeSet<u8> {
+pub async fn receive_all(node: &Node, queue: &QueueRecord, messages: usize) -> BTreeSet<u8> {
     let mut seen = BTreeSet::new();
     while seen.len() < messages {
         let received = node.received(queue, waiting(10)).await;

@@ -3,6 +3,7 @@
 pub mod append_check;
 pub mod codec;
 pub mod election_hold;
+pub mod history;
 pub mod leaders;
 pub mod link;
 pub mod log_match;

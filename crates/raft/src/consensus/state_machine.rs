@@ -23,6 +23,7 @@ use tokio::task::coop::consume_budget;
 
 use crate::blocking::{DropInBackground, in_place, on_disk};
 use crate::consensus::codec;
+use crate::consensus::history::History;
 use crate::consensus::leaders::Leaders;
 use crate::consensus::types::{
     AnyReply, CommittedLeaderId, Entry, LogId, Placement, SnapshotMeta, StoredMembership,
@@ -57,6 +58,8 @@ pub struct HostedMachine<M> {
     /// what it has begun before the next one reads it.
     turn: Mutex<()>,
     applied: watch::Sender<AppliedPoint>,
+    /// Outside `state`, so that reading it never waits for a checkpoint.
+    history: Mutex<History>,
     make: Box<dyn Fn() -> M + Send + Sync>,
 }
 
@@ -71,13 +74,13 @@ struct HostedState<M> {
 }
 
 impl<M: Machine> HostedState<M> {
-    fn checkpoint(&mut self) -> Option<Checkpoint> {
+    fn checkpoint(&mut self, history_from: u64) -> Option<Checkpoint> {
         let id = codec::log_id_to_storage(self.applied.as_ref()?);
         let live = self.machine.live_runs();
         let oldest = live
             .first()
             .map_or(id.index, |run| run.first_index.min(id.index));
-        self.leaders.forget_below(oldest);
+        self.leaders.forget_below(oldest.min(history_from));
         Some(Checkpoint {
             id,
             meta: encode_membership(&self.membership),
@@ -103,6 +106,7 @@ impl<M: Machine> HostedMachine<M> {
             short_waits: RwLock::default(),
             turn: Mutex::default(),
             applied: watch::Sender::default(),
+            history: Mutex::default(),
             make,
         }
     }
@@ -139,6 +143,7 @@ impl<M: Machine> HostedMachine<M> {
             .applied
             .as_ref()
             .map_or(AppliedPoint::default(), point_of);
+        *self.history() = History::new(fresh.leaders.starts(), point.index);
         let replaced = std::mem::replace(&mut *self.lock(), fresh);
         self.applied.send_replace(point);
         // Outside the lock: freeing a large state takes long.
@@ -182,6 +187,8 @@ pub trait AnyMachine: Send + Sync + 'static {
     fn leader_of(&self, index: u64) -> Option<LeaderId>;
     /// See [`Machine::begin_incarnation`].
     fn begin_incarnation(&self);
+    /// The recent terms of the applied entries. Apply waits while the guard is held.
+    fn history(&self) -> MutexGuard<'_, History>;
 }
 
 impl<M: Machine> AnyMachine for HostedMachine<M> {
@@ -251,15 +258,17 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
             .leaders
             .applied(index, codec::log_id_to_storage(&entry.log_id).leader);
         state.applied = Some(entry.log_id);
+        self.history().push(index, point_of(&entry.log_id).term);
         drop(state);
         self.applied.send_replace(point_of(&entry.log_id));
         Ok(AnyReply(reply))
     }
 
     fn checkpoint(&self) -> Option<Checkpoint> {
+        let history_from = self.history().first_index();
         self.is_encoding.send_replace(true);
         let _long = self.short_waits.write();
-        let checkpoint = self.lock().checkpoint();
+        let checkpoint = self.lock().checkpoint(history_from);
         self.is_encoding.send_replace(false);
         checkpoint
     }
@@ -270,6 +279,10 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
 
     fn begin_incarnation(&self) {
         self.lock().machine.begin_incarnation();
+    }
+
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

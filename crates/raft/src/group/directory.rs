@@ -31,6 +31,11 @@ impl Directory {
             .write()
             .expect("no panic happens under this lock")
             .insert(group.id, group);
+        self.wake_checker();
+    }
+
+    /// Completes [`Self::opened`], so that replicas are checked now.
+    pub fn wake_checker(&self) {
         self.opened.notify_one();
     }
 

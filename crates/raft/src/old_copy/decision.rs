@@ -6,6 +6,7 @@ use hikyaku_proto::node::hosted_replica::Standing;
 use hikyaku_storage::LogId;
 
 use super::progress::Progress;
+use crate::consensus::history::Comparison;
 
 /// What one node answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +31,10 @@ pub struct OtherReplica {
     pub standing: Standing,
     /// It leads, and has a majority without the replica that asks.
     pub leads_without: bool,
+    /// It has recently accepted a request from a leader.
+    pub follows_leader: bool,
+    /// Its committed entries, compared with those of the local replica.
+    pub history: Comparison,
 }
 
 /// What is known for a replica that waits.
@@ -46,6 +51,8 @@ pub struct Evidence<'a> {
     pub answers: &'a BTreeMap<u64, Answer>,
     /// Nodes that did not answer yet need not be waited for.
     pub waited: bool,
+    /// The replica is from a stale volume, whatever is remembered of it.
+    pub is_stale: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +70,7 @@ pub enum Decision {
 
 impl Evidence<'_> {
     pub fn decide(&self) -> Decision {
-        if !self.here.lacks(self.remembered()) {
+        if !self.is_stale && !self.here.lacks(self.remembered()) {
             let all = self
                 .asked
                 .iter()
@@ -75,10 +82,7 @@ impl Evidence<'_> {
                 Decision::Wait
             };
         }
-        let is_led = self.answers.values().any(|answer| match answer {
-            Answer::Unaware => false,
-            Answer::Known { hosted, .. } => hosted.is_some_and(|it| it.leads_without),
-        });
+        let is_led = self.others().any(|it| it.leads_without);
         if is_led || self.voters.iter().all(|set| self.is_majority_whole(set)) {
             return Decision::Replace;
         }
@@ -96,6 +100,49 @@ impl Evidence<'_> {
             from: furthest.last,
             term: furthest.max(self.remembered()).term,
         }
+    }
+
+    /// Whether the replica has diverged from its group; `None` while more responses are needed. Only a majority
+    /// with consistent histories revokes an earlier finding.
+    pub fn has_diverged(&self, was_diverged: bool) -> Option<bool> {
+        let conflicts = |it: &OtherReplica| {
+            it.history == Comparison::Conflicting && it.standing != Standing::Diverged
+        };
+        if self.others().any(|it| conflicts(&it) && it.leads_without) {
+            return Some(true);
+        }
+        if !was_diverged && !self.others().any(|it| conflicts(&it)) {
+            return Some(false);
+        }
+        let is_consistent = |voter: &&u64| {
+            **voter == self.replica
+                || self
+                    .others()
+                    .any(|it| it.replica == **voter && it.history == Comparison::Consistent)
+        };
+        let is_majority =
+            |set: &BTreeSet<u64>| 2 * set.iter().filter(is_consistent).count() > set.len();
+        if self.voters.iter().all(is_majority) {
+            return Some(false);
+        }
+        (was_diverged || self.waited).then_some(true)
+    }
+
+    /// Whether the replica is about to complete a majority without a voter that might know it to be stale.
+    pub fn is_unverified(&self) -> bool {
+        let is_missing = |voter: &u64| *voter != self.replica && self.answer_of(*voter).is_none();
+        let has_leader = self
+            .others()
+            .any(|it| it.leads_without || it.follows_leader);
+        let mut voters = self.voters.iter().flatten();
+        !has_leader && voters.clone().any(is_missing) && voters.any(|it| *it == self.replica)
+    }
+
+    fn others(&self) -> impl Iterator<Item = OtherReplica> {
+        self.answers.values().filter_map(|answer| match answer {
+            Answer::Unaware => None,
+            Answer::Known { hosted, .. } => *hosted,
+        })
     }
 
     /// What the replica had confirmed, as far as any node knows.
@@ -175,6 +222,8 @@ mod tests {
                 end,
                 standing,
                 leads_without: false,
+                follows_leader: false,
+                history: Comparison::Consistent,
             }),
         }
     }
@@ -189,6 +238,7 @@ mod tests {
             asked: &BTreeSet::from([20, 30]),
             answers: &answers.iter().copied().collect(),
             waited,
+            is_stale: false,
         }
         .decide()
     }
@@ -265,6 +315,8 @@ mod tests {
             end: at(3, 99),
             standing: Standing::Current,
             leads_without: true,
+            follows_leader: false,
+            history: Comparison::Consistent,
         };
         let leader = Answer::Known {
             remembered: Progress::default(),
@@ -287,6 +339,7 @@ mod tests {
                 asked: &BTreeSet::from([20, 30]),
                 answers: &answers.iter().copied().collect(),
                 waited,
+                is_stale: false,
             }
             .decide()
         };
@@ -316,6 +369,7 @@ mod tests {
                 asked: &BTreeSet::from([20, 30, 40, 50]),
                 answers,
                 waited: true,
+                is_stale: false,
             }
             .decide()
         };

@@ -31,12 +31,23 @@
 //! beyond that copy is on no disk any longer; the log of each node says how much that may be. While a voter
 //! is missing the group waits for it: it may have more.
 //!
+//! **One stale replica makes the volume stale** ([`volume`]). The nodes that respond may have missed the latest entries
+//! of a group, and still know from another group that the volume is an image. So every query covers all replicas of the
+//! volume and goes to all nodes, and the finding is on disk before any replica is replaced.
+//!
+//! **If no responding node knows**, a stale replica votes, and its group may reuse the indexes of committed entries. It
+//! first skips many terms, so that the two histories share no log id. A replica that returns with the other history
+//! detects the conflict ([`divergence`]), stays out of the group and keeps its data.
+//!
 //! The rules are in `decision`, without clock or network.
 
 mod decision;
+pub mod divergence;
+pub mod exchange;
 pub mod participation;
 pub mod progress;
 pub mod remembered;
+pub mod volume;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,23 +57,23 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_proto::node as wire;
-use hikyaku_proto::node::peer_client::PeerClient;
 use hikyaku_storage::{GroupLog, LogId};
-use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 use tokio::time::Instant;
-use tonic::{Code, Request};
 
 use crate::blocking::all_durable;
 use crate::consensus::codec;
-use crate::consensus::types::{LeaderId, Vote};
+use crate::consensus::types::Vote;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
+use crate::transport::clocks::Clocks;
 use crate::transport::peers::Peers;
-use decision::{Answer, Decision, Evidence, OtherReplica};
+use decision::{Answer, Decision, Evidence};
+use exchange::{Answered, CALL_LIMIT, answer_for, send};
 use participation::CopyStatus;
 use progress::Progress;
-use remembered::{ProgressByGroup, RememberedReplicas};
+use remembered::{Mark, ProgressByGroup, RememberedReplicas, ReplicaKey};
+use volume::Volume;
 use voters::Voters;
 
 /// How often the progress of replicas is reported while it changes.
@@ -78,63 +89,23 @@ const ASK_AGAIN_INTERVAL: Duration = Duration::from_millis(250);
 /// keep the others from serving.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long one request may take, and the disk before it.
-const CALL_LIMIT: Duration = Duration::from_secs(1);
-
 /// How often what is remembered of others is written to the disk while it changes.
 const KEEP_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Answers another node: what is remembered of its replicas, and how the ones here stand.
-pub fn answer(
-    directory: &Directory,
-    remembered: &RememberedReplicas,
-    request: &wire::ProgressRequest,
-) -> wire::ProgressResponse {
-    let mut answer = wire::ProgressResponse::default();
-    for told in &request.replicas {
-        let core = directory.group(told.group);
-        let confirmed = core.as_ref().map(|core| confirmed_to(core, told.replica));
-        let before = remembered.of(told.group, told.replica);
-        let known = before.max(confirmed.unwrap_or_default());
-        remembered.note(
-            told.group,
-            told.replica,
-            known.max(Progress::from_wire(told)),
-        );
-        if known != Progress::default() {
-            let known = known.to_wire(told.group, told.replica);
-            answer.remembered.push(known);
-        }
-        let own = remembered.own(told.group);
-        let own = own.map(|(replica, progress)| progress.to_wire(told.group, replica));
-        answer.confirmed.extend(own);
-        answer.hosted.extend(core.map(|core| wire::HostedReplica {
-            progress: Some(Progress::end_of(&core.log).to_wire(core.id, core.replica)),
-            standing: core.participation.status().to_wire().into(),
-            leads_without: core.leads_without(told.replica),
-        }));
-    }
-    answer
-}
+/// The least number of terms that an unverified replica skips: more than the elections that an image is likely to have
+/// missed.
+const SKIPPED_TERMS_MIN: u64 = 1_000;
 
-/// What a replica confirmed to the leader here; nothing when there is none.
-fn confirmed_to(core: &GroupCore, replica: u64) -> Progress {
-    let metrics = core.raft().metrics();
-    let seen = metrics.borrow_watched();
-    let matched = seen.replication.as_ref().and_then(|it| *it.get(&replica)?);
-    // What is not committed may be cut off again by the next leader.
-    let last = matched.min(seen.local_committed);
-    Progress {
-        term: matched.map_or(0, |_| seen.current_term),
-        last: last.as_ref().map(codec::log_id_to_storage),
-    }
-}
+/// Up to so many more are skipped, depending on the clock, so that two starts from one image use different terms.
+const SKIPPED_TERMS_SPREAD: u64 = 1_000;
 
 /// Reports the replicas here to the other nodes, asks these when one is opened, and decides.
 pub struct Checker {
     pub directory: Directory,
     pub peers: Peers,
     pub remembered: RememberedReplicas,
+    pub volume: Volume,
+    pub clocks: Clocks,
 }
 
 /// What was reported to a node since it was reached last: a restart may have lost some of it.
@@ -144,12 +115,11 @@ struct Reported {
     progress: ProgressByGroup,
 }
 
-/// A replica by its group and its own id. Another one may take its place while answers about it are on their way.
-type ReplicaKey = (u64, u64);
-
 /// The answers for a replica that waits.
 struct Inquiry {
     since: Instant,
+    /// The nodes that have responded, or failed to.
+    called: BTreeSet<u64>,
     answers: BTreeMap<u64, Answer>,
 }
 
@@ -160,12 +130,6 @@ struct Call {
     told: ProgressByGroup,
     /// `None` when the node did not answer.
     answer: Option<Answered>,
-}
-
-enum Answered {
-    Known(wire::ProgressResponse),
-    /// The node is of the first release.
-    Unaware,
 }
 
 impl Checker {
@@ -214,17 +178,11 @@ impl Checker {
                     calling.remove(&call.node);
                     called.insert(call.node, Instant::now());
                     self.remembered.note_own(&call.told);
-                    if let Some(Answered::Known(response)) = &call.answer {
-                        for it in &response.confirmed {
-                            let progress = Progress::from_wire(it);
-                            self.remembered.note(it.group, it.replica, progress);
-                        }
-                    }
                     if call.answer.is_some() {
                         let told = told.entry(call.node).or_default();
                         told.progress.extend(call.told.iter());
                     }
-                    take_answer(&mut inquiries, call);
+                    self.record_call(&mut inquiries, call).await;
                 }
                 () = self.directory.opened() => {}
                 () = tokio::time::sleep(pause) => {}
@@ -257,11 +215,8 @@ impl Checker {
         let mut log = None;
         for (core, group) in groups {
             if waits(core) {
-                // The members may have changed since the copy was taken.
-                let is_old = core.participation.status() == CopyStatus::Old;
-                if is_old || group.asked(core, &self.peers).contains(&node) {
-                    asked.insert(key(core));
-                }
+                // Of every node: the members may have changed since the copy was taken.
+                asked.insert(key(core));
             } else if group.nodes.values().any(|it| *it == node) {
                 let progress = (core.replica, Progress::confirmed(&core.log));
                 if told.get(&core.id) != Some(&progress) {
@@ -272,6 +227,10 @@ impl Checker {
         }
         if asked.is_empty() && news.is_empty() {
             return None;
+        }
+        if asked.iter().any(|it| self.volume.had(*it)) {
+            let is_closed = |it: &ReplicaKey| groups.iter().all(|(core, _)| core.id != it.0);
+            asked.extend(self.volume.unchanged().into_keys().filter(is_closed));
         }
         let peers = self.peers.clone();
         Some(async move {
@@ -299,7 +258,68 @@ impl Checker {
         })
     }
 
+    async fn record_call(&self, inquiries: &mut BTreeMap<ReplicaKey, Inquiry>, call: Call) {
+        if let Some(Answered::Known(response)) = &call.answer {
+            for it in &response.confirmed {
+                self.remembered
+                    .note(it.group, it.replica, Progress::from_wire(it));
+            }
+            if !call.asked.is_empty() {
+                self.check_volume(response).await;
+            }
+        }
+        for asked in call.asked {
+            // Another replica may have taken its place during the call.
+            let core = self.directory.group(asked.0).filter(|it| key(it) == asked);
+            let (Some(core), Some(inquiry)) = (core, inquiries.get_mut(&asked)) else {
+                continue;
+            };
+            inquiry.called.insert(call.node);
+            let answer = match &call.answer {
+                None => continue,
+                Some(Answered::Unaware) => Answer::Unaware,
+                Some(Answered::Known(response)) => answer_for(&core, response),
+            };
+            inquiry.answers.insert(call.node, answer);
+        }
+    }
+
+    /// Marks all replicas of the volume as stale if the response proves that one is.
+    async fn check_volume(&self, response: &wire::ProgressResponse) {
+        let replicas = self.volume.unchanged();
+        let status = |group| {
+            self.directory
+                .group(group)
+                .map(|it| it.participation.status())
+        };
+        let proof = response.remembered.iter().find(|it| {
+            let replica = (it.group, it.replica);
+            // A marked replica proves nothing about those that were rebuilt since.
+            !self.remembered.has_mark(Mark::Stale, replica)
+                && status(it.group).is_none_or(|it| it == CopyStatus::Checking)
+                && replicas
+                    .get(&replica)
+                    .is_some_and(|end| end.lacks(Progress::from_wire(it)))
+        });
+        let Some(proof) = proof else {
+            return;
+        };
+        tracing::error!(
+            group = proof.group,
+            "the volume is stale: its replicas do not vote"
+        );
+        for replica in replicas.into_keys() {
+            self.remembered.set_mark(Mark::Stale, replica, true);
+            let core = self.directory.group(replica.0);
+            if let Some(core) = core.filter(|it| it.participation.campaigns()) {
+                suspend(&core, CopyStatus::Old).await;
+            }
+        }
+        self.remembered.keep(&self.directory).await;
+    }
+
     async fn decide_all(&self, inquiries: &mut BTreeMap<ReplicaKey, Inquiry>) {
+        let marks = self.remembered.marks();
         let waiting: Vec<Arc<GroupCore>> = self
             .directory
             .all()
@@ -307,14 +327,24 @@ impl Checker {
             .filter(|it| waits(it))
             .collect();
         inquiries.retain(|asked, _| waiting.iter().any(|core| key(core) == *asked));
-        for core in waiting {
-            let inquiry = inquiries.entry(key(&core)).or_insert_with(|| Inquiry {
+        for core in &waiting {
+            inquiries.entry(key(core)).or_insert_with(|| Inquiry {
                 since: Instant::now(),
+                called: BTreeSet::new(),
                 answers: BTreeMap::new(),
             });
-            if self.decide(&core, inquiry).await {
-                inquiries.remove(&key(&core));
-            }
+        }
+        // Concurrently, so that their votes share a flush.
+        let decisions = waiting
+            .iter()
+            .map(|it| self.decide(it, &inquiries[&key(it)]));
+        let decided = futures_util::future::join_all(decisions).await;
+        for (core, _) in waiting.iter().zip(decided).filter(|(_, done)| *done) {
+            inquiries.remove(&key(core));
+        }
+        self.remembered.clear_resolved_marks(&self.directory);
+        if self.remembered.marks() != marks {
+            self.remembered.keep(&self.directory).await;
         }
     }
 
@@ -322,7 +352,8 @@ impl Checker {
     async fn decide(&self, core: &GroupCore, inquiry: &Inquiry) -> bool {
         let here = Progress::end_of(&core.log);
         if let CopyStatus::Restarting { from } = core.participation.status() {
-            let caught_up = here.last >= Some(from);
+            core.participation.needs_comparison.send_replace(false);
+            let caught_up = here.last >= Some(from) && is_durable(&core.log).await;
             if caught_up {
                 tracing::info!(group = core.id, "an old copy has caught up");
                 core.admit().await;
@@ -338,10 +369,29 @@ impl Checker {
             asked: &group.asked(core, &self.peers),
             answers: &inquiry.answers,
             waited: inquiry.since.elapsed() >= ANSWER_TIMEOUT,
+            is_stale: self.remembered.has_mark(Mark::Stale, key(core)),
         };
-        let decision = evidence.decide();
+        let all_called = self
+            .peers
+            .nodes()
+            .iter()
+            .all(|it| inquiry.called.contains(it));
+        let is_complete = all_called || evidence.waited;
+        let Some(diverged) = self.update_divergence(core, &evidence).await else {
+            return false;
+        };
+        if is_complete {
+            core.participation.needs_comparison.send_replace(false);
+        }
+        if diverged {
+            return false;
+        }
+        if core.participation.status() == CopyStatus::Current {
+            return is_complete;
+        }
         let remembered = evidence.remembered();
-        if here.lacks(remembered) && core.participation.status() == CopyStatus::Checking {
+        let is_stale = evidence.is_stale || here.lacks(remembered);
+        if is_stale && core.participation.status() == CopyStatus::Checking {
             core.participation.set(CopyStatus::Old);
             tracing::error!(
                 group = core.id,
@@ -350,9 +400,18 @@ impl Checker {
                 "the log here is an old copy: this replica does not vote"
             );
         }
-        match decision {
+        if !is_complete {
+            return false;
+        }
+        match evidence.decide() {
             Decision::Wait => false,
             Decision::Current => {
+                if self.volume.had_entries(key(core)) && evidence.is_unverified() {
+                    let spread = self.clocks.wall_clock_ms() % SKIPPED_TERMS_SPREAD;
+                    if !skip_to_term(core, here, here.term + SKIPPED_TERMS_MIN + spread).await {
+                        return false;
+                    }
+                }
                 core.admit().await;
                 true
             }
@@ -363,6 +422,51 @@ impl Checker {
             Decision::Restart { from, term } => restart(core, here, remembered, from, term).await,
         }
     }
+
+    /// Suspends a replica that has diverged, or lifts the suspension. Returns [`Evidence::has_diverged`].
+    async fn update_divergence(&self, core: &GroupCore, evidence: &Evidence<'_>) -> Option<bool> {
+        let status = core.participation.status();
+        let is_marked = self.remembered.has_mark(Mark::Diverged, key(core));
+        let diverged = evidence.has_diverged(is_marked && status != CopyStatus::Current)?;
+        self.remembered
+            .set_mark(Mark::Diverged, key(core), diverged);
+        if diverged && status != CopyStatus::Diverged {
+            tracing::error!(
+                group = core.id,
+                has = %evidence.here,
+                "replica has diverged from its group; its data is kept"
+            );
+            suspend(core, CopyStatus::Diverged).await;
+        } else if !diverged && status == CopyStatus::Diverged {
+            tracing::info!(
+                group = core.id,
+                "replica is consistent with a majority again"
+            );
+            core.participation.set(CopyStatus::Checking);
+        }
+        Some(diverged)
+    }
+}
+
+/// Takes a replica out of its group.
+async fn suspend(core: &GroupCore, status: CopyStatus) {
+    core.participation.set(status);
+    core.raft().runtime_config().elect(false);
+    if core.leads() {
+        // The core is reopened as a follower, also if it has died already.
+        core.raft().shutdown().await.ok();
+    }
+}
+
+/// Votes for the replica itself in `term`, so that it casts no other vote up to that term; false if it cannot yet.
+async fn skip_to_term(core: &GroupCore, here: Progress, term: u64) -> bool {
+    let request = VoteRequest {
+        vote: Vote::new(term, core.replica),
+        last_log_id: here.last.map(codec::log_id_from_storage),
+        leadership_transfer: false,
+    };
+    let voted = core.raft().vote(request).await;
+    voted.is_ok_and(|response| response.vote_granted)
 }
 
 /// Lets an old copy take part in the start from the most complete one; false when it cannot yet.
@@ -373,24 +477,8 @@ async fn restart(
     from: Option<LogId>,
     term: u64,
 ) -> bool {
-    if term > here.term {
-        // It votes for itself in the highest term that any node remembers: its votes up to there count as given.
-        let nobody = LeaderId {
-            term,
-            voted_for: core.replica,
-        };
-        let request = VoteRequest {
-            vote: Vote {
-                leader_id: nobody,
-                committed: false,
-            },
-            last_log_id: here.last.map(codec::log_id_from_storage),
-            leadership_transfer: false,
-        };
-        let voted = core.raft().vote(request).await;
-        if !voted.is_ok_and(|answer| answer.vote_granted) {
-            return false;
-        }
+    if term > here.term && !skip_to_term(core, here, term).await {
+        return false;
     }
     let kept = from.map_or(0, |last| last.index);
     let confirmed = remembered.last.map_or(0, |last| last.index);
@@ -413,58 +501,15 @@ async fn restart(
 }
 
 fn waits(core: &GroupCore) -> bool {
-    core.participation.status() != CopyStatus::Current && !core.log.is_lost()
+    let needs_comparison = *core.participation.needs_comparison.borrow();
+    (needs_comparison || core.participation.status() != CopyStatus::Current) && !core.log.is_lost()
 }
 
 fn key(core: &GroupCore) -> ReplicaKey {
     (core.id, core.replica)
 }
 
-fn take_answer(inquiries: &mut BTreeMap<ReplicaKey, Inquiry>, call: Call) {
-    let Some(answered) = call.answer else {
-        return;
-    };
-    for asked in call.asked {
-        let Some(inquiry) = inquiries.get_mut(&asked) else {
-            continue;
-        };
-        let answer = match &answered {
-            Answered::Unaware => Answer::Unaware,
-            Answered::Known(response) => answer_for(asked.0, response),
-        };
-        inquiry.answers.insert(call.node, answer);
-    }
-}
-
-fn answer_for(group: u64, response: &wire::ProgressResponse) -> Answer {
-    let remembered = response.remembered.iter().find(|it| it.group == group);
-    let hosted = response.hosted.iter().find_map(|hosted| {
-        let progress = hosted.progress.as_ref().filter(|it| it.group == group)?;
-        Some(OtherReplica {
-            replica: progress.replica,
-            end: Progress::from_wire(progress),
-            standing: hosted.standing(),
-            leads_without: hosted.leads_without,
-        })
-    });
-    Answer::Known {
-        remembered: remembered.map(Progress::from_wire).unwrap_or_default(),
-        hosted,
-    }
-}
-
 async fn is_durable(log: &GroupLog) -> bool {
     let durable = tokio::time::timeout(CALL_LIMIT, all_durable(log)).await;
     matches!(durable, Ok(Ok(())))
-}
-
-async fn send(peers: &Peers, node: u64, request: wire::ProgressRequest) -> Option<Answered> {
-    let mut client = PeerClient::new(peers.channel(node)?);
-    let mut request = Request::new(request);
-    request.set_timeout(CALL_LIMIT);
-    match tokio::time::timeout(CALL_LIMIT, client.progress(request)).await {
-        Ok(Ok(answer)) => Some(Answered::Known(answer.into_inner())),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Some(Answered::Unaware),
-        Ok(Err(_)) | Err(_) => None,
-    }
 }

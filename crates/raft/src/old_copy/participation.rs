@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hikyaku_proto::node::hosted_replica::Standing as Wire;
 use hikyaku_storage::LogId;
+use tokio::sync::watch;
 
 /// Whether the log of a replica is an old copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +20,8 @@ pub enum CopyStatus {
         /// The last entry of the most complete copy.
         from: LogId,
     },
+    /// It has committed entries that its group does not have. It rejects all requests and keeps its data.
+    Diverged,
 }
 
 impl CopyStatus {
@@ -27,17 +30,25 @@ impl CopyStatus {
             Self::Checking => Wire::Checking,
             Self::Current => Wire::Current,
             Self::Old | Self::Restarting { .. } => Wire::Old,
+            Self::Diverged => Wire::Diverged,
         }
     }
 }
 
 /// Whether one replica takes part in its group; asked wherever it could. Clones share the answer.
 #[derive(Clone)]
-pub struct Participation(Arc<Mutex<CopyStatus>>);
+pub struct Participation {
+    status: Arc<Mutex<CopyStatus>>,
+    /// True while a comparison of its history with those of the other replicas is requested.
+    pub needs_comparison: watch::Sender<bool>,
+}
 
 impl Participation {
     pub fn new(status: CopyStatus) -> Self {
-        Self(Arc::new(Mutex::new(status)))
+        Self {
+            status: Arc::new(Mutex::new(status)),
+            needs_comparison: watch::Sender::new(false),
+        }
     }
 
     pub fn status(&self) -> CopyStatus {
@@ -64,7 +75,7 @@ impl Participation {
     /// Whether it may vote for a candidate whose log ends there.
     pub fn votes_for(&self, last: Option<LogId>) -> bool {
         match self.status() {
-            CopyStatus::Checking | CopyStatus::Old => false,
+            CopyStatus::Checking | CopyStatus::Old | CopyStatus::Diverged => false,
             CopyStatus::Current => true,
             CopyStatus::Restarting { from } => last >= Some(from),
         }
@@ -72,6 +83,6 @@ impl Participation {
 
     fn lock(&self) -> MutexGuard<'_, CopyStatus> {
         // One value, replaced in one step.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

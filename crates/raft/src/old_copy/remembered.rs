@@ -1,12 +1,14 @@
-//! What this node remembers of the replicas of others: in memory, and in a note beside the log.
+//! What this node remembers of the replicas of others: in memory, and in a note beside the log. The note also lists
+//! the local replicas that must not vote.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{GroupId, Log, Work};
 use prost::Message;
 
+use super::participation::CopyStatus;
 use super::progress::Progress;
 use super::voters::Voters;
 use crate::blocking::on_disk;
@@ -28,6 +30,20 @@ struct Known {
     changed: bool,
     /// What this node's own replicas had confirmed when that was reported last, by group.
     own: ProgressByGroup,
+    /// Local replicas that must not vote.
+    marks: BTreeSet<(Mark, ReplicaKey)>,
+}
+
+/// A replica by its group and its own id.
+pub type ReplicaKey = (u64, u64);
+
+/// Why a local replica must not vote. It outlasts restarts, since the evidence may be unavailable by then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Mark {
+    /// It is from a stale volume.
+    Stale,
+    /// It has committed entries that its group does not have.
+    Diverged,
 }
 
 /// Replicas by group, and what they have confirmed.
@@ -40,11 +56,7 @@ impl RememberedReplicas {
             tracing::warn!(%error, "what other replicas had confirmed cannot be read");
             None
         });
-        let replicas = note.map(|note| decode(&note)).unwrap_or_default();
-        let known = Known {
-            replicas,
-            ..Known::default()
-        };
+        let known = note.map(|note| decode(&note)).unwrap_or_default();
         Self {
             log,
             work,
@@ -89,6 +101,44 @@ impl RememberedReplicas {
         self.lock().own.extend(confirmed.iter());
     }
 
+    /// Sets or clears a mark; durable after the next [`Self::keep`].
+    pub fn set_mark(&self, mark: Mark, replica: ReplicaKey, is_set: bool) {
+        let mut known = self.lock();
+        let changed = if is_set {
+            known.marks.insert((mark, replica))
+        } else {
+            known.marks.remove(&(mark, replica))
+        };
+        known.changed |= changed;
+    }
+
+    pub fn has_mark(&self, mark: Mark, replica: ReplicaKey) -> bool {
+        self.lock().marks.contains(&(mark, replica))
+    }
+
+    pub fn marks(&self) -> BTreeSet<(Mark, ReplicaKey)> {
+        self.lock().marks.clone()
+    }
+
+    /// The groups whose local replica has this mark.
+    pub fn marked_groups(&self, mark: Mark) -> Vec<u64> {
+        let marked = self.marks().into_iter().filter(|(it, _)| *it == mark);
+        marked.map(|(_, (group, _))| group).collect()
+    }
+
+    /// Clears the marks of replicas that were dropped or are current again.
+    pub fn clear_resolved_marks(&self, directory: &Directory) {
+        let owners = self.log.replicas();
+        for (mark, (group, replica)) in self.marks() {
+            let owner = owners.get(&GroupId(group));
+            let is_dropped = owner.is_none_or(|it| it.is_some_and(|it| it != replica));
+            let status = directory.group(group).map(|it| it.participation.status());
+            if is_dropped || status == Some(CopyStatus::Current) {
+                self.set_mark(mark, (group, replica), false);
+            }
+        }
+    }
+
     /// Writes the note if something changed, without the replicas that are no members any longer.
     pub async fn keep(&self, directory: &Directory) {
         let here = self.log.replicas();
@@ -107,7 +157,7 @@ impl RememberedReplicas {
             known
                 .replicas
                 .retain(|(group, replica), _| is_member(*group, *replica));
-            encode(&known.replicas)
+            encode(&known)
         };
         let log = self.log.clone();
         let kept = on_disk(self.work, move || log.keep_note(&note)).await;
@@ -123,24 +173,39 @@ impl RememberedReplicas {
     }
 }
 
-fn encode(replicas: &BTreeMap<(u64, u64), Progress>) -> Vec<u8> {
-    let replicas = replicas.iter();
+fn encode(known: &Known) -> Vec<u8> {
+    let marked = |mark| {
+        let marked = known.marks.iter().filter(|(it, _)| *it == mark);
+        marked
+            .map(|(_, (group, replica))| Progress::default().to_wire(*group, *replica))
+            .collect()
+    };
+    let replicas = known.replicas.iter();
     let replicas = replicas.map(|((group, replica), it)| it.to_wire(*group, *replica));
     wire::RememberedReplicas {
         replicas: replicas.collect(),
+        stale: marked(Mark::Stale),
+        diverged: marked(Mark::Diverged),
     }
     .encode_to_vec()
 }
 
-fn decode(note: &[u8]) -> BTreeMap<(u64, u64), Progress> {
+fn decode(note: &[u8]) -> Known {
     let note = wire::RememberedReplicas::decode(note).unwrap_or_else(|error| {
         tracing::warn!(%error, "what other replicas had confirmed cannot be read");
         wire::RememberedReplicas::default()
     });
     let replicas = note.replicas.iter();
-    replicas
-        .map(|it| ((it.group, it.replica), Progress::from_wire(it)))
-        .collect()
+    let key = |it: &wire::ReplicaProgress| (it.group, it.replica);
+    let stale = note.stale.iter().map(|it| (Mark::Stale, key(it)));
+    let diverged = note.diverged.iter().map(|it| (Mark::Diverged, key(it)));
+    Known {
+        replicas: replicas
+            .map(|it| (key(it), Progress::from_wire(it)))
+            .collect(),
+        marks: stale.chain(diverged).collect(),
+        ..Known::default()
+    }
 }
 
 #[cfg(test)]
@@ -155,8 +220,16 @@ mod tests {
         let last = Some(LogId { leader, index: 300 });
         let known = BTreeMap::from([((7, 9), Progress { term: 6, last })]);
         let bytes = [10, 13, 8, 7, 16, 9, 24, 6, 34, 5, 8, 5, 16, 172, 2];
-        assert_eq!(encode(&known), bytes);
-        assert_eq!(decode(&bytes), known);
-        assert_eq!(decode(b"something else"), BTreeMap::new());
+        assert_eq!(encode(&decode(&bytes)), bytes);
+        assert_eq!(decode(&bytes).replicas, known);
+        assert_eq!(decode(b"something else").replicas, BTreeMap::new());
+    }
+
+    #[test]
+    fn marks_are_stored_in_fields_of_their_own() {
+        let bytes = [154, 2, 4, 8, 7, 16, 9, 162, 2, 4, 8, 1, 16, 2];
+        let marks = BTreeSet::from([(Mark::Stale, (7, 9)), (Mark::Diverged, (1, 2))]);
+        assert_eq!(decode(&bytes).marks, marks);
+        assert_eq!(encode(&decode(&bytes)), bytes);
     }
 }

@@ -31,6 +31,7 @@ use crate::consensus::state_machine::{MachineSnapshot, ReceivedSnapshot, Snapsho
 use crate::consensus::types::{SnapshotMeta, Vote};
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
+use crate::old_copy::divergence;
 
 /// How often the sender is told that the snapshot is still being installed.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
@@ -254,6 +255,7 @@ impl Receiving {
         let _installing = Arc::clone(&self.core.incoming.installing);
         drop(self.slot);
         let received = on_disk(self.core.work, move || partial.finish(state)).await?;
+        divergence::check_snapshot(&self.core, &received.checkpoint).map_err(internal)?;
         let snapshot = Snapshot {
             meta: self.meta,
             snapshot: SnapshotData::Received(Box::new(received)),

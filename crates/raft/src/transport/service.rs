@@ -104,7 +104,7 @@ impl Peer for PeerService {
             remembered,
             ..
         } = &self.server;
-        let answer = old_copy::answer(directory, remembered, request.get_ref());
+        let answer = old_copy::exchange::answer(directory, remembered, request.get_ref());
         Ok(Response::new(answer))
     }
 

@@ -34,6 +34,7 @@ use crate::consensus::codec::{self, CodecError};
 use crate::group::GroupCore;
 use crate::group::directory::{Directory, NoSuchReplica};
 use crate::machine::DatedTime;
+use crate::old_copy::divergence::{self, Conflict};
 use crate::old_copy::remembered::RememberedReplicas;
 
 /// Requests of one stream that may be under way; more are refused at once. A peer that keeps to its own
@@ -271,6 +272,8 @@ enum Refusal {
     #[error("the replica votes for one with a more complete log")]
     TooShort,
     #[error(transparent)]
+    Diverged(#[from] Conflict),
+    #[error(transparent)]
     Malformed(#[from] CodecError),
     #[error(transparent)]
     Inconsistent(#[from] CommitAheadOfVote),
@@ -280,8 +283,8 @@ impl From<Refusal> for Answer {
     fn from(refusal: Refusal) -> Self {
         let reason = match &refusal {
             Refusal::NoSuchReplica(_) => Reason::NoSuchReplica,
-            Refusal::Stopped(_) | Refusal::TooShort => Reason::Stopped,
             Refusal::Malformed(_) | Refusal::Inconsistent(_) => Reason::Malformed,
+            Refusal::Stopped(_) | Refusal::TooShort | Refusal::Diverged(_) => Reason::Stopped,
         };
         failure(reason, refusal.to_string())
     }
@@ -311,6 +314,7 @@ async fn put_append(
     core: &GroupCore,
     append: wire::Append,
 ) -> Result<wire::AppendResponse, Refusal> {
+    divergence::check_append(core, &append)?;
     let came = Instant::now();
     let leader_time = DatedTime {
         time_ms: append.leader_time_ms,

@@ -12,6 +12,7 @@ mod repair;
 mod replication;
 mod slow_links;
 mod snapshots;
+mod stale_volumes;
 mod support;
 mod tls;
 mod wires;

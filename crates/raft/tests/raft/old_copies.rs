@@ -9,16 +9,16 @@ use crate::support::{Member, Setup, add, disks, leader_of, open, until};
 use crate::wires::LinkState;
 
 /// As long as it takes until the others know, and have it on their disks.
-const REMEMBERED: Duration = Duration::from_secs(8);
+pub const REMEMBERED: Duration = Duration::from_secs(8);
 
 /// Longer than any election.
-const LONG: Duration = Duration::from_secs(20);
+pub const LONG: Duration = Duration::from_secs(20);
 
-fn total(member: &Member) -> u64 {
+pub fn total(member: &Member) -> u64 {
     member.groups[0].with_machine(|sum| sum.total)
 }
 
-async fn all_have(members: &[Member], sum: u64) {
+pub async fn all_have(members: &[Member], sum: u64) {
     until("all have applied it", || {
         members.iter().all(|member| total(member) == sum)
     })
@@ -58,7 +58,7 @@ async fn half_an_image(members: &[Member], disk: &SimDisk) -> Arc<SimDisk> {
 }
 
 /// Ends a member as a power cut does.
-fn cut(setup: &Setup, id: u64, member: Member, disk: &Arc<SimDisk>) -> Arc<SimDisk> {
+pub fn cut(setup: &Setup, id: u64, member: Member, disk: &Arc<SimDisk>) -> Arc<SimDisk> {
     setup.wires.unplug(id);
     let disk = Arc::new(disk.crash(CrashKind::PowerCut));
     drop(member);

@@ -1,0 +1,40 @@
+//! Raises the health conditions for a stale volume and for diverged replicas.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_raft::RaftNode;
+
+use crate::health::ConditionKind;
+use crate::metadata::cluster_view::ClusterView;
+use crate::state_machines::group_with_number;
+
+/// How often the conditions are updated.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until it is dropped.
+pub async fn monitor_volume(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
+    let update = |kind, fault: &str, groups: Vec<u64>| {
+        if groups.is_empty() {
+            view.conditions.clear(kind);
+            return;
+        }
+        let names: Vec<String> = groups
+            .iter()
+            .map(|it| group_with_number(*it).to_string())
+            .collect();
+        view.conditions
+            .raise(kind, format!("{fault} ({})", names.join(", ")));
+    };
+    loop {
+        let fault = "replicas from an older disk image do not vote";
+        update(ConditionKind::StaleVolume, fault, raft.stale_replicas());
+        let fault = "replicas hold committed entries that the other nodes have lost";
+        update(
+            ConditionKind::DivergedReplica,
+            fault,
+            raft.diverged_replicas(),
+        );
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
