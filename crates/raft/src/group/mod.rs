@@ -3,6 +3,7 @@
 pub mod directory;
 pub mod election_timer;
 pub mod fetch;
+pub mod first_entry;
 pub mod heartbeats;
 pub mod maintenance;
 pub mod only_voter;
@@ -34,6 +35,7 @@ use crate::consensus::state_machine::{AnyMachine, AppliedPoint, HostedMachine};
 use crate::consensus::types::{AnyReply, EntryData, Placement, TypeConfig};
 use crate::group::election_timer::LeaderContact;
 use crate::group::fetch::BodyFetcher;
+use crate::group::first_entry::FirstEntry;
 use crate::group::only_voter::AloneOrder;
 use crate::machine::{GroupClock, Machine};
 use crate::members::space::GroupSpace;
@@ -172,6 +174,8 @@ pub struct GroupCore {
     pub space: Arc<GroupSpace>,
     /// An operator's order to go on without the other voters.
     pub alone_order: AloneOrder,
+    /// The initial members, if the replica voted before it knew them.
+    pub first_entry: FirstEntry,
     raft: RwLock<Raft>,
 }
 
@@ -254,7 +258,15 @@ impl<M: Machine> Group<M> {
             .into_iter()
             .map(|(replica, node)| (replica, Placement { node }))
             .collect();
-        match self.core.raft().initialize(members).await {
+        match self.core.raft().initialize(members.clone()).await {
+            Err(RaftError::APIError(InitializeError::NotAllowed(state)))
+                if state.last_log_id.is_none() && members.contains_key(&self.core.replica) =>
+            {
+                self.core.first_entry.request(members);
+                // A core that has died already is reopened, too.
+                self.core.raft().shutdown().await.ok();
+                Ok(())
+            }
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(InitializeError::NotInMembers(_)))
             | Err(RaftError::Fatal(_)) => Err(ProposeError::NotLeader { leader_node: None }),

@@ -26,6 +26,7 @@ use crate::consensus::state_machine::{AnyMachine, AppliedPoint, HostedMachine, S
 use crate::group::directory::Directory;
 use crate::group::election_timer::LeaderContact;
 use crate::group::fetch::BodyFetcher;
+use crate::group::first_entry::FirstEntry;
 use crate::group::only_voter::AloneOrder;
 use crate::group::{GroupCore, Leadership, begin_to_campaign};
 use crate::machine::{GroupClock, Machine};
@@ -309,6 +310,7 @@ impl Opener {
             election_hold: parts.election_hold.clone(),
             space: Arc::clone(&parts.space),
             alone_order: AloneOrder::default(),
+            first_entry: FirstEntry::default(),
             raft: RwLock::new(raft),
         }
     }
@@ -405,7 +407,7 @@ async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
             tracing::error!(group, "the replica is damaged; it stays closed");
             return;
         }
-        if !core.alone_order.is_given() {
+        if !core.alone_order.is_given() && !core.first_entry.is_pending(&core.log) {
             let group = parts.spec.group;
             tracing::error!(group, "raft core died; opening the group again");
         }
@@ -413,6 +415,10 @@ async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
             tokio::time::sleep(REOPEN_PAUSE).await;
             if core.log.is_lost() {
                 break;
+            }
+            if let Err(error) = core.first_entry.write(&core.log).await {
+                tracing::error!(group = core.id, %error, "failed to write the first entry");
+                continue;
             }
             let place = (core.replica, opener.sessions.peers().identity().node());
             let order = &core.alone_order;

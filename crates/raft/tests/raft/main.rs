@@ -1,5 +1,6 @@
 //! Groups as the rest of the product sees them: one node, and three over a network that misbehaves.
 
+mod bootstrap;
 mod elections;
 mod forwarding;
 mod group;

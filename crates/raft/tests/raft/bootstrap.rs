@@ -1,0 +1,48 @@
+//! The node that bootstraps a group loses its volume at any moment of the first election.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hikyaku_storage::GroupId;
+use tokio::time::sleep;
+
+use crate::old_copies::{all_have, cut};
+use crate::support::{Member, Setup, add, disks, leader_of};
+use crate::wires::LinkState;
+
+fn has_only_voted(member: &Member) -> bool {
+    let state = member.log.group(GroupId(1)).state();
+    state.vote.is_some() && state.last.is_none()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_is_bootstrapped_whenever_its_first_node_is_lost() {
+    let voters = BTreeMap::from([(1, 1), (2, 2), (3, 3)]);
+    let mut only_voted = 0;
+    for lost_after_ms in (0..120).step_by(10) {
+        let (setup, disks) = (Setup::default(), disks());
+        let mut members = Vec::new();
+        for (disk, id) in disks.iter().zip(1..) {
+            members.push(setup.start(id, disk).await);
+        }
+        sleep(Duration::from_secs(2)).await;
+        let link_first = |state| [2, 3].map(|other| setup.wires.between(1, other, state));
+        link_first(LinkState::Slow(Duration::from_millis(10)));
+        let first = members.remove(0);
+        first.groups[0].found(voters.clone()).await.expect("done");
+        sleep(Duration::from_millis(lost_after_ms)).await;
+        link_first(LinkState::Drops);
+        cut(&setup, 1, first, &disks[0]);
+        sleep(Duration::from_secs(5)).await;
+        only_voted += usize::from(members.iter().all(has_only_voted));
+
+        for member in &members {
+            member.groups[0].found(voters.clone()).await.expect("done");
+            sleep(Duration::from_secs(5)).await;
+        }
+        let leader = leader_of(&members, 0).await;
+        add(&members[leader].groups[0], 1).await.expect("applied");
+        all_have(&members, 1).await;
+    }
+    assert!(only_voted > 0, "never lost between vote and first entry");
+}
