@@ -24,6 +24,7 @@ use crate::group::maintenance;
 use crate::group::open::{DropGroupError, GroupSpec, Hosting, OpenGroupError, Opener};
 use crate::group::repair;
 use crate::machine::Machine;
+use crate::members::two_voters;
 use crate::old_copy::participation::CopyStatus;
 use crate::old_copy::remembered::{Mark, RememberedReplicas};
 use crate::old_copy::volume::Volume;
@@ -200,6 +201,8 @@ impl RaftNode {
             self.fetcher.clone(),
         );
         self.own(tokio::spawn(repair));
+        let shrink = two_voters::run(self.directory.clone(), self.peers().clone());
+        self.own(tokio::spawn(shrink));
     }
 
     /// The groups whose replica here is damaged beyond repair, and what was found. Each is closed for

@@ -23,6 +23,7 @@ mod stale_volumes;
 mod storage_quota;
 mod three_nodes;
 mod time;
+mod two_voters;
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -16,6 +16,7 @@
 pub mod space;
 mod space_rules;
 mod step;
+pub mod two_voters;
 pub mod view;
 
 use std::collections::{BTreeMap, BTreeSet};

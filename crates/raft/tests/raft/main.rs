@@ -16,4 +16,5 @@ mod snapshots;
 mod stale_volumes;
 mod support;
 mod tls;
+mod two_voters;
 mod wires;
