@@ -140,6 +140,10 @@ impl ControlPlane {
 
     /// Begins or ends to lead the log time of the metadata.
     pub fn set_serving(&self, serving: bool) {
+        if serving {
+            // A recovery can make a diverged replica the leader before the volume monitor notices.
+            self.route.set_diverged(false);
+        }
         match self.with_metadata(|metadata| metadata.now()) {
             Some(applied_ms) if serving => self.route.clock().lead(applied_ms),
             Some(_) | None => self.route.clock().follow(),

@@ -1,4 +1,4 @@
-//! Raises the health conditions for a stale volume and for diverged replicas.
+//! Raises the health conditions for a stale volume and for diverged replicas, and routes requests around the latter.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,14 +27,16 @@ pub async fn monitor_volume(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
             .raise(kind, format!("{fault} ({})", names.join(", ")));
     };
     loop {
+        let diverged = raft.diverged_replicas();
+        let metadata = view.control.route();
+        metadata.set_diverged(diverged.contains(&metadata.group()));
+        for route in view.router.routes() {
+            route.set_diverged(diverged.contains(&route.group()));
+        }
         let fault = "replicas from an older disk image do not vote";
         update(ConditionKind::StaleVolume, fault, raft.stale_replicas());
         let fault = "replicas hold committed entries that the other nodes have lost";
-        update(
-            ConditionKind::DivergedReplica,
-            fault,
-            raft.diverged_replicas(),
-        );
+        update(ConditionKind::DivergedReplica, fault, diverged);
         tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -3,6 +3,7 @@
 //! A group with a replica here is known from that replica. Of the others, the leaders tell every node that
 //! follows them (see `metadata/dissemination.rs`). Routers use this table alone.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ pub struct GroupRoute<H> {
     leader: watch::Sender<Leader>,
     clock: Arc<LogClock>,
     replica: RwLock<Option<H>>,
+    is_diverged: AtomicBool,
 }
 
 impl<H: Clone> GroupRoute<H> {
@@ -42,6 +44,7 @@ impl<H: Clone> GroupRoute<H> {
             leader: watch::Sender::default(),
             clock: Arc::new(LogClock::new(clock)),
             replica: RwLock::default(),
+            is_diverged: AtomicBool::new(false),
         }
     }
 
@@ -72,12 +75,19 @@ impl<H: Clone> GroupRoute<H> {
 
     /// The replica here.
     pub fn replica(&self) -> Option<H> {
-        self.read().clone()
+        self.read()
+            .clone()
+            .filter(|_| !self.is_diverged.load(Ordering::Relaxed))
     }
 
     /// Whether there is a replica here.
     pub fn is_hosted(&self) -> bool {
-        self.read().is_some()
+        self.read().is_some() && !self.is_diverged.load(Ordering::Relaxed)
+    }
+
+    /// While the local replica is diverged, the group is routed as if there were none.
+    pub fn set_diverged(&self, is_diverged: bool) {
+        self.is_diverged.store(is_diverged, Ordering::Relaxed);
     }
 
     /// Sets or removes the replica here.

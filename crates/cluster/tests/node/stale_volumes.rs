@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_cluster::{ConditionKind, Node};
-use hikyaku_metadata::{Command, GroupKey, QueueRecord, ReplicaDamaged, ReplicaId};
+use hikyaku_metadata::{Command, GroupKey, QueueRecord, ReplicaDamaged, ReplicaId, TenantId};
 use hikyaku_storage::SimDisk;
 use tokio::time::sleep;
 
@@ -40,6 +40,7 @@ async fn restore_second(
     sleep(SETTLED).await;
     lose(wires, nodes.remove(0)).await;
     let image = if first_knows { early } else { disks[1].image() };
+    queue(&nodes[0], "lost", false).await;
     for number in 0..20 {
         send(&nodes[0], &orders, vec![message(number)]).await;
     }
@@ -113,4 +114,22 @@ async fn a_diverged_replica_is_kept_although_its_group_has_removed_it() {
     sleep(3 * SETTLED).await;
     let detail = third.conditions().detail(ConditionKind::DivergedReplica);
     assert!(detail.expect("raised").contains(&group.to_string()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_with_diverged_replicas_serves_the_history_of_the_majority() {
+    let wires = Wires::default();
+    let (majority, disk, orders) = restore_second(&wires, false).await;
+    let new = queue(&majority[0], "new", false).await;
+    let third = restart(&wires, 3, &disk).await;
+    sleep(SETTLED).await;
+
+    let id_of = async |name| {
+        let found = third.find_queue(TenantId::DEFAULT, name).await;
+        found.expect("responds").map(|it| it.descriptor.id)
+    };
+    assert_eq!(id_of("new").await, Some(new.descriptor.id));
+    assert_ne!(id_of("lost").await, Some(new.descriptor.id));
+    send(&third, &orders, vec![message(99)]).await;
+    assert_eq!(receive_all(&third, &orders, 1).await, [99].into());
 }
