@@ -2573,6 +2573,9 @@ pub struct RememberedReplicas {
 pub struct ProgressRequest {
     #[prost(message, repeated, tag = "1")]
     pub replicas: ::prost::alloc::vec::Vec<ReplicaProgress>,
+    /// of replicas that have just been opened; not remembered
+    #[prost(message, repeated, tag = "35")]
+    pub committed: ::prost::alloc::vec::Vec<ReplicaProgress>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProgressResponse {

@@ -45,11 +45,15 @@ pub fn check_snapshot(core: &GroupCore, snapshot: &Checkpoint) -> Result<(), Con
     reject_if(core, compared == Comparison::Conflicting)
 }
 
-/// Requests a comparison if an entry that another replica has committed conflicts with the applied entries.
+/// Records an entry that another replica has committed, or requests a comparison if it conflicts with the applied ones.
 pub fn check_report(core: &GroupCore, report: &wire::ReplicaProgress) {
-    let conflicts = |id: wire::LogId| core.machine.history().contradicts(id.index, id.term);
-    if report.last.is_some_and(conflicts) {
+    let Some(id) = Progress::from_wire(report).last else {
+        return;
+    };
+    if core.machine.history().contradicts(id.index, id.leader.term) {
         core.participation.needs_comparison.send_replace(true);
+    } else {
+        core.participation.note_committed(id);
     }
 }
 

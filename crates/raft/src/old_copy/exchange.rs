@@ -17,8 +17,8 @@ use crate::group::GroupCore;
 use crate::group::directory::Directory;
 use crate::transport::peers::Peers;
 
-/// How long one request may take, and the disk before it.
-pub const CALL_LIMIT: Duration = Duration::from_secs(1);
+/// How long one request may take.
+const CALL_LIMIT: Duration = Duration::from_secs(1);
 
 /// The response of a node.
 pub enum Answered {
@@ -34,12 +34,14 @@ pub fn answer(
     request: &wire::ProgressRequest,
 ) -> wire::ProgressResponse {
     let mut answer = wire::ProgressResponse::default();
+    for report in request.replicas.iter().chain(&request.committed) {
+        if let Some(core) = directory.group(report.group) {
+            divergence::check_report(&core, report);
+        }
+    }
     let diverged = remembered.marked_groups(Mark::Diverged);
     for told in &request.replicas {
         let core = directory.group(told.group);
-        if let Some(core) = &core {
-            divergence::check_report(core, told);
-        }
         let is_query = Progress::from_wire(told) == Progress::default();
         let confirmed = core.as_ref().map(|core| confirmed_to(core, told.replica));
         let before = remembered.of(told.group, told.replica);

@@ -62,6 +62,7 @@ use openraft::raft::VoteRequest;
 use tokio::time::Instant;
 
 use crate::blocking::all_durable;
+use crate::config::FLUSH_TIMEOUT;
 use crate::consensus::codec;
 use crate::consensus::types::Vote;
 use crate::group::GroupCore;
@@ -69,7 +70,7 @@ use crate::group::directory::Directory;
 use crate::transport::clocks::Clocks;
 use crate::transport::peers::Peers;
 use decision::{Answer, Decision, Evidence};
-use exchange::{Answered, CALL_LIMIT, answer_for, send};
+use exchange::{Answered, answer_for, send};
 use participation::CopyStatus;
 use progress::Progress;
 use remembered::{Mark, ProgressByGroup, RememberedReplicas, ReplicaKey};
@@ -213,10 +214,15 @@ impl Checker {
     ) -> Option<impl Future<Output = Call> + Send + use<>> {
         let (mut asked, mut news) = (BTreeSet::new(), ProgressByGroup::new());
         let mut log = None;
+        let mut committed = Vec::new();
         for (core, group) in groups {
             if waits(core) {
                 // Of every node: the members may have changed since the copy was taken.
                 asked.insert(key(core));
+                // An image does not query a node that joined after it was taken.
+                if core.participation.status() == CopyStatus::Checking {
+                    committed.push(Progress::confirmed(&core.log).to_wire(core.id, core.replica));
+                }
             } else if group.nodes.values().any(|it| *it == node) {
                 let progress = (core.replica, Progress::confirmed(&core.log));
                 if told.get(&core.id) != Some(&progress) {
@@ -248,7 +254,15 @@ impl Checker {
                 .iter()
                 .map(|(group, (replica, progress))| progress.to_wire(*group, *replica));
             let replicas = asks.chain(tells).collect();
-            let answer = send(&peers, node, wire::ProgressRequest { replicas }).await;
+            let answer = send(
+                &peers,
+                node,
+                wire::ProgressRequest {
+                    replicas,
+                    committed,
+                },
+            )
+            .await;
             Call {
                 node,
                 asked,
@@ -510,6 +524,6 @@ fn key(core: &GroupCore) -> ReplicaKey {
 }
 
 async fn is_durable(log: &GroupLog) -> bool {
-    let durable = tokio::time::timeout(CALL_LIMIT, all_durable(log)).await;
+    let durable = tokio::time::timeout(FLUSH_TIMEOUT, all_durable(log)).await;
     matches!(durable, Ok(Ok(())))
 }

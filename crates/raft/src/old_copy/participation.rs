@@ -1,10 +1,16 @@
 //! Whether a replica takes part in its group: not before its log is known to have all that it confirmed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use hikyaku_proto::node::hosted_replica::Standing as Wire;
 use hikyaku_storage::LogId;
 use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// How long a reported commit restricts votes: long enough for the reporter to be elected. Bounded, since the reporter
+/// may have diverged.
+const REPORT_LIFETIME: Duration = Duration::from_secs(10);
 
 /// Whether the log of a replica is an old copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +45,8 @@ impl CopyStatus {
 #[derive(Clone)]
 pub struct Participation {
     status: Arc<Mutex<CopyStatus>>,
+    /// The highest entry that another replica recently reported as committed, and when.
+    reported: Arc<Mutex<Option<(LogId, Instant)>>>,
     /// True while a comparison of its history with those of the other replicas is requested.
     pub needs_comparison: watch::Sender<bool>,
 }
@@ -47,6 +55,7 @@ impl Participation {
     pub fn new(status: CopyStatus) -> Self {
         Self {
             status: Arc::new(Mutex::new(status)),
+            reported: Arc::default(),
             needs_comparison: watch::Sender::new(false),
         }
     }
@@ -76,9 +85,24 @@ impl Participation {
     pub fn votes_for(&self, last: Option<LogId>) -> bool {
         match self.status() {
             CopyStatus::Checking | CopyStatus::Old | CopyStatus::Diverged => false,
-            CopyStatus::Current => true,
+            CopyStatus::Current => last >= self.reported().map(|(id, _)| id),
             CopyStatus::Restarting { from } => last >= Some(from),
         }
+    }
+
+    /// Records an entry that another replica has committed. Only a majority of stale replicas could elect a
+    /// candidate without it.
+    pub fn note_committed(&self, id: LogId) {
+        let mut reported = self.reported();
+        if reported.is_none_or(|(highest, _)| id >= highest) {
+            *reported = Some((id, Instant::now()));
+        }
+    }
+
+    fn reported(&self) -> MutexGuard<'_, Option<(LogId, Instant)>> {
+        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        reported.take_if(|(_, at)| at.elapsed() >= REPORT_LIFETIME);
+        reported
     }
 
     fn lock(&self) -> MutexGuard<'_, CopyStatus> {

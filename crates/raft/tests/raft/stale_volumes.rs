@@ -180,3 +180,21 @@ async fn the_majority_prevails_when_it_starts_after_the_diverged_replica() {
     assert_eq!(it.third.node.old_copies(), [1]);
     assert_eq!(total(&it.third), 70);
 }
+
+/// Node 3 stands for one that joined after the images were taken: they do not know its address at first.
+#[tokio::test(start_paused = true)]
+async fn stale_replicas_elect_nobody_who_lacks_what_an_unknown_node_has_committed() {
+    let it = scenario(1).await;
+    let disk = cut(&it.setup, 3, it.third, &it.third_disk);
+    connect_third(&it.setup, LinkState::Up);
+    let unaware = Setup {
+        nodes: 2,
+        ..it.setup.clone()
+    };
+    let members = [
+        unaware.start(1, &it.first).await,
+        unaware.start(2, &it.image).await,
+        it.setup.start(3, &disk).await,
+    ];
+    all_have(&members, 70).await;
+}
