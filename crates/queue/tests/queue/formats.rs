@@ -30,6 +30,20 @@ fn the_manual_lists_exactly_the_features() {
 }
 
 #[test]
+fn the_version_rises_with_the_level() {
+    fn numbers(version: &str) -> Vec<u32> {
+        version.split('.').map(|it| it.parse().unwrap()).collect()
+    }
+    let introduced = |level| numbers(FormatLevel(level).first_version().unwrap());
+    let latest = FormatLevel::LATEST.0;
+    assert!(introduced(latest - 1) < introduced(latest));
+    let version = env!("CARGO_PKG_VERSION");
+    assert!(introduced(latest) <= numbers(version));
+    let chart = include_str!("../../../../helm/hikyaku/Chart.yaml");
+    assert!(chart.contains(&format!("\nappVersion: {version}\n")));
+}
+
+#[test]
 fn the_level_follows_the_log_and_survives_a_checkpoint() {
     let mut partition = Partition::new(PartitionId(3));
     // Each head, with the level and the checkpoint version after it.
