@@ -201,6 +201,8 @@ fn seeds() -> Vec<Vec<u8>> {
             now_ms: 1_700_000_000_000,
         }],
         catalogue: Some(node::CatalogueChange {
+            head_revision: Some(9),
+            head_digest: Some(0x5eed),
             synced: 9,
             revision: 8,
             replace_all: false,
