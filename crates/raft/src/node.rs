@@ -192,6 +192,7 @@ impl RaftNode {
         let run = maintenance::run(
             self.directory.clone(),
             self.log.clone(),
+            self.snapshots.clone(),
             self.settings.clone(),
         );
         self.own(tokio::spawn(run));

@@ -24,6 +24,7 @@ use crate::config::RaftConfig;
 use crate::consensus::network::PAUSED_SNAPSHOT_INTERVAL;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
+use crate::snapshot::send::Sender;
 
 /// How long one checkpoint may take before the next group gets its turn.
 const CHECKPOINT_LIMIT: Duration = Duration::from_secs(60);
@@ -31,12 +32,12 @@ const CHECKPOINT_LIMIT: Duration = Duration::from_secs(60);
 /// How long openraft may take to begin a checkpoint before it is asked again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// While the disk has room, a group's next checkpoint waits this many times as long as its last one took. A snapshot
-/// transfer or a slow follower can keep the log over its budget, and a large group would do little but encode.
+/// While the disk has room, a group's next checkpoint waits this many times as long as its last one took. A
+/// slow follower can keep the log over its budget, and a large group would do little but encode.
 const CHECKPOINT_PAUSE_FACTOR: u32 = 4;
 
 /// Runs until it is aborted.
-pub async fn run(directory: Directory, log: Log, settings: RaftConfig) {
+pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: RaftConfig) {
     let mut relieve_at = Instant::now() + PAUSED_SNAPSHOT_INTERVAL;
     let mut paused_until = BTreeMap::new();
     loop {
@@ -53,7 +54,9 @@ pub async fn run(directory: Directory, log: Log, settings: RaftConfig) {
             let pins_segments = wanted.iter().any(|group| group.0 == core.id);
             let is_short = core.space.has_paused() || !log.has_room();
             let purges = pins_segments || (relieves && is_short);
-            let is_due = purges || entries_behind(&core) >= settings.checkpoint_every_entries;
+            // A snapshot in transfer holds the log, so a checkpoint would pause the group and free nothing.
+            let frees_log = purges && (is_short || !snapshots.is_sending(core.id));
+            let is_due = frees_log || entries_behind(&core) >= settings.checkpoint_every_entries;
             if is_due && !paused_until.contains_key(&core.id) {
                 let began = Instant::now();
                 checkpoint(&core).await;

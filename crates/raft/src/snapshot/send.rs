@@ -1,6 +1,7 @@
 //! Sending a snapshot: one at a time from this node, no faster than allowed, again after a loss.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hikyaku_proto::node as wire;
@@ -42,6 +43,8 @@ pub struct Sender {
     timeout: Duration,
     bytes_per_second: u64,
     turn: Arc<Semaphore>,
+    /// The group that has the turn, or had it last.
+    turn_of: Arc<AtomicU64>,
     failures: Failures,
 }
 
@@ -93,6 +96,7 @@ impl Sender {
             timeout: settings.rpc_timeout(),
             bytes_per_second: settings.snapshot_bytes_per_second,
             turn: Arc::new(Semaphore::new(1)),
+            turn_of: Arc::default(),
             failures: Failures::default(),
         }
     }
@@ -100,6 +104,11 @@ impl Sender {
     /// The snapshots that this sender and its clones repeatedly fail to send.
     pub fn failures(&self) -> Vec<SnapshotFailure> {
         self.failures.all()
+    }
+
+    /// Whether a snapshot of the group is being transferred.
+    pub fn is_sending(&self, group: u64) -> bool {
+        self.turn.available_permits() == 0 && self.turn_of.load(Ordering::Relaxed) == group
     }
 
     /// Sends `data` to `node` until it is installed there; gives the receiver's vote.
@@ -152,6 +161,7 @@ impl Sender {
         // An unreachable node must not take the turn from the others.
         drop(self.connect(node).await?);
         let _turn = self.turn.acquire().await;
+        self.turn_of.store(manifest.group, Ordering::Relaxed);
         manifest.state = source.summary().await;
         let mut furthest = Position::default();
         let mut failures = 0;
