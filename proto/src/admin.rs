@@ -257,6 +257,9 @@ pub struct Rollback {
     /// how many more records there are
     #[prost(uint64, tag = "3")]
     pub omitted: u64,
+    /// how many queues were created after that time, at least
+    #[prost(uint64, tag = "4")]
+    pub later_queues: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AffectedRecord {

@@ -662,6 +662,9 @@ pub struct MetadataState {
     /// no partition has a queue id that this replica lacks
     #[prost(bool, tag = "3")]
     pub reconciled: bool,
+    /// how far the queue ids of other nodes and routers are ahead of this replica
+    #[prost(uint64, tag = "4")]
+    pub later_queues: u64,
 }
 /// Where the replicas of a group are, in the metadata's own encoding.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -130,6 +130,7 @@ fn rollback(rollback: hikyaku_cluster::Rollback) -> wire::Rollback {
     wire::Rollback {
         since_ms: rollback.since_ms,
         records: records.collect(),
+        later_queues: rollback.later_queues,
         omitted: rollback.omitted,
     }
 }

@@ -46,8 +46,9 @@ impl Recover {
         }
         if !self.yes {
             note(&effect(&planned));
-            note_rollback(&planned);
         }
+        // Also with `--yes`: after an interruption, the cluster can no longer tell what was undone.
+        note_rollback(&planned);
         confirm(
             "force the recovery and permanently remove any lost nodes",
             self.yes,
@@ -87,11 +88,20 @@ fn note_rollback(recovered: &[wire::RecoveredGroup]) {
 }
 
 fn rollback_text(rollback: &wire::Rollback) -> String {
-    let since = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(rollback.since_ms));
+    let since = match rollback.since_ms {
+        0 => "the last entry of the surviving metadata".to_owned(),
+        ms => httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(ms)),
+    };
     let mut text = format!(
         "Changes to queues, tenants and access keys after {since} may be undone.\n\
-         After the recovery, repeat them; above all, revoke again any key revoked since then.\n"
+         After the recovery, repeat them, and check `hikyaku key list` for revoked keys that are enabled again.\n"
     );
+    if rollback.later_queues > 0 {
+        let queues = rollback.later_queues;
+        text.push_str(&format!(
+            "At least {queues} queues were created since then. Routers log the names that only they know.\n"
+        ));
+    }
     let mut table = Table::new(&["KIND", "TENANT", "NAME", "STATE"]);
     for it in &rollback.records {
         table.row([&it.kind, &it.tenant, &it.name, &it.state].map(String::as_str));
@@ -130,6 +140,7 @@ fn in_json(group: &wire::RecoveredGroup) -> Value {
         json["rollback"] = json!({
             "since_ms": rollback.since_ms,
             "records": records.collect::<Value>(),
+            "later_queues": rollback.later_queues,
             "omitted": rollback.omitted,
         });
     }
@@ -152,9 +163,16 @@ mod tests {
             since_ms: 86_400_000,
             records: vec![key],
             omitted: 2,
+            later_queues: 3,
         };
         let text = rollback_text(&rollback);
-        for part in ["02 Jan 1970", "HIKYA", "enabled", "and 2 more"] {
+        for part in [
+            "02 Jan 1970",
+            "HIKYA",
+            "enabled",
+            "and 2 more",
+            "At least 3 queues",
+        ] {
             assert!(text.contains(part), "{text}");
         }
         let group = wire::RecoveredGroup {

@@ -139,6 +139,12 @@ impl ClusterView {
                 written_at_ms: metadata
                     .now()
                     .saturating_add_signed(metadata.day_offset_ms()),
+                later_queues: self
+                    .control
+                    .fence()
+                    .first_unseen()
+                    .0
+                    .saturating_sub(metadata.next_queue().0),
                 reconciled: self.control.fence().is_open(metadata),
             }),
         }

@@ -28,8 +28,11 @@ impl LostHistory {
             return;
         }
         let first_unknown = QueueId(new.highest_queue().0 + 1);
-        self.queues
-            .append(&mut old.queues.split_off(&first_unknown));
+        for (id, queue) in old.queues.split_off(&first_unknown) {
+            let (tenant, name) = (queue.tenant, &queue.name);
+            tracing::warn!(%tenant, name, "a recent queue is missing from the reloaded catalogue");
+            self.queues.insert(id, queue);
+        }
         for (tenant, before) in &old.tenants {
             match new.tenants.get(tenant) {
                 Some(now) if now.revision < before.revision => {

@@ -24,8 +24,11 @@ const RECORDS_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rollback {
     /// The wall-clock time of that replica's last entry, in ms since the epoch. Later changes may be undone.
+    /// 0 if unknown.
     pub since_ms: u64,
-    /// Records known to have changed later. After the recovery also orphaned queues and all enabled access keys,
+    /// How many queues were created later, at least. Includes those that only routers know.
+    pub later_queues: u64,
+    /// Records known to have changed later. After the recovery also orphaned queues and all access keys,
     /// since a revocation may have left no trace. Each has its state: `changed` in a plan, then `lost`, `present`,
     /// `orphaned`, `enabled` or `disabled`.
     pub records: BTreeMap<RecordName, &'static str>,
@@ -61,18 +64,16 @@ impl Rollback {
         survivor: u64,
         lost: &BTreeSet<u64>,
     ) -> Result<Self, PeerError> {
-        let kept = newer_records(view, survivor, None)
-            .await?
-            .replica
-            .unwrap_or_default();
+        let kept = newer_records(view, survivor, None).await?.replica;
         let nodes = view.peers.nodes().into_iter().chain([view.node]);
         let nodes = nodes.filter(|node| !lost.contains(node));
-        let requests = nodes.map(|node| newer_records(view, node, Some(kept.revision)));
+        let requests = nodes.map(|node| newer_records(view, node, kept.map(|it| it.revision)));
         let copies = futures_util::future::join_all(requests).await;
         let newest = copies.into_iter().flatten().max_by_key(|it| it.revision);
         let newest = newest.unwrap_or_default();
         let mut rollback = Self {
-            since_ms: kept.written_at_ms,
+            since_ms: kept.map_or(0, |it| it.written_at_ms),
+            later_queues: kept.map_or(0, |it| it.later_queues),
             records: BTreeMap::new(),
             omitted: newest.omitted,
         };
@@ -108,9 +109,12 @@ impl Rollback {
             }
         }
         for (tenant, _) in &tenants {
-            let keys = tenant.keys.iter();
-            for (id, _) in keys.filter(|(_, key)| key.state == AccessKeyState::Active) {
-                self.add(Kind::Key, tenant.tenant, id, "enabled");
+            for (id, key) in &tenant.keys {
+                let state = match key.state {
+                    AccessKeyState::Active => "enabled",
+                    AccessKeyState::Disabled => "disabled",
+                };
+                self.add(Kind::Key, tenant.tenant, id, state);
             }
         }
     }

@@ -341,6 +341,8 @@ async fn a_router_follows_recovered_metadata_and_keeps_a_key_revoked() {
     let lost = queues_of(&router, 1).await;
     let rollback = cluster.recover_from(1, image).await;
     assert_eq!(reported(&rollback, "KEPT"), Some("enabled"));
+    assert_eq!(reported(&rollback, "REVOKED"), Some("disabled"));
+    assert_eq!(rollback.later_queues, 8);
     for node in [&router, cluster.any()] {
         assert!(accepts(node, "KEPT") && !accepts(node, "REVOKED"));
         assert_eq!(node.catalogue().queue_count(), 0);

@@ -243,7 +243,7 @@ fn outcome<T>(node: u64, response: Option<Result<Response<T>, Status>>) -> Resul
         }
         Err(status) => Err(PeerError::Failed {
             node,
-            message: status.to_string(),
+            message: status.message().to_owned(),
         }),
     }
 }

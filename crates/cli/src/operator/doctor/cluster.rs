@@ -31,11 +31,17 @@ pub fn check(survey: &wire::Survey, report: &mut Report) {
     for problem in problems(survey) {
         report.fault("cluster", problem);
     }
+    // These replicas are not replaced, and their condition has been reported above.
+    let diverged = survey
+        .conditions
+        .iter()
+        .filter(|it| it.kind == "diverged_replica");
+    let diverged: BTreeSet<u64> = diverged.map(|it| it.node).collect();
     for group in &survey.groups {
         let damaged = group
             .replicas
             .iter()
-            .filter(|it| it.role() == Role::Damaged);
+            .filter(|it| it.role() == Role::Damaged && !diverged.contains(&it.node));
         for replica in damaged {
             let (group, node) = (names::group(group), names::id(replica.node));
             report.fault(
