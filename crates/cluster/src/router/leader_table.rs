@@ -124,8 +124,12 @@ impl<H: Clone> GroupRoute<H> {
         let known = self.leader();
         let hosted = self.is_hosted();
         let knows = hosted && known.term == term && known.node.is_some();
-        // A restore from disk images turns terms back, so any leader is better than none.
-        let is_outranked = |known: &Leader| known.term > term && (hosted || known.node.is_some());
+        // A restore from disk images turns terms back, so any leader is better than none. The term of a diverged
+        // replica belongs to another history.
+        let is_diverged = self.is_diverged.load(Ordering::Relaxed);
+        let is_outranked = |known: &Leader| {
+            known.term > term && !is_diverged && (hosted || known.node.is_some_and(|it| it != node))
+        };
         if is_outranked(&known) || knows {
             return;
         }
@@ -208,6 +212,17 @@ mod tests {
         route.no_longer_announced(7);
         route.announced(8, 2, 40_000);
         assert_eq!(route.leader().node, Some(8));
+    }
+
+    #[tokio::test]
+    async fn the_higher_term_of_a_diverged_replica_hides_no_leader() {
+        let route = route();
+        route.set_replica(Some(()));
+        route.announced(7, 1_900, 0);
+        route.set_diverged(true);
+        route.announced(8, 1_200, 40_000);
+        assert_eq!(route.leader().node, Some(8));
+        assert!(route.now_ms().is_some());
     }
 
     #[tokio::test]
