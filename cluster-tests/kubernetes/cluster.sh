@@ -1,8 +1,9 @@
 # A cluster, the image in it and a release of the chart, for `run`, `trials` and `changes`. Sourced by them.
 #
-# KUBECONFIG names a cluster that is there already; LOAD_IMAGE is then the command that brings an image archive to its
-# hosts (`kind load image-archive`), and ENDPOINT leads from here to NodePort 30324. Without KUBECONFIG a cluster is
-# started with `up` of KUBERNETES_KIT, and ended again. Runs that share a cluster each need their own NODE_PORT.
+# The tests delete and recreate a namespace, so they use the cluster of KUBECONFIG only with HIKYAKU_USE_KUBECONFIG=1.
+# LOAD_IMAGE is then the command that loads an image archive onto its hosts (`kind load image-archive`), and ENDPOINT is
+# the URL of NodePort 30324. Otherwise they start a temporary cluster with `up` of KUBERNETES_KIT. Runs that share a
+# cluster each need their own NODE_PORT. See docs/testing.md.
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -11,6 +12,20 @@ node_port=${NODE_PORT:-30324}
 namespace=hikyaku-test${NODE_PORT:+-$NODE_PORT}
 export HELM_NAMESPACE=$namespace
 release=queues
+
+if [[ ${HIKYAKU_USE_KUBECONFIG:-} == 1 ]]; then
+    : "${KUBECONFIG:?must be set with HIKYAKU_USE_KUBECONFIG=1}"
+    : "${LOAD_IMAGE:?must be set with HIKYAKU_USE_KUBECONFIG=1, to a command such as: kind load image-archive}"
+elif [[ -x $kit/up ]]; then
+    [[ -z ${KUBECONFIG:-} ]] || echo "kubernetes: ignoring KUBECONFIG, because HIKYAKU_USE_KUBECONFIG is not 1" >&2
+    # Helm's variables would override the temporary cluster's kubeconfig.
+    unset KUBECONFIG "${!HELM_KUBE@}"
+else
+    echo "kubernetes: no cluster to test in. Set KUBECONFIG and HIKYAKU_USE_KUBECONFIG=1 to let the tests delete and" \
+        "recreate the namespace $namespace in that cluster (docs/testing.md), or add kubernetes to HIKYAKU_SKIP." >&2
+    exit 1
+fi
+
 work=$(mktemp -d)
 began=$SECONDS
 load=
@@ -47,15 +62,11 @@ clean_up() {
     exit "$status"
 }
 
-# A cluster with an empty namespace that admits restricted pods alone; exits where none can be had.
+# A cluster with an empty namespace that admits only restricted pods.
 begin_cluster() {
     trap clean_up EXIT
     trap 'exit 130' INT TERM
     if [[ -z ${KUBECONFIG:-} ]]; then
-        if [[ ! -x $kit/up ]]; then
-            echo "kubernetes: SKIPPED, neither KUBECONFIG nor $kit is there"
-            exit 0
-        fi
         local packages=(containerd runc containernetworking-plugins iproute2 iptables nftables ipset conntrack openssl zstd)
         if ! dpkg-query --show "${packages[@]}" >/dev/null 2>&1; then
             { apt-get update && apt-get install --yes --no-install-recommends "${packages[@]}"; } >"$work/apt" 2>&1 ||
@@ -82,7 +93,7 @@ load_images() { # load_images BINARY
     version=$(sed -n 's/^appVersion: //p' "$root/helm/hikyaku/Chart.yaml")
     for tag in "$version" next; do
         "$root/helm/image/make" "$1" "hikyaku:$tag" "$work/$tag.tar"
-        ${LOAD_IMAGE:?the command that brings an image archive to the hosts} "$work/$tag.tar"
+        $LOAD_IMAGE "$work/$tag.tar"
     done
     say "the image is on every host ($(($(stat -c %s "$work/next.tar") >> 20)) MiB)"
 }
