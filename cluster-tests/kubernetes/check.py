@@ -136,8 +136,6 @@ class Check:
         """Objects of operators are what these know."""
         things = [thing for _, thing in self.objects() if thing["apiVersion"].split("/")[0] in CUSTOM]
         program = self.tools / "node" / "crds.mjs"
-        if not program.exists():
-            return "custom resources: SKIPPED, node is not here"
         command = ["node", str(program)]
         done = subprocess.run(command, input=json.dumps(things), capture_output=True, text=True, check=False)
         if done.returncode or int(done.stdout) != len(things):

@@ -1,0 +1,54 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  run:
+    # The image provides rustup, Maven, kind and Chromium.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Free disk space for the build
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: "20"
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: cluster-tests/clients/go/go.mod
+          cache: false
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: "17"
+      - uses: mamba-org/setup-micromamba@v2
+      - name: Install the minimum supported Rust version
+        run: |
+          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
+          rustup default "$version"
+      - name: Create a Kubernetes cluster
+        run: kind create cluster --config cluster-tests/kubernetes/kind.yaml --kubeconfig "$RUNNER_TEMP/kubeconfig" --wait 5m
+      - name: Run .ci/run
+        env:
+          KUBECONFIG: ${{ runner.temp }}/kubeconfig
+          HIKYAKU_USE_KUBECONFIG: "1"
+          LOAD_IMAGE: kind load image-archive
+        # The packages and resources steps need root.
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
