@@ -16,12 +16,12 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: hikyaku, namespace: n, release: q, component: node, pod: q-0}
-            exp_annotations: {summary: q-0 does not answer Prometheus}
+            exp_annotations: {summary: q-0 cannot be scraped by Prometheus}
       - alertname: HikyakuNoFailureTolerated
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q}
-            exp_annotations: {summary: q stops when it loses one more node}
+            exp_annotations: {summary: q will lose quorum if one more node fails}
       - {alertname: HikyakuQuorumLost, eval_time: 20m, exp_alerts: []}
 
   - name: two of three nodes are not ready, and a partition has no leader
@@ -39,7 +39,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: n, release: q}
-            exp_annotations: {summary: "q has no majority of its nodes: queues do not answer"}
+            exp_annotations: {summary: "q has lost quorum: queues are unavailable"}
       - alertname: HikyakuNotReady
         eval_time: 20m
         exp_alerts:
@@ -49,7 +49,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: n, release: q, partition: "7"}
-            exp_annotations: {summary: "Partition 7 of q has no leader: its queues do not answer"}
+            exp_annotations: {summary: "Partition 7 of q has no leader: its queues are unavailable"}
 
   - name: no node answers
     interval: 1m
@@ -60,7 +60,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: n, release: q}
-            exp_annotations: {summary: "q has no majority of its nodes: queues do not answer"}
+            exp_annotations: {summary: "q has lost quorum: queues are unavailable"}
 
   - name: all is well
     interval: 1m
@@ -111,7 +111,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: n, release: q, shortage: disk}
-            exp_annotations: {summary: "q refuses messages: not enough disk"}
+            exp_annotations: {summary: "q is rejecting sends: not enough disk"}
 
   - name: a volume that loses a gigabyte in ten minutes
     interval: 10m
@@ -122,7 +122,7 @@ tests:
         eval_time: 8h
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q, pod: q-0}
-            exp_annotations: {summary: The volume of q-0 is full within a day}
+            exp_annotations: {summary: The volume of q-0 will be full within a day}
 
   - name: leaders change every minute
     interval: 1m
@@ -133,7 +133,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q}
-            exp_annotations: {summary: Leaders of q are elected again and again}
+            exp_annotations: {summary: Leaders of q are changing frequently}
 
   - name: half of all requests fail, a quarter is throttled, sends are slow
     interval: 1m
@@ -149,17 +149,17 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: n, release: q}
-            exp_annotations: {summary: q fails 50% of all requests}
+            exp_annotations: {summary: q is failing 50% of all requests}
       - alertname: HikyakuThrottling
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q}
-            exp_annotations: {summary: q throttles 25% of all requests}
+            exp_annotations: {summary: q is throttling 25% of all requests}
       - alertname: HikyakuSlowSends
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q}
-            exp_annotations: {summary: One send in a hundred takes more than 2.46s at q}
+            exp_annotations: {summary: The p99 send latency of q is 2.46s}
 
   - name: certificates end in an hour, and new ones are no good
     interval: 1m
@@ -173,17 +173,17 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: n, release: q, pod: q-0}
-            exp_annotations: {summary: The certificate that q-0 shows to clients ends in 1h 0m 0s}
+            exp_annotations: {summary: The client port certificate of q-0 expires in 1h 0m 0s}
       - alertname: HikyakuPeerCertificateEnds
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: n, release: q, pod: q-0}
-            exp_annotations: {summary: The certificate that q-0 shows to other nodes ends in 1h 0m 0s}
+            exp_annotations: {summary: The peer certificate of q-0 expires in 1h 0m 0s}
       - alertname: HikyakuCertificateRefused
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q, pod: q-0}
-            exp_annotations: {summary: q-0 cannot use its new certificate and goes on with the old one}
+            exp_annotations: {summary: q-0 failed to load its new certificate and is still using the old one}
 
   - name: damage, too many connections, an old message, a move without an end
     interval: 1m
@@ -197,17 +197,17 @@ tests:
         eval_time: 3h
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q, pod: q-0}
-            exp_annotations: {summary: 3 damaged places on the volume of q-0 are not mended}
+            exp_annotations: {summary: The volume of q-0 has unrepaired corruption in 3 places}
       - alertname: HikyakuConnectionsRefused
         eval_time: 3h
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q, limit: connections}
-            exp_annotations: {summary: "q closes connections: limits.connections is reached"}
+            exp_annotations: {summary: "q is rejecting connections: limits.connections is reached"}
       - alertname: HikyakuOldMessages
         eval_time: 3h
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q, tenant: "000000000000", queue: orders}
-            exp_annotations: {summary: Queue orders of tenant 000000000000 has a message that waits for 2d 0h 0m 0s}
+            exp_annotations: {summary: Queue orders of tenant 000000000000 has a message that has been waiting for 2d 0h 0m 0s}
       - alertname: HikyakuReplicasMoveLong
         eval_time: 3h
         exp_alerts:
@@ -241,7 +241,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q}
-            exp_annotations: {summary: "q stops when it loses one more node"}
+            exp_annotations: {summary: "q will lose quorum if one more node fails"}
       - alertname: HikyakuCondition
         eval_time: 20m
         exp_alerts:
@@ -273,7 +273,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: critical, namespace: n, release: q}
-            exp_annotations: {summary: "q has no majority of its nodes: queues do not answer"}
+            exp_annotations: {summary: "q has lost quorum: queues are unavailable"}
 
   - name: one node serves while two new ones copy its replicas
     interval: 1m

@@ -205,9 +205,9 @@ def check_dashboards(release: Release) -> None:
         "queues/sent": 8,
         "queues/received": 3,
         "queues/deleted": 1,
-        "tenants/Stored": 35,
+        "tenants/Stored bytes": 35,
     }
-    for title, count in (("Messages to receive", 4), ("Messages in flight", 2), ("Delayed messages", 1)):
+    for title, count in (("Visible messages", 4), ("Messages in flight", 2), ("Delayed messages", 1)):
         wanted |= {f"queues/{title}": count, f"tenants/{title}": count}
     panels = release.panels()
     # A rate is an estimate; the counter under it is exact.
@@ -232,7 +232,7 @@ def counts_leader_changes_once(release: Release) -> bool:
     at = time.time() - 1
     samples = release.query("hikyaku_raft_term[5m]", at)
     terms = {(it["metric"]["partition"], term) for it in samples for _, term in it["values"]}
-    shown = release.total(release.panels()["cluster/Changes of leaders in 5 minutes"], at)
+    shown = release.total(release.panels()["cluster/Leader changes in 5 minutes"], at)
     return shown is not None and 0 < shown <= len(terms) - PARTITIONS
 
 

@@ -63,7 +63,7 @@ def old_package(work: Path) -> Path:
     files = {
         "DEBIAN/control": "Package: hikyaku\nVersion: 0.2.0\nArchitecture: all\nMaintainer: none\nDescription: old\n",
         "DEBIAN/conffiles": f"{CONFIG}\n",
-        "etc/hikyaku/hikyaku.toml": (IMAGE / "debian/hikyaku.toml").read_text().partition("\n[admin]")[0],
+        "etc/hikyaku/hikyaku.toml": (Path(__file__).parent / "golden/hikyaku-0.2.0.toml").read_text(),
     }
     for name, text in files.items():
         (work / "old" / name).parent.mkdir(parents=True, exist_ok=True)

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: hikyaku
-description: A replicated queue service that speaks the Amazon SQS API
+description: A replicated queue service with the Amazon SQS API
 type: application
 version: 0.4.0
 appVersion: 0.4.0

@@ -1,19 +1,19 @@
-# Every value with its default. `config` takes all settings of the server that have no value here.
+# All values with their defaults. Use `config` for server settings that have no value here.
 
-# Names of all objects begin with the release's name, or with this.
+# Prefix of all object names; defaults to the release name.
 fullnameOverride: ""
 
 image:
   repository: hikyaku
-  # The chart's appVersion if empty; 0.3.0 or later.
+  # Must be 0.3.0 or later; defaults to the chart's appVersion.
   tag: ""
-  # sha256:...; wins over the tag.
+  # Image digest (sha256:...); overrides the tag.
   digest: ""
   pullPolicy: IfNotPresent
-  # Names of Secrets.
+  # Names of image pull Secrets.
   pullSecrets: []
 
-# Settings of nodes and routers by the names that `hikyaku server --print-config` shows, such as
+# Configuration keys for nodes and routers, as listed by `hikyaku server --print-config`, such as
 #   limits.tenant_queues: 1000
 config: {}
 
@@ -21,45 +21,45 @@ config: {}
 #   orders: {VisibilityTimeout: 60}. Removing a queue here does not delete it.
 queues: {}
 
-# Nodes keep the messages.
+# Nodes store the messages.
 nodes:
-  # 1, 3, 5 or 7. Fewer than before: those with the highest numbers are emptied first.
+  # Number of nodes: 1, 3, 5 or 7. On scale-in, the highest-numbered nodes are decommissioned before they stop.
   replicas: 3
-  # How long a removed pod may keep running until its replicas have moved: the pods' termination grace period.
+  # Termination grace period: how long a removed pod may keep running while its replicas move.
   scaleInSeconds: 604800
-  # Read the zone from the host's labels, which needs a ClusterRole. Kubernetes 1.35 and later provide it without.
+  # Read the zone from the host's labels, which requires a ClusterRole. Not needed on Kubernetes 1.35 and later.
   zoneFromHost: false
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {cpu: "8", memory: 2Gi}
   storage:
-    # 1Gi at least.
+    # Volume size per node; at least 1Gi.
     size: 20Gi
-    # The cluster's default class if empty.
+    # StorageClass; the cluster's default if empty.
     className: ""
-    # What becomes of the volumes of an uninstalled release: Retain or Delete.
+    # Volume retention policy on uninstall: Retain or Delete.
     whenDeleted: Retain
-    # What becomes of the volumes of removed nodes, once they are decommissioned: Retain or Delete.
+    # Volume retention policy on scale-in, applied once the node is decommissioned: Retain or Delete.
     whenScaled: Retain
-  # required: no two nodes on one host; preferred: only if there are enough hosts.
+  # required: never run two nodes on one host; preferred: share a host only if there are too few.
   antiAffinity: required
-  # RollingUpdate or OnDelete; pods below the partition keep what they have.
+  # RollingUpdate or OnDelete. Pods with an ordinal below updatePartition are not updated.
   updateStrategy: RollingUpdate
   updatePartition: 0
   minReadySeconds: 10
-  # How long a node may take to read its volume before it is started again.
+  # Startup probe timeout: how long a node may take to load its volume before it is restarted.
   startupSeconds: 1800
   nodeSelector: {}
   tolerations: []
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}
-  # Merged into the spec of these pods, such as {serviceAccountName: queues}; its lists take the place of the chart's.
+  # Merged into the pod spec, such as {serviceAccountName: queues}. Lists replace those of the chart.
   podSpec: {}
 
-# Routers keep nothing; they take requests and find the node that has the queue.
+# Routers are stateless. They accept client requests and forward them to the nodes.
 routers:
-  # false: clients reach the nodes themselves.
+  # If false, clients connect directly to the nodes.
   enabled: true
   replicas: 2
   resources:
@@ -68,7 +68,7 @@ routers:
   autoscaling:
     enabled: false
     maxReplicas: 10
-    # Of the CPU that is requested.
+    # Target CPU utilization, as a percentage of the CPU request.
     cpuPercent: 80
   nodeSelector: {}
   tolerations: []
@@ -83,22 +83,22 @@ controller:
   resources: {}
   podAnnotations: {}
   podLabels: {}
-  # Fields to set in the spec of these pods; nodeSelector and tolerations default to those of the nodes.
+  # Fields to set in the pod spec; nodeSelector and tolerations default to those of the nodes.
   podSpec: {}
 
 rbac:
-  # false: an administrator creates the roles and bindings that templates/rbac.yaml renders by default.
+  # If false, an administrator must create the roles and bindings in templates/rbac.yaml.
   create: true
 
-# Where clients connect.
+# The Service for SQS clients.
 service:
   type: ClusterIP
   port: 9324
-  # With type NodePort or LoadBalancer; chosen by the cluster if null.
+  # For the types NodePort and LoadBalancer; assigned by Kubernetes if null.
   nodePort: null
   # SingleStack, PreferDualStack or RequireDualStack; the cluster's default if empty.
   ipFamilyPolicy: ""
-  # Such as [IPv6, IPv4].
+  # IP families in order of preference, such as [IPv6, IPv4].
   ipFamilies: []
   annotations: {}
 
@@ -106,84 +106,84 @@ ingress:
   enabled: false
   className: ""
   host: ""
-  # The Secret with the host's certificate; without TLS if empty.
+  # Secret with the host's certificate; TLS is disabled if empty.
   tlsSecret: ""
   annotations: {}
 
-# An HTTPRoute of the Gateway API.
+# A Gateway API HTTPRoute.
 httpRoute:
   enabled: false
   hostnames: []
-  # [{name: GATEWAY, namespace: NAMESPACE}]
+  # Gateways to attach to, such as [{name: GATEWAY, namespace: NAMESPACE}].
   parentRefs: []
-  # For one request: long polls take 20 s, and Envoy ends them after 15 s. Empty for a Gateway API before 1.2, which has no such field.
+  # Request timeout. Long polls take 20 s, and Envoy's default is 15 s. Leave empty before Gateway API 1.2, which lacks this field.
   timeout: 60s
 
 auth:
-  # The first access key, root of tenant 000000000000.
+  # Id of the initial access key, the root of tenant 000000000000.
   accessKeyId: AKIDHIKYAKU
-  # A Secret with its AWS_SECRET_ACCESS_KEY, 32 bytes or more. Made once if empty.
+  # Existing Secret with its AWS_SECRET_ACCESS_KEY, at least 32 bytes. Generated if empty.
   accessKeySecret: ""
-  # What seals the keys of `hikyaku key create`: a Secret with sealing.key (openssl rand -hex 64).
-  # Made once if empty.
+  # Existing Secret with sealing.key (openssl rand -hex 64), which encrypts the keys from `hikyaku key create`.
+  # Generated if empty.
   sealingKeySecret: ""
 
 admin:
-  # A Secret with what operators and Prometheus present: token and metrics-token, 32 bytes or more each. Made once if empty.
+  # Existing Secret with token (admin access) and metrics-token (Prometheus), at least 32 bytes each. Generated if empty.
   tokenSecret: ""
 
-# Nodes always speak TLS to each other. Each certificate comes from a Secret, from cert-manager, or is made
-# once for ten years. Renewed ones need no restart.
+# Traffic between nodes always uses TLS. Each certificate comes from a Secret or cert-manager, or is generated
+# once, valid for ten years. Renewed certificates are reloaded without a restart.
 tls:
-  # Nodes, routers and operators: a Secret with tls.crt, tls.key and ca.crt; names are in docs/kubernetes.md.
+  # Existing Secret with tls.crt, tls.key and ca.crt for the peer and admin ports; docs/kubernetes.md lists the required names.
   peersSecret: ""
   clients:
-    # true: clients speak TLS and nothing else.
+    # Require TLS on the client port.
     enabled: false
-    # A Secret with tls.crt and tls.key.
+    # Existing Secret with tls.crt and tls.key.
     secret: ""
-    # Names beside those of the Service.
+    # DNS names for the certificate, in addition to those of the Service.
     extraNames: []
   certManager:
     enabled: false
-    # {name: ISSUER, kind: ClusterIssuer}; an authority of the release's own if empty.
+    # Issuer, such as {name: ISSUER, kind: ClusterIssuer}. If empty, a CA is created for the release.
     issuerRef: {}
 
 networkPolicy:
   enabled: true
-  # Who may reach the client port, as `from` has it; empty: all.
+  # Sources allowed to reach the client port, as NetworkPolicy `from` entries; all if empty.
   clients: []
-  # Who may read the metrics of queues at the admin port, as `from` has it.
+  # Sources allowed to scrape queue metrics on the admin port, as NetworkPolicy `from` entries.
   monitoring: []
-  # Egress rules that let nodes and the controller reach the Kubernetes API; empty: ports 443, 6443, 8443 and 16443 of any address.
+  # Egress rules that let nodes and the controller reach the Kubernetes API. If empty, ports 443, 6443, 8443 and 16443 at any address.
   apiServer: []
 
-# For Prometheus's operator and Grafana's sidecar.
+# Objects for the Prometheus Operator and the Grafana sidecar.
 monitoring:
   podMonitor: false
   rules: false
   dashboards: false
-  # Of all these objects, so that they are found.
+  # Labels added to these objects, to match your selectors.
   labels: {}
 
-# Traces of requests.
+# Request tracing.
 traces:
-  # The collector that gets them by OTLP over gRPC, http[s]://HOST:PORT; the network policy opens this port. Empty: no traces.
+  # OTLP/gRPC collector, http[s]://HOST:PORT; the network policy opens this port. Tracing is disabled if empty.
   endpoint: ""
-  # The part of the requests that are traced, from 0 to 1, unless their clients decide it.
+  # Fraction of requests to trace, from 0 to 1. A client's sampling decision takes precedence.
   sampleRatio: 1
 
-# Of all pods.
+# Security context of all pods.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
   runAsGroup: 10001
   fsGroup: 10001
-  # OnRootMismatch would leave the files of another runAsUser as they are.
+  # OnRootMismatch would skip files written under a different runAsUser.
   fsGroupChangePolicy: Always
   seccompProfile: {type: RuntimeDefault}
 
-# Of the containers of nodes and routers, and objects of your own; these are templates too.
+# The extra* values extend the node and router containers; extraObjects adds manifests. They are rendered as templates.
 extraEnv: []
 extraArgs: []
 extraVolumes: []

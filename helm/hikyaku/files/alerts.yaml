@@ -1,5 +1,5 @@
-# Prometheus rules. docs/alerts.md says for each alert what to do.
-# The labels release and component are the chart's PodMonitor's. A node has several targets, so rules count pods, not `up`.
+# Prometheus rules. docs/alerts.md has a runbook for each alert.
+# The labels release and component come from the chart's PodMonitor. A node has several targets, so rules count pods, not `up`.
 # hikyaku_nodes includes nodes whose pods are gone; releases before 0.3.0 lack it.
 groups:
   - name: hikyaku
@@ -9,7 +9,7 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.pod }} does not answer Prometheus"
+          summary: "{{ $labels.pod }} cannot be scraped by Prometheus"
       - alert: HikyakuNodeMissing
         expr: |
           max by (namespace, release) (hikyaku_nodes)
@@ -31,7 +31,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.release }} has no majority of its nodes: queues do not answer"
+          summary: "{{ $labels.release }} has lost quorum: queues are unavailable"
       # The ready nodes are a bare majority of the cluster, or of the replicas of one partition.
       - alert: HikyakuNoFailureTolerated
         expr: |
@@ -45,7 +45,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.release }} stops when it loses one more node"
+          summary: "{{ $labels.release }} will lose quorum if one more node fails"
       - alert: HikyakuNotReady
         expr: hikyaku_ready == 0
         for: 5m
@@ -68,26 +68,26 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Partition {{ $labels.partition }} of {{ $labels.release }} has no leader: its queues do not answer"
+          summary: "Partition {{ $labels.partition }} of {{ $labels.release }} has no leader: its queues are unavailable"
       - alert: HikyakuLeadersChange
         expr: max by (namespace, release) (changes(hikyaku_raft_term[15m])) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Leaders of {{ $labels.release }} are elected again and again"
+          summary: "Leaders of {{ $labels.release }} are changing frequently"
       - alert: HikyakuDiskFull
         expr: hikyaku_disk_short == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The volume of {{ $labels.pod }} is too full for new messages"
-      # The first minutes of a new volume are no trend.
+      # Ignore new volumes, which have too little history for a trend.
       - alert: HikyakuDiskFillsUp
         expr: predict_linear(hikyaku_disk_free_bytes[6h], 86400) < 0 and last_over_time(hikyaku_disk_free_bytes[5h] offset 1h)
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The volume of {{ $labels.pod }} is full within a day"
+          summary: "The volume of {{ $labels.pod }} will be full within a day"
       - alert: HikyakuMemoryNearlyFull
         expr: hikyaku_state_bytes / hikyaku_state_bytes_max > 0.8
         for: 10m
@@ -99,7 +99,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.release }} refuses messages: not enough {{ $labels.shortage }}"
+          summary: "{{ $labels.release }} is rejecting sends: not enough {{ $labels.shortage }}"
       - alert: HikyakuErrors
         expr: |
           sum by (namespace, release) (rate(hikyaku_requests_total{code=~"InternalFailure|ServiceUnavailable"}[5m]))
@@ -107,7 +107,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.release }} fails {{ $value | humanizePercentage }} of all requests"
+          summary: "{{ $labels.release }} is failing {{ $value | humanizePercentage }} of all requests"
       - alert: HikyakuThrottling
         expr: |
           sum by (namespace, release) (rate(hikyaku_requests_total{code="RequestThrottled"}[5m]))
@@ -115,7 +115,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.release }} throttles {{ $value | humanizePercentage }} of all requests"
+          summary: "{{ $labels.release }} is throttling {{ $value | humanizePercentage }} of all requests"
       - alert: HikyakuSlowSends
         expr: |
           histogram_quantile(0.99, sum by (namespace, release, le) (
@@ -123,43 +123,43 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One send in a hundred takes more than {{ $value | humanizeDuration }} at {{ $labels.release }}"
+          summary: "The p99 send latency of {{ $labels.release }} is {{ $value | humanizeDuration }}"
       - alert: HikyakuDamage
         expr: hikyaku_damage_open > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} damaged places on the volume of {{ $labels.pod }} are not mended"
+          summary: "The volume of {{ $labels.pod }} has unrepaired corruption in {{ $value }} places"
       - alert: HikyakuClientCertificateEnds
         expr: hikyaku_tls_certificate_ends_timestamp_seconds - time() < 7 * 86400
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "The certificate that {{ $labels.pod }} shows to clients ends in {{ $value | humanizeDuration }}"
+          summary: "The client port certificate of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}"
       - alert: HikyakuPeerCertificateEnds
         expr: hikyaku_peer_certificate_ends_timestamp_seconds - time() < 7 * 86400
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "The certificate that {{ $labels.pod }} shows to other nodes ends in {{ $value | humanizeDuration }}"
+          summary: "The peer certificate of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}"
       - alert: HikyakuCertificateRefused
         expr: hikyaku_tls_certificate_refused == 1 or hikyaku_peer_certificate_refused == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.pod }} cannot use its new certificate and goes on with the old one"
+          summary: "{{ $labels.pod }} failed to load its new certificate and is still using the old one"
       - alert: HikyakuConnectionsRefused
         expr: sum by (namespace, release, limit) (rate(hikyaku_connections_refused_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.release }} closes connections: limits.{{ $labels.limit }} is reached"
+          summary: "{{ $labels.release }} is rejecting connections: limits.{{ $labels.limit }} is reached"
       - alert: HikyakuOldMessages
         expr: max by (namespace, release, tenant, queue) (hikyaku_oldest_message_age_seconds) > 86400
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Queue {{ $labels.queue }} of tenant {{ $labels.tenant }} has a message that waits for {{ $value | humanizeDuration }}"
+          summary: "Queue {{ $labels.queue }} of tenant {{ $labels.tenant }} has a message that has been waiting for {{ $value | humanizeDuration }}"
       - alert: HikyakuReplicasMoveLong
         expr: max by (namespace, release) (hikyaku_moves) > 0
         for: 2h

@@ -67,7 +67,7 @@ containers:
     env:
       - name: HIKYAKU_AUTH_KEYS
         value: 000000000000:{{ $values.auth.accessKeyId }}:@/etc/hikyaku/access.secret
-      # For `hikyaku` in this pod: its own port for operators.
+      # Points the `hikyaku` CLI in this pod at the local admin port.
       - {name: HIKYAKU_ADMIN_ADDRESS, value: "localhost:9326"}
       - {name: HIKYAKU_ADMIN_CA_FILE, value: /etc/hikyaku/ca.crt}
       - {name: HIKYAKU_ADMIN_TOKEN_FILE, value: /etc/hikyaku/admin.token}
@@ -121,7 +121,7 @@ containers:
       {{- tpl (toYaml .) $root | nindent 6 }}
       {{- end }}
 volumes:
-  # One folder, so that what belongs together changes together.
+  # One volume, so that related files are updated atomically.
   - name: config
     projected:
       defaultMode: 0440

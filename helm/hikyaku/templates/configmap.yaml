@@ -1,5 +1,5 @@
 {{- if and (gt (int .Values.nodes.replicas) 1) (eq (mod (int .Values.nodes.replicas) 2) 0) }}
-{{- fail (printf "nodes.replicas is %d: an even number of nodes survives no more failures than one node less; use 1, 3, 5 or 7" (int .Values.nodes.replicas)) }}
+{{- fail (printf "nodes.replicas is %d: an even number of nodes tolerates no more failures than one node fewer; use 1, 3, 5 or 7" (int .Values.nodes.replicas)) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

@@ -9,7 +9,7 @@ metadata:
   labels: {{- include "hikyaku.labels" (dict "root" $ "component" $component) | nindent 4 }}
 spec:
   maxUnavailable: 1
-  # A pod that cannot start must not keep its host from being emptied.
+  # A pod that cannot start must not block draining its host.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- include "hikyaku.selector" (dict "root" $ "component" $component) | nindent 6 }}

@@ -18,7 +18,7 @@ spec:
       secretName: {{ . }}
   {{- end }}
   rules:
-    - host: {{ required "ingress.host is the name that clients use" .Values.ingress.host | quote }}
+    - host: {{ required "ingress.host is required: set it to the host name that clients use" .Values.ingress.host | quote }}
       http:
         paths:
           - path: /

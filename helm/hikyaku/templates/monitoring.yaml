@@ -31,7 +31,7 @@ spec:
       path: /metrics
       scheme: {{ include "hikyaku.scheme" . }}
       {{- if .Values.tls.clients.enabled }}
-      # The page is open to all, and a pod has no name that its certificate could carry.
+      # The endpoint is unauthenticated, and a pod has no name that its certificate could include.
       tlsConfig: {insecureSkipVerify: true}
       {{- end }}
       relabelings: {{- include "hikyaku.relabelings" . | nindent 8 }}

@@ -19,7 +19,7 @@ metadata:
 spec:
   replicas: {{ .Values.nodes.replicas }}
   serviceName: {{ include "hikyaku.name" . }}-nodes
-  # One after another, the first would wait for the others for ever.
+  # With OrderedReady, the first pod would wait indefinitely for the others.
   podManagementPolicy: Parallel
   minReadySeconds: {{ .Values.nodes.minReadySeconds }}
   updateStrategy:
@@ -36,7 +36,7 @@ spec:
   template:
     metadata: {{- include "hikyaku.podMetadata" $pod | nindent 6 }}
     spec: {{- include "hikyaku.podSpec" $pod | nindent 6 }}
-  # This cannot be changed later: no label with a version may be in it.
+  # This field is immutable, so it must not contain a version label.
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -25,7 +25,7 @@ spec:
       nodePort: {{ . }}
       {{- end }}
 ---
-# Gives each node its name. Nodes have to find each other before they are ready.
+# Gives each node a DNS name. Nodes must discover each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
