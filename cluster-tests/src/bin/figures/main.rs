@@ -132,7 +132,7 @@ async fn main() -> anyhow::Result<()> {
     } else {
         &arguments.profiles
     };
-    println!("| load | messages a second | processor time | HTTP alone | three logs alone |");
+    println!("| load | messages per second | CPU time | HTTP baseline | log baseline |");
     println!("|---|---|---|---|---|");
     for profile in profiles {
         let name = profile.to_possible_value().context("it has a name")?;
