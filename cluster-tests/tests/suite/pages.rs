@@ -11,6 +11,7 @@ mod commands;
 mod links;
 mod messages;
 mod tables;
+mod vocabulary;
 
 use std::fs;
 use std::path::{Path, PathBuf};
