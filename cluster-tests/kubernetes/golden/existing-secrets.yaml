@@ -81,7 +81,7 @@ metadata:
     helm.sh/chart: hikyaku-0.4.0
 spec:
   maxUnavailable: 1
-  # A pod that cannot start must not keep its host from being emptied.
+  # A pod that cannot start must not block draining its host.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
@@ -105,7 +105,7 @@ metadata:
     helm.sh/chart: hikyaku-0.4.0
 spec:
   maxUnavailable: 1
-  # A pod that cannot start must not keep its host from being emptied.
+  # A pod that cannot start must not block draining its host.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
@@ -294,7 +294,7 @@ spec:
 
 ---
 # Source: hikyaku/templates/services.yaml
-# Gives each node its name. Nodes have to find each other before they are ready.
+# Gives each node a DNS name. Nodes must discover each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -474,7 +474,7 @@ spec:
           env:
             - name: HIKYAKU_AUTH_KEYS
               value: 000000000000:AKIDHIKYAKU:@/etc/hikyaku/access.secret
-            # For `hikyaku` in this pod: its own port for operators.
+            # Points the `hikyaku` CLI in this pod at the local admin port.
             - {name: HIKYAKU_ADMIN_ADDRESS, value: "localhost:9326"}
             - {name: HIKYAKU_ADMIN_CA_FILE, value: /etc/hikyaku/ca.crt}
             - {name: HIKYAKU_ADMIN_TOKEN_FILE, value: /etc/hikyaku/admin.token}
@@ -516,7 +516,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/hikyaku, readOnly: true}
       volumes:
-        # One folder, so that what belongs together changes together.
+        # One volume, so that related files are updated atomically.
         - name: config
           projected:
             defaultMode: 0440
@@ -554,7 +554,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: queues-nodes
-  # One after another, the first would wait for the others for ever.
+  # With OrderedReady, the first pod would wait indefinitely for the others.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   updateStrategy:
@@ -622,7 +622,7 @@ spec:
           env:
             - name: HIKYAKU_AUTH_KEYS
               value: 000000000000:AKIDHIKYAKU:@/etc/hikyaku/access.secret
-            # For `hikyaku` in this pod: its own port for operators.
+            # Points the `hikyaku` CLI in this pod at the local admin port.
             - {name: HIKYAKU_ADMIN_ADDRESS, value: "localhost:9326"}
             - {name: HIKYAKU_ADMIN_CA_FILE, value: /etc/hikyaku/ca.crt}
             - {name: HIKYAKU_ADMIN_TOKEN_FILE, value: /etc/hikyaku/admin.token}
@@ -684,7 +684,7 @@ spec:
             - {name: config, mountPath: /etc/hikyaku, readOnly: true}
             - {name: data, mountPath: /var/lib/hikyaku}
       volumes:
-        # One folder, so that what belongs together changes together.
+        # One volume, so that related files are updated atomically.
         - name: config
           projected:
             defaultMode: 0440
@@ -702,7 +702,7 @@ spec:
               - secret:
                   name: peers
                   items: [{key: tls.crt, path: peers.crt}, {key: tls.key, path: peers.key}, {key: ca.crt, path: ca.crt}]
-  # This cannot be changed later: no label with a version may be in it.
+  # This field is immutable, so it must not contain a version label.
   volumeClaimTemplates:
     - metadata:
         name: data
