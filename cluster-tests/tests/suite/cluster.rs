@@ -298,7 +298,7 @@ async fn an_emptied_volume_comes_back_as_a_new_node_that_counts() -> anyhow::Res
     servers[0].kill()?;
     fs::remove_dir_all(servers[0].data_dir())?;
     servers[0].launch()?;
-    servers[0].logged("known to the cluster").await?;
+    servers[0].logged("registered with the cluster").await?;
     let deadline = Instant::now() + DRAIN_DEADLINE;
     let mut sent = 0;
     loop {

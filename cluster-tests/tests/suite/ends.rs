@@ -102,7 +102,7 @@ async fn a_terminated_node_says_what_it_handed_over() -> anyhow::Result<()> {
     assert!(leaving.terminate().await?.success());
     let log = leaving.log_tail();
     assert!(
-        log.contains("left the cluster in order") && log.contains("left=[]"),
+        log.contains("graceful shutdown complete") && log.contains("left=[]"),
         "{log}"
     );
     send(&servers[0]).await
@@ -118,7 +118,7 @@ async fn a_node_that_waits_says_for_whom_and_is_founded_by_hand() -> anyhow::Res
         .peer_address()
         .context("it has peers")?
         .to_owned();
-    let missing = format!("{missing} does not answer");
+    let missing = format!("{missing} is unreachable");
     let deadline = Instant::now() + DEADLINE;
     let mut connection = loop {
         if let Ok(mut connection) = servers[1].connect().await
@@ -172,10 +172,10 @@ async fn a_node_that_waits_says_for_whom_and_is_founded_by_hand() -> anyhow::Res
 async fn a_node_that_waits_can_be_stopped() -> anyhow::Result<()> {
     let mut servers = Server::cluster(3)?;
     servers[0].launch()?;
-    servers[0].logged("waiting to be founded").await?;
+    servers[0].logged("waiting for cluster bootstrap").await?;
     assert!(servers[0].terminate().await?.success());
     servers[0].launch()?;
-    servers[0].logged("waiting to be founded").await?;
+    servers[0].logged("waiting for cluster bootstrap").await?;
     let drained = operate(&[servers[0].admin()], &["drain"]).await?;
     drained.well()?;
     assert!(servers[0].ended().await?.success());

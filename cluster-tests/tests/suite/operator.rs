@@ -301,7 +301,7 @@ async fn a_silent_node_is_told_of() -> anyhow::Result<()> {
     settled(&admins(&servers), 3).await?;
     servers[0].kill()?;
     let deadline = Instant::now() + DEADLINE;
-    let silent = format!("at {} does not answer", servers[0].peer_address().unwrap());
+    let silent = format!("at {} is unreachable", servers[0].peer_address().unwrap());
     loop {
         let answer = operate(&[servers[1].admin()], &["cluster", "status"]).await?;
         let troubles = answer.shown["troubles"]

@@ -196,7 +196,7 @@ async fn renewed_certificates_are_taken_without_a_restart() -> anyhow::Result<()
         own.show(&new, host)?;
     }
     for server in &servers {
-        server.logged("credentials among nodes renewed").await?;
+        server.logged("reloaded the peer TLS credentials").await?;
     }
     // Who comes now trusts the new authority alone: it is ready only if the others show its
     // certificates.

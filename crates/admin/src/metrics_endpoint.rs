@@ -57,17 +57,20 @@ impl MetricsEndpoint {
             "/metrics" => &process,
             "/metrics/queues" => &metrics_pages::queues,
             "/metrics/tenants" => &metrics_pages::tenants,
-            _ => return (StatusCode::NOT_FOUND, "no such page\n".to_owned()),
+            _ => return (StatusCode::NOT_FOUND, "not found\n".to_owned()),
         };
         let token = head.headers.get(AUTHORIZATION);
         let token = token.and_then(|token| token.to_str().ok());
         let for_metrics = self.metrics_authenticator.as_ref();
         if !self.authenticator.accepts(token) && !for_metrics.is_some_and(|it| it.accepts(token)) {
-            return (StatusCode::UNAUTHORIZED, "a token is wanted\n".to_owned());
+            return (
+                StatusCode::UNAUTHORIZED,
+                "a valid bearer token is required\n".to_owned(),
+            );
         }
         mark_authenticated(&head.extensions);
         if !matches!(head.method, Method::GET | Method::HEAD) {
-            let text = "this page is for reading\n".to_owned();
+            let text = "method not allowed; use GET or HEAD\n".to_owned();
             return (StatusCode::METHOD_NOT_ALLOWED, text);
         }
         let filter = match Filter::parse(head.uri.query().unwrap_or_default()) {
@@ -77,7 +80,8 @@ impl MetricsEndpoint {
         let node = match &*self.startup_state.borrow() {
             StartupState::Member(node) => Arc::clone(node),
             StartupState::Starting | StartupState::Waiting(_) => {
-                let text = "no numbers before the node is part of a cluster\n".to_owned();
+                let text =
+                    "metrics are unavailable until the node has joined a cluster\n".to_owned();
                 return (StatusCode::SERVICE_UNAVAILABLE, text);
             }
         };

@@ -52,16 +52,16 @@ impl Filter {
                 "prefix" => {
                     let is_of_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
                     if !value.chars().all(is_of_name) {
-                        return Err("no queue has a name with this prefix".to_owned());
+                        return Err("prefix may contain only letters, digits and -_.".to_owned());
                     }
                     value.clone_into(&mut filter.prefix);
                 }
                 "top" => {
                     let top = value.parse().ok().filter(|top| *top <= TOP_MAX);
-                    let expected = || format!("top is a whole number up to {TOP_MAX}");
+                    let expected = || format!("top must be an integer from 0 to {TOP_MAX}");
                     filter.top = top.ok_or_else(expected)?;
                 }
-                _ => return Err("the parameters are tenant, prefix and top".to_owned()),
+                _ => return Err("unknown parameter; expected tenant, prefix or top".to_owned()),
             }
         }
         Ok(filter)
@@ -107,27 +107,29 @@ impl Waiting {
 type Family = (&'static str, &'static str, fn(&Waiting) -> String);
 
 const FAMILIES: [Family; 5] = [
-    ("messages_visible", "Messages to receive.", |it| {
-        it.visible.to_string()
-    }),
+    (
+        "messages_visible",
+        "Messages available to be received.",
+        |it| it.visible.to_string(),
+    ),
     (
         "messages_in_flight",
-        "Messages received and not yet deleted or visible again.",
+        "Messages in flight: received, but not yet deleted or visible again.",
         |it| it.in_flight.to_string(),
     ),
     (
         "messages_delayed",
-        "Messages that were never visible yet.",
+        "Delayed messages that are not yet available to be received.",
         |it| it.delayed.to_string(),
     ),
     (
         "oldest_message_age_seconds",
-        "Age of the oldest message that was received less than three times.",
+        "Age of the oldest message that has been received fewer than three times.",
         |it| format!("{}.{:03}", it.oldest_ms / 1_000, it.oldest_ms % 1_000),
     ),
     (
         "stored_bytes",
-        "Bytes of the bodies and attributes of messages.",
+        "Size of stored message bodies and attributes, in bytes.",
         |it| it.stored_bytes.to_string(),
     ),
 ];

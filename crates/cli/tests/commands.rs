@@ -153,7 +153,7 @@ fn a_server_reads_its_files_again_after_a_hangup() {
     let directory = tempfile::tempdir().unwrap();
     let mut server = Running::start("server", directory.path());
     server.signal("-HUP");
-    server.wait_for("reading certificates");
+    server.wait_for("reloading certificates");
     server.signal("-TERM");
     server.wait_for("SIGTERM");
     assert!(server.process.wait().unwrap().success());

@@ -97,7 +97,7 @@ pub(crate) fn begin_attempt(
 
 /// Marks an attempt after which the command is tried again.
 pub(crate) fn fail_attempt(attempt: &Context) {
-    attempt.span().set_status(Status::error("no answer"));
+    attempt.span().set_status(Status::error("no response"));
 }
 
 /// Begins the span of a partition's leader that answers a command: it waits for messages and for the log.

@@ -62,11 +62,14 @@ fn check_directory(path: &Path, min_free_bytes: u64) -> io::Result<()> {
     let present = path.ancestors().find(|it| it.exists());
     let present = present.unwrap_or(Path::new("."));
     if !present.is_dir() {
-        let text = format!("{} is no directory", present.display());
+        let text = format!("{} is not a directory", present.display());
         return Err(io::Error::new(io::ErrorKind::NotADirectory, text));
     }
     access(present, Access::WRITE_OK | Access::EXEC_OK).map_err(|_| {
-        let text = format!("this user may not write to {}", present.display());
+        let text = format!(
+            "the current user has no write permission for {}",
+            present.display()
+        );
         io::Error::new(io::ErrorKind::PermissionDenied, text)
     })?;
     if present == path {
@@ -76,7 +79,7 @@ fn check_directory(path: &Path, min_free_bytes: u64) -> io::Result<()> {
     let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
     if free_bytes < min_free_bytes {
         let text = format!(
-            "its disk has {free_bytes} bytes free, fewer than storage.min_free_bytes ({min_free_bytes})"
+            "its disk has {free_bytes} bytes free, less than storage.min_free_bytes ({min_free_bytes})"
         );
         return Err(io::Error::new(io::ErrorKind::StorageFull, text));
     }
@@ -98,7 +101,7 @@ mod tests {
         let error = check_directory(path, 0).unwrap_err().to_string();
         assert!(error.contains("\"letter.txt\""), "{error}");
         let error = check_directory(&path.join("letter.txt/volume"), 0).unwrap_err();
-        assert!(error.to_string().ends_with("is no directory"), "{error}");
+        assert!(error.to_string().ends_with("is not a directory"), "{error}");
     }
 
     #[test]

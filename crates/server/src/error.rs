@@ -26,7 +26,7 @@ pub enum RunError {
     #[error(transparent)]
     Token(#[from] TokenError),
     /// Traces cannot be sent as configured.
-    #[error("cannot send traces to traces.endpoint: {0}")]
+    #[error("cannot export traces to traces.endpoint: {0}")]
     Traces(String),
     /// A certificate cannot be used.
     #[error(transparent)]
@@ -48,7 +48,7 @@ pub enum RunError {
         source: io::Error,
     },
     /// The operators' port cannot be opened.
-    #[error("cannot listen for operators on {address}: {source}")]
+    #[error("cannot listen on the admin port {address}: {source}")]
     ListenForOperators {
         /// Where.
         address: SocketAddr,
@@ -64,12 +64,13 @@ pub enum RunError {
         source: io::Error,
     },
     /// The membership file of the volume cannot be read or written.
-    #[error("cannot read or write which cluster this volume belongs to: {0}")]
+    #[error("cannot read or write the volume's cluster membership file: {0}")]
     Membership(#[source] io::Error),
     /// The volume is a copy, or the original of a copy that the node ran with.
     #[error(
-        "this volume was copied, and its node ran with the other one: `hikyaku volume new-cluster` makes copies \
-         a cluster of their own; if the other one is the copy, stop that, and delete the file `copy` here"
+        "this volume was copied, and the same node was running on the other copy: to turn copied volumes into a \
+         separate cluster, run `hikyaku volume new-cluster`; if this volume is the original, stop the other node and \
+         delete the file `copy` in this data directory"
     )]
     Copy,
     /// The node id in the volume cannot be read or created.
@@ -79,19 +80,19 @@ pub enum RunError {
     #[error(transparent)]
     Log(#[from] OpenError),
     /// A damaged log cannot be quarantined.
-    #[error("cannot set the damaged log aside: {source}")]
+    #[error("cannot quarantine the corrupted log: {source}")]
     SetAside {
         /// Why.
         source: io::Error,
     },
     /// The copy of the catalogue can neither be opened nor created.
-    #[error("cannot open the catalogue's copy: {0}")]
+    #[error("cannot open the local catalogue cache: {0}")]
     Catalogue(#[from] CatalogueError),
     /// The replicas cannot be prepared.
     #[error(transparent)]
     Raft(#[from] OpenGroupError),
     /// The cluster refuses this node.
-    #[error("the cluster refuses this node: {0}")]
+    #[error("the cluster rejected this node: {0}")]
     Refused(JoinNodeError),
     /// The setup of a development server failed.
     #[error(transparent)]

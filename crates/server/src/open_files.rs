@@ -24,7 +24,7 @@ pub(crate) fn raise() -> usize {
     let allowed = match setrlimit(Resource::Nofile, all) {
         Ok(()) => all.current,
         Err(error) => {
-            tracing::warn!(%error, "cannot raise the number of open files");
+            tracing::warn!(%error, "failed to raise the open file limit");
             limit.current
         }
     };

@@ -235,7 +235,7 @@ async fn run_storage(
         listening.await.map_err(failed)?;
     }
     operators.set_founding(&founding);
-    clients.set_startup_status("waiting to be founded".to_owned());
+    clients.set_startup_status("waiting for cluster bootstrap".to_owned());
     let mut stop_signal = Box::pin(stop_signal);
     let founding_peers = FoundingPeers::new(net);
     let stop_times = config.limits.stop_times();
@@ -313,8 +313,8 @@ fn warn_without_zone(config: &Config) {
     let on_kubernetes = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
     if on_kubernetes && config.cluster.peers.len() > 1 && config.cluster.zone.is_none() {
         tracing::warn!(
-            "cluster.zone is empty, so replicas are not spread over zones; if this Kubernetes cluster has several, see \
-             docs/kubernetes.md"
+            "cluster.zone is not set, so replicas are not spread across zones; if this Kubernetes cluster has several \
+             zones, see docs/kubernetes.md"
         );
     }
 }
@@ -336,7 +336,10 @@ fn open_log(disk: &Arc<dyn Disk>, storage: &LogConfig, others: bool) -> Result<L
         Err(damage @ OpenError::Damaged { .. }) if others => {
             let failed = |source| RunError::SetAside { source };
             let names = quarantine(&**disk).map_err(failed)?;
-            tracing::error!(%damage, ?names, "the log is damaged; it was set aside, and this node gets new replicas");
+            tracing::error!(
+                %damage, ?names,
+                "quarantined the corrupted log; this node's replicas will be rebuilt from other nodes"
+            );
             let log = open()?;
             log.count_quarantined(&damage);
             Ok(log)

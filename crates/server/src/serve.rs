@@ -25,7 +25,7 @@ pub enum ServeError {
     #[error("cannot start the runtime: {0}")]
     Runtime(std::io::Error),
     /// Log output has been started before.
-    #[error("cannot start logging: {0}")]
+    #[error("cannot initialize logging: {0}")]
     Telemetry(#[from] tracing_subscriber::util::TryInitError),
     /// The node failed.
     #[error(transparent)]
@@ -61,11 +61,11 @@ pub fn serve_with(
     loaded.check_servable()?;
     telemetry::start(&loaded.config.log)?;
     for warning in &loaded.warnings {
-        warn!(warning, "configuration");
+        warn!(warning, "configuration warning");
     }
     for (key, value, origin) in loaded.lines() {
         if matches!(origin, Origin::Derived(..)) {
-            info!(key = key.name, value, %origin, "default lowered");
+            info!(key = key.name, value, %origin, "lowered a default to fit the available resources");
         }
     }
     limit_connections(&mut loaded.config.limits);
@@ -119,7 +119,9 @@ fn limit_connections(limits: &mut Limits) {
         let wanted = limits.connections;
         warn!(
             wanted,
-            connections, open_files, "too few open files for limits.connections"
+            connections,
+            open_files,
+            "the open file limit is too low for limits.connections; lowering the connection limit"
         );
         limits.connections = connections;
     }
@@ -141,7 +143,10 @@ impl Signals {
         // An error means that the node has stopped by itself.
         let _ = stop.send(());
         let name = self.next_end().await;
-        warn!(signal = name, "ending at once");
+        warn!(
+            signal = name,
+            "received a second signal; exiting immediately"
+        );
         std::process::exit(FORCED_EXIT);
     }
 
@@ -158,8 +163,8 @@ impl Signals {
                 OnHangup::Reload => {
                     info!(
                         signal = "SIGHUP",
-                        "reading certificates, sealing keys, access keys and policies again; \
-                         other settings change with a restart"
+                        "reloading certificates, sealing keys, access keys and policies; other settings require a \
+                         restart"
                     );
                     self.reloads.send_modify(|count| *count += 1);
                 }

@@ -141,7 +141,7 @@ impl Shutdown {
             polls_ended,
             connections_left,
             took_ms,
-            "left the cluster in order"
+            "graceful shutdown complete"
         );
         if let Some(order) = self.order {
             // The operator's connection may be closed.

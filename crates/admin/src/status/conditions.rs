@@ -19,7 +19,7 @@ pub fn describe(survey: &wire::Survey, condition: &wire::Condition) -> String {
 
 /// What an operator should do.
 pub fn remedy(condition: &wire::Condition) -> &'static str {
-    ConditionKind::from_name(&condition.kind).map_or("see its log", ConditionKind::remedy)
+    ConditionKind::from_name(&condition.kind).map_or("check its log", ConditionKind::remedy)
 }
 
 /// Whether the node counts as failed. A kind of a later release does, so fault tolerance is never overstated.

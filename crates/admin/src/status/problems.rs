@@ -17,8 +17,8 @@ pub fn problems(survey: &wire::Survey) -> Vec<String> {
     if !survey.current && !is_lost(None) {
         let node = names::id(survey.answered_by);
         problems.push(format!(
-            "no leader of the metadata answered; this is what node {node} heard last: start nodes that are \
-             away until most of them answer"
+            "the metadata leader did not respond, so this status is the last known state on node {node}: start the \
+             nodes that are down until a majority is reachable"
         ));
     }
     let members = survey.nodes.iter().filter(|node| is_member(node));
@@ -39,7 +39,7 @@ pub fn problems(survey: &wire::Survey) -> Vec<String> {
             let answer = voters.clone().filter(|it| answers(survey, it.node)).count();
             let all = voters.count();
             problems.push(format!(
-                "{name} has no leader: {answer} of its {all} replicas answer"
+                "{name} has no leader: {answer} of its {all} replicas are reachable"
             ));
         }
         let voters = group.replicas.iter().filter(|it| votes(it)).count();
@@ -141,11 +141,12 @@ fn quorum(group: &wire::Group) -> usize {
 fn silence(node: &wire::Node) -> Option<String> {
     let (id, address) = (names::id(node.node), &node.address);
     let advice = match node.replicas {
-        0 => "none of its replicas is missed",
-        _ => "start it; one that lost its volume comes back as a new node",
+        0 => "it holds no replicas",
+        _ => "start it (if it lost its volume, it rejoins as a new node)",
     };
     let text = format!(
-        "node {id} at {address} does not answer: {advice}; `hikyaku node decommission {id}` if it is gone for good"
+        "node {id} at {address} is unreachable: {advice}; if it is permanently lost, run `hikyaku node decommission \
+         {id}`"
     );
     (!node.answers).then_some(text)
 }
@@ -154,8 +155,8 @@ fn fullness(node: &wire::Node) -> Option<String> {
     let space = node.space.filter(|it| node.answers && it.refuses_sends)?;
     let (id, free) = (names::id(node.node), names::size(space.free_bytes));
     Some(format!(
-        "the disk of node {id} at {} has only {free} free and stores no new messages: receive and delete \
-         messages, or make the disk larger",
+        "the disk of node {id} at {} has only {free} free and accepts no new messages: receive and delete messages, \
+         or expand the disk",
         node.address
     ))
 }
@@ -164,8 +165,8 @@ fn lags(node: &wire::Node, lag: &wire::Lag) -> String {
     let (id, entries) = (names::id(node.node), lag.entries);
     let group = names::group_of(lag.partition);
     format!(
-        "{group} on node {id} is {entries} entries behind: if that does not shrink, see the node's log, and start \
-         it again"
+        "{group} on node {id} is {entries} entries behind: if the lag does not decrease, check the node's log and \
+         restart it"
     )
 }
 
@@ -376,10 +377,10 @@ mod tests {
         survey.groups[0].leader = None;
         survey.groups[1].replicas.pop();
         let expected = [
-            "no leader of the metadata answered; this is what node 0000000000000001 heard last: start nodes",
-            "node 0000000000000003 at node-3:1 does not answer: start it",
+            "the metadata leader did not respond, so this status is the last known state on node 0000000000000001",
+            "node 0000000000000003 at node-3:1 is unreachable: start it",
             "metadata on node 0000000000000002 is 12 entries behind",
-            "partition 0 has no leader: 2 of its 3 replicas answer",
+            "partition 0 has no leader: 2 of its 3 replicas are reachable",
             "partition 1 has 2 of 3 replicas",
         ];
         let described = problems(&survey);

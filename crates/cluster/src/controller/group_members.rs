@@ -26,7 +26,7 @@ impl ClusterView {
         voters: BTreeMap<u64, u64>,
         budget: Duration,
     ) -> Result<(), String> {
-        let absent = || "no replica of the group here".to_owned();
+        let absent = || "this node has no replica of the group".to_owned();
         let deadline = Instant::now() + budget;
         if group == METADATA_GROUP {
             let group = self.control.route().replica().ok_or_else(absent)?;
@@ -69,7 +69,7 @@ async fn transfer<M: Machine>(group: &Group<M>, node: u64) -> bool {
     };
     let asked = group.transfer_leader(*replica).await;
     if let Err(error) = &asked {
-        tracing::info!(group = group.id(), node = format_args!("{node:016x}"), %error, "a leadership was not transferred");
+        tracing::info!(group = group.id(), node = format_args!("{node:016x}"), %error, "failed to transfer leadership");
     }
     asked.is_ok()
 }

@@ -101,7 +101,7 @@ impl Controller {
             if serving.is_some_and(|term| !now.serving || term != now.term) {
                 serving = None;
                 self.control.set_serving(false);
-                tracing::info!(term = now.term, "no longer leads the metadata");
+                tracing::info!(term = now.term, "lost metadata leadership");
             }
             if now.serving && serving.is_none() {
                 self.control.hear_voters().await;
@@ -110,7 +110,7 @@ impl Controller {
                 }
                 serving = Some(now.term);
                 self.control.set_serving(true);
-                tracing::info!(term = now.term, "became leader of the metadata");
+                tracing::info!(term = now.term, "became metadata leader");
             }
             applied.borrow_and_update();
             self.deliveries.drop_abandoned();
@@ -177,7 +177,10 @@ impl Controller {
         if self.execute(Command::Found(found)).await {
             // A new cluster has no queue ids in use.
             self.control.fence().set_verified(Some(0));
-            tracing::info!(cluster = format_args!("{cluster:032x}"), "cluster founded");
+            tracing::info!(
+                cluster = format_args!("{cluster:032x}"),
+                "cluster bootstrapped"
+            );
         }
     }
 
@@ -227,7 +230,10 @@ impl Controller {
                 self.execute(Command::DescriptorDelivered(delivered)).await;
             }
             Err(error) => {
-                tracing::warn!(?queue, version, partition = partition.0, %error, "descriptor not delivered yet");
+                tracing::warn!(
+                    ?queue, version, partition = partition.0, %error,
+                    "failed to deliver a queue descriptor to a partition; retrying"
+                );
             }
         }
     }

@@ -231,7 +231,7 @@ impl Reconciler {
             if commands.is_empty() {
                 return Some(());
             }
-            tracing::warn!(queue = %held.id, "a partition has a change of a queue that the metadata lost");
+            tracing::warn!(queue = %held.id, "a partition has a queue update that the metadata lost");
             self.execute(commands).await?;
         }
     }
@@ -349,7 +349,10 @@ impl Reconciler {
             None => conditions.clear(ConditionKind::QueueCreationBlocked),
             Some((listed, all)) => conditions.raise(
                 ConditionKind::QueueCreationBlocked,
-                format!("new queues wait for a check of the queue ids in use; {listed} of {all} partitions have reported theirs"),
+                format!(
+                    "queue creation is waiting for a check of the queue ids in use; {listed} of {all} partitions have \
+                     reported theirs"
+                ),
             ),
         }
     }

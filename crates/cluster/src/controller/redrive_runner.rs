@@ -263,7 +263,10 @@ impl RedriveRunner {
             // The task or the queue has changed meanwhile.
             Ok(_) | Err(CallError::QueueGone) => Step::Nothing,
             Err(error) => {
-                tracing::warn!(queue = ?task.queue, partition = at.0, %error, "messages not moved yet");
+                tracing::warn!(
+                    queue = ?task.queue, partition = at.0, %error,
+                    "failed to move messages for a move task; retrying"
+                );
                 Step::Nothing
             }
         }
@@ -333,7 +336,7 @@ impl RedriveRunner {
             command,
         };
         if self.control.execute_here(&envelope).await.is_err() {
-            tracing::debug!("no longer leads the metadata in the midst of a move task");
+            tracing::debug!("lost metadata leadership during a move task");
         }
     }
 }

@@ -183,7 +183,7 @@ impl ReplicaBalancer {
                 self.execute(Command::StartMove(start)).await;
             }
             Step::Abandon { group, version } => {
-                tracing::warn!(%group, "giving up a move: its new node does not answer");
+                tracing::warn!(%group, "abandoning a replica move because the target node is unreachable");
                 let abandon = AbandonMove { group, version };
                 self.execute(Command::AbandonMove(abandon)).await;
             }
@@ -193,7 +193,7 @@ impl ReplicaBalancer {
                 }
             }
             Step::CompleteDecommission { node } => {
-                tracing::info!(node = format_args!("{node:016x}"), "decommissioned");
+                tracing::info!(node = format_args!("{node:016x}"), "decommissioned a node");
                 let state = NodeState::Decommissioned;
                 let set = SetNodeState { node, state };
                 self.execute(Command::SetNodeState(set)).await;
@@ -275,7 +275,7 @@ impl ReplicaBalancer {
             }
         };
         if let Some(reason) = &reason {
-            tracing::info!(%group, reason, "the voters are not changed yet");
+            tracing::info!(%group, reason, "voter change is not complete yet");
         }
         reason.is_none()
     }
@@ -297,15 +297,15 @@ impl ReplicaBalancer {
             None => false,
         };
         let node = format_args!("{node:016x}");
-        tracing::debug!(%group, node, asked, "a leadership transfer was requested");
+        tracing::debug!(%group, node, asked, "requested a leadership transfer");
         asked
     }
 
     async fn execute(&self, command: Command) {
         let executed = self.view.control.execute(command).await;
         match executed.map(|executed| executed.reply) {
-            Ok(Reply::Late) | Err(_) => tracing::debug!("a step was not confirmed"),
-            Ok(reply) => tracing::debug!(?reply, "a step of a move"),
+            Ok(Reply::Late) | Err(_) => tracing::debug!("a replica move step was not confirmed"),
+            Ok(reply) => tracing::debug!(?reply, "completed a replica move step"),
         }
     }
 }

@@ -50,7 +50,7 @@ pub async fn find_cluster(
 ) -> KnownCluster {
     let mut since_logged = REMINDER_INTERVAL;
     report(format!(
-        "waiting for one of {} to belong to a cluster",
+        "waiting for one of {} to become a cluster member",
         addresses.join(", ")
     ));
     loop {
@@ -63,7 +63,7 @@ pub async fn find_cluster(
             return KnownCluster::new(cluster, answered(&answers));
         }
         if since_logged >= REMINDER_INTERVAL {
-            tracing::info!(?addresses, "waiting for a node that belongs to a cluster");
+            tracing::info!(?addresses, "waiting for a peer to become a cluster member");
             since_logged = Duration::ZERO;
         }
         since_logged += ASK_INTERVAL;
@@ -166,11 +166,14 @@ impl Founding {
             since_logged += ASK_INTERVAL;
             if reasons != reported {
                 let texts: Vec<String> = reasons.iter().map(ToString::to_string).collect();
-                report(format!("waiting to be founded: {}", texts.join("; ")));
+                report(format!(
+                    "waiting for cluster bootstrap: {}",
+                    texts.join("; ")
+                ));
             }
             if reasons != reported || since_logged >= REMINDER_INTERVAL {
                 for reason in &reasons {
-                    tracing::info!(%reason, "waiting to be founded");
+                    tracing::info!(%reason, "waiting for cluster bootstrap");
                 }
                 reported = reasons;
                 since_logged = Duration::ZERO;
@@ -250,7 +253,7 @@ impl Founding {
                 tracing::info!(
                     cluster = id,
                     nodes = cluster.founders.len(),
-                    "cluster founded"
+                    "cluster bootstrapped"
                 );
                 Ok(Ok(cluster))
             }
@@ -306,7 +309,7 @@ impl FoundingCalls for Founding {
             Ok(node) => Answer::Node(node),
             Err(reason) => {
                 let founder = format_args!("{:016x}", request.founder);
-                tracing::warn!(founder, reason, "promise refused");
+                tracing::warn!(founder, reason, "rejected a bootstrap request");
                 Answer::Refused(wire::Refused { reason })
             }
         };

@@ -61,21 +61,21 @@ pub struct PeerStage {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WaitReason {
     /// A peer does not answer.
-    #[error("{address} does not answer")]
+    #[error("{address} is unreachable")]
     Silent {
         /// The peer's address.
         address: String,
     },
     /// The node whose address comes first founds the cluster, and has not done so yet.
-    #[error("{founder} has to found the cluster")]
+    #[error("{founder} is expected to bootstrap the cluster")]
     ForFounder {
         /// The founder's address.
         founder: String,
     },
     /// A peer has promised to be founded by a node other than the one that comes first in the list.
     #[error(
-        "{address} has promised to be founded by node {founder:016x}, which is not the one at {by}; if \
-         that node's volume is lost, found the cluster by hand"
+        "{address} already accepted a bootstrap request from node {founder:016x}, which is not the node now at {by}; \
+         if that node's volume is lost, run `hikyaku cluster bootstrap`"
     )]
     PromisedToAnother {
         /// The peer.
@@ -104,7 +104,7 @@ pub enum WaitReason {
         node: u64,
     },
     /// A peer refused to promise.
-    #[error("{address} does not promise: {reason}")]
+    #[error("{address} rejected the bootstrap request: {reason}")]
     Refused {
         /// The peer.
         address: String,
@@ -112,7 +112,7 @@ pub enum WaitReason {
         reason: String,
     },
     /// This node's address is not in its list of peers.
-    #[error("{address} is not among the founding peers, and there is no cluster to join")]
+    #[error("{address} is not listed in cluster.peers, and there is no cluster to join")]
     NotListed {
         /// The address.
         address: String,
@@ -123,7 +123,9 @@ pub enum WaitReason {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The lists of peers differ, so they may name different founders.
-    #[error("the founding peers are {own:?} here, not {asked:?}")]
+    #[error(
+        "cluster.peers is {own:?} on the receiving node but {asked:?} on the bootstrapping node"
+    )]
     OtherPeers {
         /// This node's list.
         own: Vec<String>,
@@ -131,7 +133,9 @@ pub enum Refusal {
         asked: Vec<String>,
     },
     /// The founding nodes would place the replicas differently.
-    #[error("cluster.replication is {own} here, not {asked}")]
+    #[error(
+        "cluster.replication is {own} on the receiving node but {asked} on the bootstrapping node"
+    )]
     OtherReplication {
         /// This node's replication.
         own: u32,
@@ -139,16 +143,16 @@ pub enum Refusal {
         asked: u32,
     },
     /// It has promised another node, and a promise is given once.
-    #[error("promised to node {0:016x} already")]
+    #[error("already accepted a bootstrap request from node {0:016x}")]
     Promised(u64),
     /// This node belongs to a cluster.
-    #[error("part of cluster {0:032x} already")]
+    #[error("already a member of cluster {0:032x}")]
     Member(u128),
 }
 
 /// This node belongs to a cluster already, and never founds another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node belongs to cluster {0:032x}")]
+#[error("this node already belongs to cluster {0:032x}")]
 pub struct AlreadyFounded(pub u128);
 
 /// What a node does next.

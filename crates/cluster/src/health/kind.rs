@@ -77,7 +77,7 @@ impl ConditionKind {
             Self::QueueCreationBlocked => {
                 "restore the quorum of every partition, and finish any upgrade in progress"
             }
-            Self::PeerUnreachable => "check the network and firewalls between the two",
+            Self::PeerUnreachable => "check the network and firewalls between the two nodes",
             Self::InboundUnreachable => {
                 "check `cluster.advertise` and the firewall in front of its peer port"
             }

@@ -75,12 +75,12 @@ impl MemoryShare {
             Some(true) => tracing::warn!(
                 held_bytes,
                 limit_bytes,
-                "limits.memory_bytes is used up: sends are throttled until messages are deleted"
+                "limits.memory_bytes is exhausted; throttling sends until messages are deleted"
             ),
             Some(false) => tracing::info!(
                 held_bytes,
                 limit_bytes,
-                "sends are taken again: limits.memory_bytes is no longer used up"
+                "memory use is below limits.memory_bytes again; accepting sends"
             ),
             None => {}
         }

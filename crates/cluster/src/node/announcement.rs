@@ -31,7 +31,11 @@ pub async fn announce(
         joined = join(&control, &place).await;
     }
     match joined {
-        Ok(joined) => tracing::info!(?joined, address = place.address, "known to the cluster"),
+        Ok(joined) => tracing::info!(
+            ?joined,
+            address = place.address,
+            "registered with the cluster"
+        ),
         Err(error) => {
             refusal.send_replace(Some(error));
             return;

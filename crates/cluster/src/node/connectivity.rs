@@ -23,8 +23,9 @@ async fn report(view: &ClusterView) {
         tokio::time::sleep(INTERVAL).await;
         let relayed = list(&view.peers.relayed_nodes())
             .map(|nodes| format!("cannot connect to {nodes}; another node relays the traffic"));
-        let reversed = list(&view.peers.reverse_connected_nodes())
-            .map(|nodes| format!("{nodes} cannot connect to it; it opens the connections instead"));
+        let reversed = list(&view.peers.reverse_connected_nodes()).map(|nodes| {
+            format!("{nodes} cannot connect to it; it uses outbound connections instead")
+        });
         for (kind, detail, times) in [
             (ConditionKind::PeerUnreachable, relayed, &mut times_relayed),
             (

@@ -53,7 +53,7 @@ impl LocalReplicas {
                     let found = async move {
                         tokio::time::sleep(pause).await;
                         if view.has_members(group) == Some(false) {
-                            tracing::warn!(%group, "founding a group that its first node did not found");
+                            tracing::warn!(%group, "bootstrapping a Raft group because its first node has not done so");
                             // Fails if the replica was closed meanwhile, which is fine.
                             drop(view.found_group(group, voters).await);
                         }

@@ -54,6 +54,6 @@ async fn transfer_leadership<M: Machine>(group: &Group<M>, peers: &Peers) {
         group = group.id(),
         successor,
         ?asked,
-        "the disk is full: a leadership transfer was requested"
+        "the disk is full; requested a leadership transfer"
     );
 }

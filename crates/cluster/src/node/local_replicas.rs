@@ -96,7 +96,7 @@ impl OpenReplica {
         self.stop.send_replace(true);
         while let Some(ended) = self.tasks.join_next().await {
             if let Err(error) = ended {
-                tracing::error!(%error, "a task of a replica died before the replica was closed");
+                tracing::error!(%error, "a replica task failed before the replica was closed");
             }
         }
     }
@@ -200,14 +200,14 @@ impl LocalReplicas {
                 Role::Abandoned | Role::Damaged => continue,
                 Role::Voter | Role::Leaving => {
                     // A voter without records has lost them. It must not vote again.
-                    let what = "its records are not here";
+                    let what = "the replica's data is missing from this volume";
                     done &= self.report(group, replica, what).await;
                     continue;
                 }
             }
             tracing::info!(%group, %replica, "opening a replica");
             if let Err(error) = self.open(group, replica.0).await {
-                tracing::error!(%group, %error, "a replica cannot be opened");
+                tracing::error!(%group, %error, "failed to open a replica");
                 done = false;
             }
         }
@@ -248,27 +248,27 @@ impl LocalReplicas {
             Ok(false) => return true,
             Ok(true) => {}
             Err(error) => {
-                tracing::error!(%error, "cannot find out whether records were lost");
+                tracing::error!(%error, "failed to check whether replica data was lost");
                 return false;
             }
         }
         if self.view.control.barrier().await.is_err() {
             tracing::warn!(
-                "the records of this node are lost; no leader of the metadata answers to learn it yet"
+                "this node's replica data is lost; cannot report it until the metadata leader is reachable"
             );
             return false;
         }
         let open = self.open_replicas().await;
         let placed = self.view.catalogue.replicas_on(self.settings.node);
         for (group, (replica, _)) in placed {
-            let what = "the records of this node were damaged and set aside";
+            let what = "this node's log was corrupted and has been quarantined";
             if !open.contains_key(&group) && !self.report(group, replica, what).await {
                 return false;
             }
         }
         let reported = self.raft.acknowledge_loss();
         if let Err(error) = &reported {
-            tracing::error!(%error, "cannot note that the loss was reported");
+            tracing::error!(%error, "failed to record that the data loss was reported");
         }
         reported.is_ok()
     }
@@ -288,13 +288,19 @@ impl LocalReplicas {
             Err(_) => false,
         };
         if !reported {
-            tracing::warn!(%group, %replica, what, "a damaged replica is closed; no leader of the metadata answers to replace it yet");
+            tracing::warn!(
+                %group, %replica, what,
+                "closed a corrupted replica; cannot replace it until the metadata leader is reachable"
+            );
             return false;
         }
-        tracing::error!(%group, %replica, what, "a damaged replica is closed and will be replaced");
+        tracing::error!(%group, %replica, what, "closed a corrupted replica; it will be replaced");
         let lost = self.view.catalogue.replicas(group);
         if counted && lost.is_some_and(|replicas| replicas.is_lost()) {
-            tracing::error!(%group, "most replicas are damaged: the group stands still, and nothing of it is deleted");
+            tracing::error!(
+                %group,
+                "a majority of replicas is corrupted; the group is unavailable and its data is preserved"
+            );
         }
         true
     }
@@ -306,7 +312,7 @@ impl LocalReplicas {
         let damaged = self.raft.damaged().contains_key(&group_number(group));
         match opened {
             Err(error) if damaged && !self.view.peers.nodes().is_empty() => {
-                tracing::error!(%group, %error, "a damaged replica stays closed");
+                tracing::error!(%group, %error, "failed to open a corrupted replica; leaving it closed");
                 let kept = OpenReplica::new(replica);
                 self.open.lock().await.insert(group, kept);
                 Ok(())
@@ -326,11 +332,11 @@ impl LocalReplicas {
         if self.raft.may_have_diverged(group_number(group)).await {
             return false;
         }
-        tracing::info!(%group, "dropping a replica that is placed here no more");
+        tracing::info!(%group, "removing a replica that is no longer assigned to this node");
         self.close(group).await;
         let dropped = self.raft.drop_group(group_number(group), replica).await;
         if let Err(error) = &dropped {
-            tracing::error!(%group, %error, "a replica cannot be dropped");
+            tracing::error!(%group, %error, "failed to remove a replica");
         }
         dropped.is_ok()
     }

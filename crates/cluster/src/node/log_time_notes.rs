@@ -43,7 +43,7 @@ impl TimeKeeper {
         let note = match self.notes.load() {
             Ok(note) => note.unwrap_or_default(),
             Err(error) => {
-                tracing::warn!(%error, "the note of the log time cannot be read; it goes on from the last entries");
+                tracing::warn!(%error, "failed to read the saved log time; resuming from the latest log entries");
                 return;
             }
         };
@@ -72,7 +72,7 @@ impl TimeKeeper {
             return; // the last note says more
         }
         if let Err(error) = self.notes.store(note).await {
-            tracing::warn!(%error, "the log time cannot be noted");
+            tracing::warn!(%error, "failed to save the log time");
         }
     }
 

@@ -51,9 +51,9 @@ impl AddressSearch {
         loop {
             let has_leader = self.control.has_leader();
             if had_leader && !has_leader {
-                tracing::warn!("no leader of the metadata is heard: this node is not ready");
+                tracing::warn!("lost contact with the metadata leader; this node is not ready");
             } else if has_leader && !had_leader {
-                tracing::info!("a leader of the metadata is heard");
+                tracing::info!("established contact with the metadata leader");
             }
             had_leader = has_leader;
             if !has_leader {

@@ -25,7 +25,7 @@ pub async fn monitor_memory(view: Arc<ClusterView>, raft: Arc<RaftNode>, memory:
         raft.set_out_of_memory(used > budget);
         if used > budget {
             let detail =
-                format!("the state of queues takes {used} bytes, limits.memory_bytes is {budget}");
+                format!("queue state uses {used} bytes, and limits.memory_bytes is {budget}");
             view.conditions
                 .raise(ConditionKind::MemoryExhausted, detail);
             clear_at = Instant::now() + CLEAR_AFTER;

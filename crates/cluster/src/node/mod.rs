@@ -184,7 +184,7 @@ impl Node {
     /// caught up, so that no other node is stopped meanwhile.
     pub fn unready_reason(&self) -> Option<String> {
         if !self.is_ready() {
-            return Some("no leader of the metadata is known".to_owned());
+            return Some("no known metadata leader".to_owned());
         }
         self.catching_up.borrow().clone()
     }

@@ -64,11 +64,11 @@ impl PeerRequestHandler {
         };
         let body_bytes: usize = bodies.iter().map(Bytes::len).sum();
         if bodies.len() > MESSAGES_MAX || body_bytes > BODY_BYTES_MAX {
-            return malformed("a command too large for one entry");
+            return malformed("the command is too large for one log entry");
         }
         let command = match Command::decode(command) {
             Ok(command) if command.message_count() == bodies.len() => command,
-            Ok(_) => return malformed("the number of bodies"),
+            Ok(_) => return malformed("the number of message bodies does not match the command"),
             Err(error) => return malformed(error),
         };
         match router_supports_queue(&self.view, &handle, &command, known_formats).await {
@@ -166,7 +166,7 @@ impl AsRef<[u8]> for CountedBody {
 }
 
 fn malformed(what: impl std::fmt::Display) -> SubmitResult {
-    tracing::error!(%what, "a command from another node cannot be read");
+    tracing::error!(%what, "failed to decode a command from another node");
     retry(None, true)
 }
 
@@ -305,7 +305,10 @@ impl NodeCalls for PeerRequestHandler {
             let result = match envelope {
                 Ok(envelope) if speaks_for_another(&envelope, sender) => {
                     let sender = format_args!("{sender:016x}");
-                    tracing::error!(sender, "a node tried to change the address of another one");
+                    tracing::error!(
+                        sender,
+                        "rejected a node's attempt to change another node's address"
+                    );
                     Answer::Retry(wire::Retry {
                         leader_node: 0,
                         no_effect: true,
@@ -319,7 +322,7 @@ impl NodeCalls for PeerRequestHandler {
                     Err(not_here) => Answer::Retry(retry_elsewhere(not_here)),
                 },
                 Err(error) => {
-                    tracing::error!(%error, "a command from another node cannot be read");
+                    tracing::error!(%error, "failed to decode a command from another node");
                     Answer::Retry(wire::Retry {
                         leader_node: 0,
                         no_effect: true,

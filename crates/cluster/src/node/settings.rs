@@ -79,7 +79,7 @@ pub enum StartError {
     #[error(transparent)]
     Open(#[from] OpenGroupError),
     /// A group cannot be given its first members.
-    #[error("cannot found group {group}: {source}")]
+    #[error("cannot bootstrap Raft group {group}: {source}")]
     Found {
         /// The group.
         group: u64,
@@ -87,7 +87,7 @@ pub enum StartError {
         source: ProposeError,
     },
     /// The node runs already with another volume. One of the two volumes is a copy.
-    #[error("node {node:016x} runs at {address} already: its volume was copied")]
+    #[error("node {node:016x} is already running at {address}: its volume was copied")]
     Copied {
         /// The node.
         node: u64,
@@ -100,14 +100,14 @@ pub enum StartError {
     /// The records of this node were lost during the founding. What its first replicas had promised is
     /// unknown.
     #[error(
-        "the log was damaged while the cluster was being founded: found it anew on empty volumes"
+        "the log was corrupted during cluster bootstrap: bootstrap the cluster again on empty volumes"
     )]
     LostAtFounding,
     /// The metadata name a partition that the cluster does not have.
-    #[error("there is no partition {0}")]
+    #[error("partition {0} does not exist")]
     NoSuchPartition(u32),
     /// The cluster was founded with another number of partitions, which never changes.
-    #[error("the cluster has {founded} partitions, not the configured {configured}")]
+    #[error("the cluster has {founded} partitions, but cluster.partitions is {configured}")]
     Partitions {
         /// The number at the founding.
         founded: u32,

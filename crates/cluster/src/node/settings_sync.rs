@@ -58,9 +58,17 @@ async fn propose(control: &ControlPlane, cooldown_ms: u64) -> Result<(), Control
     let command = Command::ChangeSettings(ChangeSettings(settings));
     match control.execute(command).await?.reply {
         Reply::SettingsChanged(Ok(())) => {
-            tracing::info!(before, cooldown_ms, "set the cooldown of the whole cluster");
+            tracing::info!(
+                before,
+                cooldown_ms,
+                "applied cluster.cooldown_ms to the whole cluster"
+            );
         }
-        refused => tracing::error!(?refused, cooldown_ms, "the cooldown was refused"),
+        refused => tracing::error!(
+            ?refused,
+            cooldown_ms,
+            "the cluster rejected cluster.cooldown_ms"
+        ),
     }
     Ok(())
 }

@@ -60,11 +60,15 @@ impl SpreadScaler {
         }
         let queue = busy.queue;
         let partitions = record.descriptor.spread.len();
-        tracing::info!(?queue, partitions, "a queue is too much for its partitions");
+        tracing::info!(
+            ?queue,
+            partitions,
+            "a queue is overloading its partitions; spreading it over more"
+        );
         let version = busy.version;
         let widen = Command::WidenSpread(WidenSpread { queue, version });
         if let Err(error) = self.control.execute(widen).await {
-            tracing::warn!(?queue, %error, "a spread was not widened");
+            tracing::warn!(?queue, %error, "failed to spread a queue over more partitions");
         }
     }
 

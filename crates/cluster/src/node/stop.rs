@@ -15,7 +15,7 @@ impl Node {
         if !left.is_empty() {
             tracing::warn!(
                 ?left,
-                "not every leadership was transferred before the stop"
+                "failed to transfer leadership of some groups before shutdown"
             );
         }
         if let Some(keeper) = &self.time_keeper {
@@ -25,7 +25,7 @@ impl Node {
         let mut tasks = std::mem::take(&mut *self.tasks.lock().expect("no panic under this lock"));
         while let Some(ended) = tasks.join_next().await {
             if let Err(error) = ended {
-                tracing::error!(%error, "a task died before the stop");
+                tracing::error!(%error, "a background task failed before shutdown");
             }
         }
         if let Some(local_replicas) = &self.local_replicas {

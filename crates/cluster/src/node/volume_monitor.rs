@@ -33,7 +33,7 @@ pub async fn monitor_volume(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
         for route in view.router.routes() {
             route.set_diverged(diverged.contains(&route.group()));
         }
-        let fault = "replicas from an older disk image do not vote";
+        let fault = "replicas from an older disk image are stale and do not vote";
         update(ConditionKind::StaleVolume, fault, raft.stale_replicas());
         let fault = "replicas hold committed entries that the other nodes have lost";
         update(ConditionKind::DivergedReplica, fault, diverged);

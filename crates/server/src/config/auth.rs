@@ -68,8 +68,7 @@ pub const SECRET_MIN_BYTES: usize = 32;
 /// The text that is shown in place of a secret.
 pub(crate) const HIDDEN: &str = "(hidden)";
 
-const EXPECTED: &str =
-    "expected TENANT:ACCESS_KEY_ID:SECRET or TENANT:ACCESS_KEY_ID:@FILE, without commas in it";
+const EXPECTED: &str = "expected TENANT:ACCESS_KEY_ID:SECRET or TENANT:ACCESS_KEY_ID:@FILE, with no commas in any part";
 
 const EXPECTED_TABLE: &str = "expected { tenant = \"12 DIGITS\", access_key_id = \"ID\", \
                               secret = \"SECRET\" or secret_file = \"PATH\" }";
@@ -93,11 +92,13 @@ impl fmt::Debug for Secret {
 pub(crate) fn check_secret(secret: &str) -> Result<(), String> {
     if secret.len() < SECRET_MIN_BYTES {
         return Err(format!(
-            "a secret needs at least {SECRET_MIN_BYTES} bytes, and random ones"
+            "a secret must be at least {SECRET_MIN_BYTES} bytes long and should be randomly generated"
         ));
     }
     if !secret.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err("a secret has visible ASCII characters only".to_owned());
+        return Err(
+            "a secret may contain only printable ASCII characters, without spaces".to_owned(),
+        );
     }
     Ok(())
 }

@@ -42,7 +42,7 @@ impl Value for PageOrigin {
             // Browsers send origins in lower case.
             Ok(Self(text.to_ascii_lowercase()))
         } else {
-            Err("expected http[s]://HOST[:PORT] without a path, or * for all pages".to_owned())
+            Err("expected http[s]://HOST[:PORT] without a path, or * for any origin".to_owned())
         }
     }
 

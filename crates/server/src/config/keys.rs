@@ -11,7 +11,7 @@ use super::value::{Value, bytes_as_number};
 pub struct Key {
     /// Its name, with its section before a dot.
     pub name: &'static str,
-    /// What it means, with its unit, in one sentence.
+    /// Its description, with the unit and without a final period.
     pub help: &'static str,
     set: fn(&mut Config, &str) -> Result<(), String>,
     show: fn(&Config) -> String,
@@ -34,114 +34,138 @@ macro_rules! keys {
 }
 
 keys! {
-    listen => "Where clients connect, ADDRESS:PORT; on every port, [::] means IPv4 and, where available, IPv6";
-    public_url => "What queue URLs begin with, http[s]://HOST[:PORT]; empty: the host that was asked";
+    listen =>
+        "Listen address of the client port, ADDRESS:PORT. On every port, [::] listens on IPv4 and, where available, \
+         IPv6";
+    public_url => "Base URL of queue URLs, http[s]://HOST[:PORT]. If empty, the host of each request is used";
     trusted_proxies =>
-        "Proxies whose X-Forwarded-For, -Proto and -Host are trusted, ADDRESS[/BITS],...; they must set or drop what \
-         clients send of these; empty: none";
-    cors_origins => "Pages in browsers that may ask, http[s]://HOST[:PORT],...; *: all; empty: none";
-    region => "The region in ARNs of queues";
-    data_dir => "The directory of everything the node keeps";
-    roles => "storage,router: keeps replicas and takes requests; router: takes requests alone";
-    cluster.partitions => "Partitions a new cluster is founded with";
+        "Proxies whose X-Forwarded-For, -Proto and -Host headers are trusted (ADDRESS[/BITS],...). They must \
+         overwrite or remove these headers when clients send them. If empty, no proxy is trusted";
+    cors_origins => "Allowed CORS origins (http[s]://HOST[:PORT],...), or * for any origin. If empty, CORS is disabled";
+    region => "Region used in queue ARNs";
+    data_dir => "Directory where the node stores all its data";
+    roles => "Roles of this node: storage,router stores replicas and serves requests; router only serves requests";
+    cluster.partitions => "Number of partitions, fixed when the cluster is bootstrapped";
     cluster.auto_finalize =>
-        "Whether an upgrade is finalized as soon as all members run it, which rules out a rollback";
-    cluster.grow_queues => "Whether standard queues get more partitions when their load asks for it";
+        "Finalize an upgrade as soon as all members run the new release, which prevents a rollback";
+    cluster.grow_queues => "Spread standard queues over more partitions automatically as their load grows";
     cluster.cooldown_ms =>
-        "How long a deleted queue's name stays taken and a purge rules out the next, in ms, on all nodes; the last \
-         one to start wins; empty: as the cluster has it, 60000 at first";
-    cluster.peer_listen => "Where other nodes connect, ADDRESS:PORT";
+        "Time before a deleted queue's name can be reused, and minimum time between purges of a queue, in ms. Applies \
+         to the whole cluster; the last node to start sets it. If empty, the cluster keeps its current value, \
+         initially 60000";
+    cluster.peer_listen => "Listen address for connections from other nodes, ADDRESS:PORT";
     cluster.advertise =>
-        "Where other nodes reach this one, HOST:PORT; empty: cluster.peer_listen; routers need neither";
-    cluster.replication => "Replicas of each group that a new cluster is founded with, where it has as many nodes";
-    cluster.replace_after_ms => "After how long a silence a node's replicas are made anew on others, in ms";
-    cluster.zone => "What this node would fail together with, such as a rack or a zone; empty: unknown";
+        "Address that other nodes use to reach this node, HOST:PORT. If empty, cluster.peer_listen is used. Routers \
+         need neither";
+    cluster.replication =>
+        "Replication factor of a new cluster: replicas per Raft group, limited by the number of nodes";
+    cluster.replace_after_ms => "Time a node can be unreachable before its replicas are rebuilt on other nodes, in ms";
+    cluster.zone =>
+        "Failure domain of this node, such as a rack or an availability zone. If empty, the zone is unknown";
     cluster.peers =>
-        "The nodes that found the cluster, this one too if it has storage, HOST:PORT,...; empty: this node alone";
+        "Nodes that bootstrap the cluster (HOST:PORT,...). Include this node if it is a storage node. If empty, this \
+         node forms a single-node cluster";
     cluster.tls.name =>
-        "The cluster's name, which certificates of all nodes carry beside their own; empty: no TLS among nodes, all \
-         on loopback";
-    cluster.tls.cert_file => "This node's certificate for other nodes and its chain, in PEM";
-    cluster.tls.key_file => "The private key of that certificate, in PEM";
-    cluster.tls.ca_file => "The authorities whose certificates other nodes may show, in PEM";
-    auth.accept_any_credentials => "true: whoever reaches the port may do everything; signatures are not looked at";
-    auth.keys => "Access keys, TENANT:ACCESS_KEY_ID:SECRET,...; a secret may be in a file, @FILE";
+        "Cluster name that every node's certificate must contain in addition to the node's own name. If empty, peer \
+         TLS is disabled and all nodes must use loopback addresses";
+    cluster.tls.cert_file => "PEM file with this node's peer certificate and its chain";
+    cluster.tls.key_file => "PEM file with the private key for cluster.tls.cert_file";
+    cluster.tls.ca_file => "PEM file with the CA certificates used to verify other nodes";
+    auth.accept_any_credentials =>
+        "Disable authentication: signatures are not verified, and any client that can reach the client port has full \
+         access";
+    auth.keys =>
+        "Static access keys (TENANT:ACCESS_KEY_ID:SECRET,...). Use @FILE in place of SECRET to read it from a file";
     auth.users =>
-        "Keys that are users with an IAM policy, ACCESS_KEY_ID:NAME:POLICY_FILE,...; the others may do everything \
-         with their tenant's queues";
+        "Access keys restricted by an IAM user policy (ACCESS_KEY_ID:NAME:POLICY_FILE,...). Other keys have full \
+         access to their tenant's queues";
     auth.sealing_key_file =>
-        "The file of the key that seals access keys of `hikyaku key`, the same on every node: 128 hexadecimal digits, \
-         and on a second line the key before it during a rotation; empty: no such access keys";
-    auth.strict_region => "true: only signatures for this region are good";
-    auth.anonymous =>
-        "true: requests without a signature may do what a queue's policy allows everyone, Principal \"*\"";
+        "File with the key that encrypts the secrets of access keys created by `hikyaku key`: 128 hexadecimal digits, \
+         identical on every node. During a rotation, put the previous key on a second line. If empty, such access \
+         keys are disabled";
+    auth.strict_region => "Reject requests signed for any region other than the configured one";
+    auth.anonymous => "Allow unsigned requests where a queue's policy grants access to Principal \"*\"";
     auth.organisation_id =>
-        "What aws:PrincipalOrgID is in policies, for all accounts; empty: no condition on it can be met";
-    admin.listen => "Where operators connect, ADDRESS:PORT; empty: nowhere; beyond loopback it needs a token and TLS";
-    admin.token_file => "The file of what operators have to present; empty: nothing, on loopback alone";
+        "Value of aws:PrincipalOrgID in policies, for all accounts. If empty, conditions on that key are never \
+         satisfied";
+    admin.listen =>
+        "Listen address of the admin port, ADDRESS:PORT. A non-loopback address requires a token and TLS. If empty, \
+         the admin port is disabled";
+    admin.token_file =>
+        "File with the token that admin clients must present. If empty, no token is required and admin.listen must be \
+         a loopback address";
     admin.metrics_token_file =>
-        "The file of a token that opens /metrics, /metrics/queues and /metrics/tenants there, and nothing else";
-    admin.cert_file => "The certificate of that port and its chain, in PEM; empty: that of tls.cert_file";
-    admin.key_file => "The private key of that certificate, in PEM";
-    tls.cert_file => "The certificate of the client port and its chain, in PEM; empty: no TLS";
-    tls.key_file => "The private key of the certificate, in PEM";
+        "File with a token that grants access only to /metrics, /metrics/queues and /metrics/tenants on the admin port";
+    admin.cert_file => "PEM file with the admin port's certificate and its chain. If empty, tls.cert_file is used";
+    admin.key_file => "PEM file with the private key for admin.cert_file";
+    tls.cert_file => "PEM file with the client port's certificate and its chain. If empty, TLS is disabled";
+    tls.key_file => "PEM file with the private key for tls.cert_file";
     tls.reload_ms =>
-        "How often the files of certificates are looked at, those of cluster.tls and sealing keys too, in ms; new \
-         ones need no restart";
-    tls.handshake_timeout_ms => "How long a client may take for the TLS handshake, in ms";
+        "Interval between checks for changed certificate files (including cluster.tls) and sealing keys, in ms. \
+         Changes take effect without a restart";
+    tls.handshake_timeout_ms => "Timeout for a client's TLS handshake, in ms";
     limits.threads =>
-        "Threads that run the node, beside those that wait for disks; empty: TOKIO_WORKER_THREADS, or half as many as \
-         there are processors";
-    limits.memory_bytes => "Memory for the state of queues, in bytes; the default is lower under a memory limit below 2GiB";
-    limits.connections => "Client connections at one time";
-    limits.connections_per_address => "Client connections at one time from one address, or one /64 network of IPv6";
-    limits.request_bytes => "The largest request body, in bytes";
-    limits.bodies_bytes => "The bodies of all requests, and the messages of all answers, under way, in bytes";
-    limits.unproved_bytes => "Requests whose signature is not proved yet, together, in bytes";
+        "Number of worker threads, not counting disk I/O threads. If empty, TOKIO_WORKER_THREADS or half the number \
+         of CPUs is used";
+    limits.memory_bytes =>
+        "Memory budget for queue state, in bytes. The default is lowered if the process's memory limit is below 2GiB";
+    limits.connections => "Maximum number of concurrent client connections";
+    limits.connections_per_address =>
+        "Maximum number of concurrent client connections from one IP address or IPv6 /64 network";
+    limits.request_bytes => "Maximum size of a request body, in bytes";
+    limits.bodies_bytes =>
+        "Memory budget for the request bodies and response messages of all requests in progress, in bytes";
+    limits.unproved_bytes => "Memory budget for all requests whose signature is not yet verified, in bytes";
     limits.tenant_requests_per_second =>
-        "Requests of one tenant in a second at this node; more are throttled; empty: no limit";
-    limits.tenant_queues => "Queues of one tenant; empty: no limit";
+        "Rate limit per tenant on this node, in requests per second. Excess requests are throttled. If empty, there \
+         is no limit";
+    limits.tenant_queues => "Maximum number of queues per tenant. If empty, there is no limit";
     limits.tenant_stored_bytes =>
-        "Messages that a tenant may have stored, in bytes of bodies and attributes; sends beyond it are refused; \
-         empty: no limit";
-    limits.header_bytes => "The largest request header, in bytes";
-    limits.header_fields => "The most headers in a request";
-    limits.header_timeout_ms => "How long a client may take to send the head of a request, in ms";
-    limits.body_stall_timeout_ms => "How long a client may send nothing in the middle of a body, in ms";
-    limits.read_timeout_ms => "How long a client may take to send a request, in ms";
+        "Storage quota per tenant, in bytes of message bodies and attributes. Sends over the quota are rejected. If \
+         empty, there is no limit";
+    limits.header_bytes => "Maximum total size of a request's headers, in bytes";
+    limits.header_fields => "Maximum number of headers in a request";
+    limits.header_timeout_ms => "Timeout for reading a request's headers, in ms";
+    limits.body_stall_timeout_ms => "Maximum time a client can pause while sending a request body, in ms";
+    limits.read_timeout_ms => "Timeout for reading an entire request, in ms";
     limits.idle_timeout_ms =>
-        "How long a client's connection may stay without a request, in ms; longer than load balancers keep one";
-    limits.request_budget_ms => "How long a request is retried inside, in ms";
+        "Timeout for idle client connections, in ms. Keep it above your load balancer's idle timeout";
+    limits.request_budget_ms => "Maximum time a request is retried within the cluster, in ms";
     limits.stop_delay_ms =>
-        "How long a node that is to stop goes on answering, not ready, before its port closes, in ms";
+        "Time a node keeps serving requests, while reporting not ready, before it closes its port on shutdown, in ms";
     limits.stop_timeout_ms =>
-        "From then on, how long an orderly stop may take for requests under way and leaderships, in ms";
-    raft.heartbeat_ms => "How often a leader is heard, in ms";
-    raft.election_min_ms => "The least random part of an election timeout, in ms";
-    raft.election_max_ms => "The most random part of an election timeout, in ms";
-    raft.checkpoint_every_entries => "Entries applied between two checkpoints of a group";
-    storage.segment_bytes => "One segment of the log, in bytes";
+        "Time allowed after limits.stop_delay_ms for a graceful shutdown to finish requests in progress and transfer \
+         leadership, in ms";
+    raft.heartbeat_ms => "Interval between leader heartbeats, in ms";
+    raft.election_min_ms => "Lower bound of the randomized part of the election timeout, in ms";
+    raft.election_max_ms => "Upper bound of the randomized part of the election timeout, in ms";
+    raft.checkpoint_every_entries => "Number of log entries a Raft group applies between checkpoints";
+    storage.segment_bytes => "Size of a log segment, in bytes";
     storage.first_segment_bytes =>
-        "One segment of a small log, in bytes; they grow with the log up to storage.segment_bytes";
-    storage.purge_budget_bytes => "Log kept for followers that were away, in bytes";
-    storage.cache_bytes => "Recent entries kept in memory, in bytes";
-    storage.footer_cache_bytes => "Places of older bodies kept in memory, in bytes";
-    storage.read_ahead_bytes => "Older entries read before a receive asks for them, in bytes";
-    storage.compaction_bytes_per_second => "The most that compaction copies, in bytes a second";
-    storage.scrub_bytes_per_second => "The most that is read to find damage, in bytes a second; 0: nothing is";
-    storage.scrub_pause_ms => "Between the end of such a reading and the start of the next, in ms";
-    storage.min_free_bytes => "Sends are refused when the disk has less free, in bytes; the default is at most an eighth of the volume";
-    log.format => "json or text";
-    log.level => "off, error, warn, info, debug or trace; by module: info,MODULE=debug";
+        "Initial size of log segments, in bytes. Segments grow with the log, up to storage.segment_bytes";
+    storage.purge_budget_bytes => "Amount of log retained so that lagging followers can catch up, in bytes";
+    storage.cache_bytes => "Size of the in-memory cache of recent log entries, in bytes";
+    storage.footer_cache_bytes =>
+        "Size of the in-memory cache of segment footers, which locate older message bodies, in bytes";
+    storage.read_ahead_bytes =>
+        "Size of the read-ahead buffer that prefetches older log entries for receives, in bytes";
+    storage.compaction_bytes_per_second => "Rate limit for compaction, in bytes per second";
+    storage.scrub_bytes_per_second =>
+        "Rate limit for the background scrub that detects corruption, in bytes per second. 0 disables scrubbing";
+    storage.scrub_pause_ms => "Pause between the end of one scrub pass and the start of the next, in ms";
+    storage.min_free_bytes =>
+        "Free disk space below which sends are rejected, in bytes. The default is capped at one eighth of the volume";
+    log.format => "Log format: json or text";
+    log.level => "Log level: off, error, warn, info, debug or trace. Override it per module with info,MODULE=debug";
     metrics.on_client_port =>
-        "Whether the client port serves /metrics, without authentication; the admin port always serves it";
+        "Serve /metrics on the client port, without authentication. The admin port always serves it";
     metrics.queues =>
-        "Queues that /metrics counts by themselves, TENANT/NAME,...; at most 100; all others are one, _other";
-    traces.endpoint =>
-        "The collector that gets traces, by OTLP over gRPC, http[s]://HOST:PORT; empty: none, and no traces";
+        "Up to 100 queues that get their own series in /metrics (TENANT/NAME,...). All other queues are aggregated as \
+         _other";
+    traces.endpoint => "OTLP/gRPC collector to export traces to, http[s]://HOST:PORT. If empty, tracing is disabled";
     traces.sample_ratio =>
-        "The part of the requests that are traced, from 0 to 1; clients that send a trace of their own decide for \
-         themselves";
+        "Fraction of requests to trace, from 0 to 1. Requests that carry a trace context follow the client's sampling \
+         decision";
 }
 
 impl Key {

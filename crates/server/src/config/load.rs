@@ -64,7 +64,7 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     /// The file is not TOML.
-    #[error("{path} is not TOML: {message}")]
+    #[error("{path} is not valid TOML: {message}")]
     Syntax {
         /// The file.
         path: PathBuf,
@@ -252,18 +252,18 @@ impl Loaded {
     }
 
     fn explain(&self, broken: &Disagreement) -> ConfigError {
+        let shown = |name| {
+            let shown = Key::named(name).map(|key| key.show(&self.config));
+            shown.filter(|shown| !shown.is_empty())
+        };
         let value = |name| {
-            let shown = Key::named(name)
-                .map(|key| key.show(&self.config))
-                .unwrap_or_default();
-            let shown = if shown.is_empty() {
-                "not set".to_owned()
-            } else {
-                shown
-            };
+            let shown = shown(name).unwrap_or_else(|| "not set".to_owned());
             format!("{name} = {shown} ({})", self.origin(name))
         };
         let with = match broken.with {
+            Counterpart::Key(name) if shown(name).is_none() => {
+                format!(" {name}, which is not set ({})", self.origin(name))
+            }
             Counterpart::Key(name) => format!(" {}", value(name)),
             Counterpart::Limit(limit) => format!(" {limit}"),
             Counterpart::Nothing => String::new(),
@@ -285,7 +285,7 @@ fn unknown_variable(variable: &str) -> String {
     let name = variable.trim_start_matches("HIKYAKU_").to_lowercase();
     let meant = Key::resembling(&name).map(|key| format!("; did you mean {}?", key.variable()));
     format!(
-        "the environment variable {variable} is not ours{}",
+        "ignoring unknown environment variable {variable}{}",
         meant.unwrap_or_default()
     )
 }
@@ -367,7 +367,7 @@ fn flatten(
                     &key,
                     &other,
                     path,
-                    "expected a text or a whole number",
+                    "expected a string or an integer",
                 ));
             }
         };

@@ -74,7 +74,7 @@ impl Value for LevelFilter {
             "debug" => Ok(Self::DEBUG),
             "trace" => Ok(Self::TRACE),
             _ => Err(format!(
-                "{text:?} is none of off, error, warn, info, debug, trace"
+                "unknown log level {text:?}; expected off, error, warn, info, debug or trace"
             )),
         }
     }

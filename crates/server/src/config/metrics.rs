@@ -32,7 +32,8 @@ impl Value for ShownQueue {
     fn parse(text: &str) -> Result<Self, String> {
         let (tenant, name) = text.split_once('/').ok_or("expected TENANT/NAME")?;
         let tenant = TenantId::parse(tenant).map_err(|error| error.to_string())?;
-        let name = QueueName::try_new(name).ok_or_else(|| format!("{name:?} names no queue"))?;
+        let name = QueueName::try_new(name)
+            .ok_or_else(|| format!("{name:?} is not a valid queue name"))?;
         let name = name.as_str().to_owned();
         Ok(Self { tenant, name })
     }

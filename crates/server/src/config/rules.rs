@@ -62,7 +62,7 @@ impl Config {
     /// Finds the first rule that the values break.
     pub(crate) fn check(&self) -> Result<(), Disagreement> {
         let rule =
-            "must be letters, digits, hyphens and underscores, as ARNs and signatures have it";
+            "may contain only letters, digits, hyphens and underscores, as in ARNs and signatures";
         holds(is_region(&self.region), "region", rule, Nothing)?;
         self.check_cluster()?;
         self.check_auth()?;
@@ -72,7 +72,7 @@ impl Config {
         self.check_raft()?;
         self.check_storage()?;
         let queues = self.metrics.queues.len();
-        let rule = "must name no more queues than";
+        let rule = "lists too many queues; the maximum is";
         let most = Limit(SHOWN_QUEUES_MAX as u64);
         holds(queues <= SHOWN_QUEUES_MAX, "metrics.queues", rule, most)
     }
@@ -80,16 +80,16 @@ impl Config {
     fn check_auth(&self) -> Result<(), Disagreement> {
         let auth = &self.auth;
         let (keys, users) = ("auth.keys", "auth.users");
-        let once = "must name each access key once";
+        let once = "must not list an access key more than once";
         let ids: BTreeSet<&str> = auth.keys.iter().map(|key| &*key.access_key_id).collect();
         holds(ids.len() == auth.keys.len(), keys, once, Nothing)?;
         let one = auth.keys.is_empty() || !auth.accept_any_credentials;
         let any = Key("auth.accept_any_credentials");
-        holds(one, keys, "means nothing beside", any)?;
+        holds(one, keys, "cannot be combined with", any)?;
         let of_users: BTreeSet<&str> = auth.users.iter().map(|it| &*it.access_key_id).collect();
         holds(of_users.len() == auth.users.len(), users, once, Nothing)?;
         let known = of_users.is_subset(&ids);
-        holds(known, users, "must name access keys of", Key(keys))
+        holds(known, users, "may only refer to access keys in", Key(keys))
     }
 
     /// Checks that there are access keys, or that any credentials are accepted explicitly.
@@ -97,8 +97,8 @@ impl Config {
         let auth = &self.auth;
         let has_credentials =
             auth.accept_any_credentials || !auth.keys.is_empty() || auth.sealing_key_file.is_some();
-        let rule = "must name an access key, unless operators create some, with auth.sealing_key_file, or \
-                    everyone may ask for everything by";
+        let rule = "must contain at least one access key; alternatively, set auth.sealing_key_file to create keys with \
+                    `hikyaku key`, or turn off authentication by changing";
         let any = Key("auth.accept_any_credentials");
         holds(has_credentials, "auth.keys", rule, any)
     }
@@ -106,7 +106,7 @@ impl Config {
     /// Checks that this build can send traces, if it is to.
     pub(crate) fn check_can_trace(&self) -> Result<(), Disagreement> {
         let can_trace = cfg!(feature = "otlp") || self.traces.endpoint.is_none();
-        let rule = "needs a program that is built with `--features otlp`";
+        let rule = "requires a binary built with `--features otlp`";
         holds(can_trace, "traces.endpoint", rule, Nothing)
     }
 
@@ -134,7 +134,7 @@ impl Config {
         let calm = raft.election_min_ms > 2 * raft.heartbeat_ms;
         holds(calm, least, "must be more than twice", Key(heartbeat))?;
         let range = raft.election_max_ms > raft.election_min_ms;
-        holds(range, most, "must be more than", Key(least))?;
+        holds(range, most, "must be greater than", Key(least))?;
         let entries = raft.checkpoint_every_entries;
         at_least("raft.checkpoint_every_entries", entries, 1)
     }
@@ -175,7 +175,7 @@ impl Config {
             (cluster.tls.ca_file.is_some(), "cluster.tls.ca_file"),
         ])?;
         if !self.roles.storage {
-            let rule = "must name nodes with storage, for a node that has none";
+            let rule = "must list the storage nodes when this node is only a router";
             holds(!cluster.peers.is_empty(), peers, rule, Nothing)?;
             return self.check_encryption();
         }
@@ -188,15 +188,15 @@ impl Config {
         holds(elsewhere, listen, "must differ from", Key("listen"))?;
         let addresses: BTreeSet<&PeerAddress> = cluster.peers.iter().collect();
         let once = addresses.len() == cluster.peers.len();
-        holds(once, peers, "must name each node once", Nothing)?;
+        holds(once, peers, "must not list a node more than once", Nothing)?;
         let reachable = cluster.peers.len() < 2 || cluster.peer_listen.is_some();
-        let rule = "can only connect if there is";
+        let rule = "lists several nodes, so it requires";
         holds(reachable, peers, rule, Key(listen))?;
         self.check_encryption()?;
         let address = cluster.peer_listen;
         let one_place = address.is_none_or(|address| !address.ip().is_unspecified());
         let reachable = one_place || cluster.advertise.is_some();
-        let rule = "is no address at which others reach this node; they need";
+        let rule = "is a wildcard address that other nodes cannot connect to, so it requires";
         holds(reachable, listen, rule, Key("cluster.advertise"))
     }
 
@@ -207,7 +207,7 @@ impl Config {
             return Ok(());
         }
         let tls = Key("cluster.tls.cert_file");
-        let rule = "must be a loopback address without";
+        let rule = "is not a loopback address, so it requires";
         let listen = cluster.peer_listen;
         let private = listen.is_none_or(|listen| listen.ip().is_loopback());
         holds(private, "cluster.peer_listen", rule, tls)?;
@@ -215,7 +215,7 @@ impl Config {
         let private = advertise.is_none_or(PeerAddress::is_loopback);
         holds(private, "cluster.advertise", rule, tls)?;
         let private = cluster.peers.iter().all(PeerAddress::is_loopback);
-        let rule = "must be loopback addresses without";
+        let rule = "includes a non-loopback address, so it requires";
         holds(private, "cluster.peers", rule, tls)
     }
 
@@ -224,9 +224,10 @@ impl Config {
         let request = "limits.request_bytes";
         let room = limits.request_bytes >= MESSAGE_BYTES;
         let message = Limit(MESSAGE_BYTES as u64);
-        holds(room, request, "must hold a message of", message)?;
+        let rule = "must be at least the maximum message size of";
+        holds(room, request, rule, message)?;
         let memory = limits.memory_bytes > limits.request_bytes;
-        let rule = "must be more than";
+        let rule = "must be greater than";
         holds(memory, "limits.memory_bytes", rule, Key(request))?;
         let threads = limits.threads.map_or(1, |threads| threads as u64);
         at_most("limits.threads", threads, THREADS_MAX)?;
@@ -256,7 +257,7 @@ impl Config {
         }
         // Escapes make a form up to three times as long.
         let form = 3 * limits.request_bytes;
-        let rule = "must hold a form, which is three times";
+        let rule = "must fit a form-encoded request, which can be three times";
         for (bytes, key) in [
             (limits.bodies_bytes, "limits.bodies_bytes"),
             (limits.unproved_bytes, "limits.unproved_bytes"),
@@ -272,7 +273,7 @@ impl Config {
         let (key, budget) = ("limits.request_budget_ms", limits.request_budget_ms);
         at_most(key, budget, REQUEST_BUDGET_MAX_MS)?;
         let outlasts = budget > 2 * self.raft.election_max_ms;
-        let rule = "must outlast an election, which takes up to twice";
+        let rule = "must be longer than a leader election, which can take twice";
         holds(outlasts, key, rule, Key("raft.election_max_ms"))
     }
 
@@ -284,7 +285,7 @@ impl Config {
         ])?;
         let (readers, all) = ("admin.metrics_token_file", "admin.token_file");
         let kept_out = admin.token_file.is_some() || admin.metrics_token_file.is_none();
-        holds(kept_out, readers, "means nothing without", Key(all))?;
+        holds(kept_out, readers, "requires", Key(all))?;
         let Some(listen) = admin.listen else {
             return Ok(());
         };
@@ -294,7 +295,7 @@ impl Config {
         holds(elsewhere, key, rule, Key("listen"))?;
         let elsewhere = Some(listen) != self.cluster.peer_listen || listen.port() == 0;
         holds(elsewhere, key, rule, Key("cluster.peer_listen"))?;
-        let rule = "must be a loopback address without";
+        let rule = "is not a loopback address, so it requires";
         let private = listen.ip().is_loopback();
         holds(private || admin.token_file.is_some(), key, rule, Key(all))?;
         let encrypted = admin.files().is_some() || self.tls.files().is_some();
@@ -328,9 +329,7 @@ fn together(parts: &[(bool, &'static str)]) -> Result<(), Disagreement> {
     let given = parts.iter().find(|(given, _)| *given);
     let absent = parts.iter().find(|(given, _)| !given);
     match (given, absent) {
-        (Some((_, key)), Some((_, without))) => {
-            holds(false, key, "means nothing without", Key(without))
-        }
+        (Some((_, key)), Some((_, without))) => holds(false, key, "requires", Key(without)),
         _ => Ok(()),
     }
 }

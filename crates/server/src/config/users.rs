@@ -19,7 +19,7 @@ pub struct ConfiguredUser {
     pub policy_file: PathBuf,
 }
 
-const EXPECTED: &str = "expected ACCESS_KEY_ID:NAME:POLICY_FILE, without commas in it";
+const EXPECTED: &str = "expected ACCESS_KEY_ID:NAME:POLICY_FILE, with no commas in any part";
 
 const EXPECTED_TABLE: &str =
     "expected { access_key_id = \"ID\", name = \"NAME\", policy_file = \"PATH\" }";

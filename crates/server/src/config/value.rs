@@ -27,7 +27,7 @@ macro_rules! whole_number {
     ($($type:ty),+) => {$(
         impl Value for $type {
             fn parse(text: &str) -> Result<Self, String> {
-                parsed(text, &format!("a whole number up to {}", <$type>::MAX))
+                parsed(text, &format!("an integer from 0 to {}", <$type>::MAX))
             }
 
             fn show(&self) -> String {
@@ -49,6 +49,9 @@ impl Value for bool {
     }
 }
 
+const EXPECTED_SIZE: &str = "expected a number of bytes, optionally with a binary unit (KiB, MiB, GiB, TiB) or a \
+                             decimal unit (KB, MB, GB, TB)";
+
 /// Turns `64MiB` and the like into bytes; a plain number is bytes already.
 pub(crate) fn bytes_as_number(text: &str) -> Result<String, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
@@ -66,13 +69,13 @@ pub(crate) fn bytes_as_number(text: &str) -> Result<String, String> {
         "mb" => 1_000_000,
         "gb" => 1_000_000_000,
         "tb" => 1_000_000_000_000,
-        _ => return Err("expected a number of bytes, or one with KiB, MiB, GiB or TiB (or KB, MB, GB, TB: thousands)".to_owned()),
+        _ => return Err(EXPECTED_SIZE.to_owned()),
     };
-    let count: u64 = parsed(digits.trim_end(), "a whole number before the unit")?;
+    let count: u64 = parsed(digits.trim_end(), "an integer before the unit")?;
     let bytes = count.checked_mul(bytes_of_unit);
     bytes
         .map(|bytes| bytes.to_string())
-        .ok_or_else(|| "that is too many bytes".to_owned())
+        .ok_or_else(|| "the size is too large".to_owned())
 }
 
 impl<T: Value> Value for Option<T> {
@@ -105,7 +108,7 @@ impl<T: Value> Value for Vec<T> {
 impl Value for String {
     fn parse(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            Err("expected a text".to_owned())
+            Err("expected a non-empty string".to_owned())
         } else {
             Ok(text.to_owned())
         }
@@ -126,7 +129,7 @@ impl Value for PathBuf {
         match text.strip_prefix("~/") {
             Some(below) if !Path::new(text).exists() => match env::home_dir() {
                 Some(home) => Ok(home.join(below)),
-                None => Err("expected a path without ~: there is no home directory".to_owned()),
+                None => Err("cannot expand ~ because the home directory is unknown".to_owned()),
             },
             Some(_) | None => Ok(Self::from(text)),
         }

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 #[derive(Debug, thiserror::Error)]
 pub enum AccessError {
     /// The file of its secret cannot be read.
-    #[error("cannot read the secret of an access key from {}: {source}", path.display())]
+    #[error("cannot read the access key secret from {}: {source}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
@@ -24,7 +24,7 @@ pub enum AccessError {
         source: std::io::Error,
     },
     /// The file of its secret holds something else.
-    #[error("cannot use {} as the secret of an access key: {reason}", path.display())]
+    #[error("invalid access key secret in {}: {reason}", path.display())]
     Unusable {
         /// The file.
         path: PathBuf,
@@ -35,7 +35,7 @@ pub enum AccessError {
     #[error(transparent)]
     Id(#[from] InvalidAccessKeyId),
     /// The file of a user's policy cannot be read.
-    #[error("cannot read the policy of a user from {}: {source}", path.display())]
+    #[error("cannot read the user policy from {}: {source}", path.display())]
     ReadPolicy {
         /// The file.
         path: PathBuf,
@@ -43,7 +43,7 @@ pub enum AccessError {
         source: std::io::Error,
     },
     /// The file of a user's policy holds something else.
-    #[error("cannot use {} as the policy of a user: {fault}", path.display())]
+    #[error("invalid user policy in {}: {fault}", path.display())]
     Policy {
         /// The file.
         path: PathBuf,
@@ -51,7 +51,7 @@ pub enum AccessError {
         fault: PolicyFault,
     },
     /// A user's name is not valid.
-    #[error("a user cannot be called {0:?}: 1 to 64 letters, digits and +=,.@_-")]
+    #[error("invalid user name {0:?}: expected 1 to 64 letters, digits or +=,.@_-")]
     UserName(String),
 }
 
@@ -83,10 +83,10 @@ impl Reload for ReloadedAccess {
         match self.files.read() {
             Ok(access) => {
                 self.gateway.set_access(access);
-                tracing::info!("secrets of access keys and policies of users read again");
+                tracing::info!("reloaded access key secrets and user policies");
             }
             Err(error) => {
-                tracing::warn!(%error, "access keys not read again; those before stay");
+                tracing::warn!(%error, "failed to reload access keys; keeping the previous ones");
             }
         }
     }
@@ -100,7 +100,10 @@ fn of(
     let auth = &config.auth;
     if auth.accept_any_credentials {
         if !config.listen.ip().is_loopback() {
-            tracing::warn!(listen = %config.listen, "signatures are not checked: every client that reaches the port may do everything");
+            tracing::warn!(
+                listen = %config.listen,
+                "authentication is disabled: any client that can reach the client port has full access"
+            );
         }
         return Ok(Access::anyone_as(auth.default_tenant()));
     }
@@ -141,7 +144,7 @@ fn with_users(
             tracing::warn!(
                 user = user.name,
                 key,
-                "a condition of a policy can never be met here"
+                "a policy condition can never be satisfied on this server"
             );
         }
         // The rules of the configuration make sure that every user has a key.

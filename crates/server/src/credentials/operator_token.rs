@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
     /// Its file cannot be read.
-    #[error("cannot read the operator's token from {}: {source}", path.display())]
+    #[error("cannot read the admin token from {}: {source}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
@@ -18,7 +18,7 @@ pub enum TokenError {
         source: io::Error,
     },
     /// Its file holds something else.
-    #[error("cannot use {} as the operator's token: {source}", path.display())]
+    #[error("invalid admin token in {}: {source}", path.display())]
     Unusable {
         /// The file.
         path: PathBuf,

@@ -43,7 +43,7 @@ impl Reloader {
         self.stop.send_replace(true);
         while let Some(ended) = self.tasks.join_next().await {
             if let Err(error) = ended {
-                tracing::error!(%error, "a task that reads files again panicked");
+                tracing::error!(%error, "a credential reload task panicked");
             }
         }
     }

@@ -26,8 +26,8 @@ pub enum SealingError {
     },
     /// Their file holds something else.
     #[error(
-        "cannot use {} as sealing keys: it needs one line or two, each of {} hexadecimal digits; \
-         `openssl rand -hex {SEALING_KEY_BYTES}` makes one",
+        "invalid sealing keys in {}: expected one or two lines of {} hexadecimal digits each; generate a key with \
+         `openssl rand -hex {SEALING_KEY_BYTES}`",
         path.display(),
         2 * SEALING_KEY_BYTES
     )]
@@ -71,7 +71,7 @@ impl SealingFile {
         let after = self.keys.numbers();
         if after != before {
             let shown: Vec<String> = after.iter().map(|it| format!("{it:08x}")).collect();
-            tracing::info!(seals = shown[0], opens = ?shown, "sealing keys read again");
+            tracing::info!(seals = shown[0], opens = ?shown, "reloaded sealing keys");
         }
     }
 }
@@ -94,7 +94,7 @@ impl Reload for SealingFile {
             // Logged once, and again with each SIGHUP.
             Err(error) => {
                 if self.checked.take().is_some() || forced {
-                    tracing::warn!(%error, "sealing keys not read again; those before stay");
+                    tracing::warn!(%error, "failed to reload sealing keys; keeping the previous ones");
                 }
             }
         }

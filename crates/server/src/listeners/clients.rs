@@ -148,7 +148,7 @@ impl ClientListener {
 async fn join_all(tasks: &mut JoinSet<()>) {
     while let Some(ended) = tasks.join_next().await {
         if let Err(error) = ended {
-            tracing::error!(%error, "a task died before the stop");
+            tracing::error!(%error, "a client listener task failed before shutdown");
         }
     }
 }

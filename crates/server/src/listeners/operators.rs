@@ -85,7 +85,10 @@ impl OperatorListener {
             let metrics_token = config.admin.metrics_token_file.as_deref();
             let metrics_token = metrics_token.map(operator_token::read).transpose()?;
             if token.is_none() {
-                tracing::info!(%address, "no operator's token: every user of this machine may operate the cluster");
+                tracing::info!(
+                    %address,
+                    "no admin token is configured: any user of this machine can administer the cluster"
+                );
             }
             let listener = listen(address, config.admin.listener.as_deref())
                 .map_err(|source| RunError::ListenForOperators { address, source })?;
@@ -140,7 +143,7 @@ impl OperatorListener {
         self.stop.send(()).ok();
         while let Some(ended) = self.serving.join_next().await {
             if let Err(error) = ended {
-                tracing::error!(%error, "the operator's port died before the stop");
+                tracing::error!(%error, "the admin listener failed before shutdown");
             }
         }
     }

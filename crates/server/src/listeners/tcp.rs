@@ -42,12 +42,12 @@ async fn accept(listener: &TcpListener) -> BoxedStream {
         match listener.accept().await {
             Ok((stream, _)) => {
                 if let Err(error) = stream.set_nodelay(true) {
-                    tracing::debug!(%error, "a peer's connection keeps Nagle's delay");
+                    tracing::debug!(%error, "failed to set TCP_NODELAY on a peer connection");
                 }
                 return BoxedStream::new(stream);
             }
             Err(error) => {
-                tracing::warn!(%error, "a peer's connection was not accepted");
+                tracing::warn!(%error, "failed to accept a peer connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -36,14 +36,14 @@ impl Counts {
         let mut warned_at = self.warned_at.lock().expect("no panic under this lock");
         if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned_at = Some(Instant::now());
-            tracing::warn!(dropped, %reason, "spans do not reach the collector of traces.endpoint");
+            tracing::warn!(dropped, %reason, "failed to export spans to traces.endpoint; dropping them");
         }
     }
 
     /// Writes the metric of dropped spans.
     pub(super) fn write(&self, page: &mut String) {
         write_metrics! { page;
-            counter hikyaku_trace_spans_dropped_total "Spans that did not reach the collector." =>
+            counter hikyaku_trace_spans_dropped_total "Spans dropped without reaching the collector." =>
                 self.dropped.load(Ordering::Relaxed);
         }
     }
@@ -73,7 +73,7 @@ impl<Q: SpanProcessor> SpanProcessor for CountingQueue<Q> {
             self.queue.on_end(span);
         } else {
             self.counts.waiting.fetch_sub(1, Ordering::Relaxed);
-            self.counts.drop_spans(1, &"the queue is full");
+            self.counts.drop_spans(1, &"the export queue is full");
         }
     }
 

@@ -72,7 +72,7 @@ impl Exporter {
         if let Some(provider) = self.0 {
             let flushed = blocking(move || provider.shutdown_with_timeout(FLUSH_TIMEOUT)).await;
             if let Err(error) = flushed {
-                tracing::warn!(%error, "spans were lost at the stop");
+                tracing::warn!(%error, "failed to flush spans during shutdown");
             }
         }
     }

@@ -61,12 +61,14 @@ impl Membership {
                 groups_founded,
             } => (cluster, groups_founded),
             FoundingStage::Empty | FoundingStage::Promised { .. } => {
-                return Err(problem("the volume belongs to no cluster yet"));
+                return Err(problem("the volume does not belong to a cluster yet"));
             }
         };
         let origin = cluster.copy_of.unwrap_or(cluster.cluster_id);
         if cluster_id == origin {
-            return Err(problem("this is the id of the cluster that was copied"));
+            return Err(problem(
+                "the new cluster id must differ from the id of the original cluster",
+            ));
         }
         let cluster = Founded {
             cluster_id,
@@ -91,7 +93,7 @@ impl FoundingVolume for Membership {
             return Ok(FoundingStage::Empty);
         };
         parse(&text).ok_or_else(|| {
-            let problem = format!("the file `{FILE}` in the volume cannot be understood: {text:?}");
+            let problem = format!("cannot parse the file `{FILE}` in the volume: {text:?}");
             io::Error::new(io::ErrorKind::InvalidData, problem)
         })
     }

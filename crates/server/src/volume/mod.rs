@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub fn move_to_new_cluster(data_dir: &Path, cluster_id: u128) -> io::Result<()> {
     // `RealDisk::open` would create the directory.
     if !data_dir.is_dir() {
-        let text = format!("there is no directory {}", data_dir.display());
+        let text = format!("directory {} does not exist", data_dir.display());
         return Err(io::Error::new(io::ErrorKind::NotFound, text));
     }
     Membership::new(Arc::new(RealDisk::open(data_dir)?)).give_cluster(cluster_id)

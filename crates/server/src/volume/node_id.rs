@@ -23,11 +23,11 @@ pub enum IdentityError {
     #[error("cannot access the node id in the volume: {0}")]
     Io(#[from] io::Error),
     /// The file is not what this program writes.
-    #[error("the file `{FILE}` in the volume does not hold a node id: {0:?}")]
+    #[error("the file `{FILE}` in the volume does not contain a valid node id: {0:?}")]
     Malformed(String),
     /// The cluster was finalized by a newer release.
     #[error(
-        "the cluster writes format level {0}, which this release does not know: upgrade this node"
+        "the cluster uses format level {0}, which this release does not support: upgrade this node"
     )]
     NewerLevel(FormatLevel),
 }
@@ -45,7 +45,10 @@ pub fn of_volume(disk: &dyn Disk, entropy: &dyn Entropy) -> Result<u64, Identity
     }
     let node = entropy.draw_nonzero_u64();
     small_file::replace(disk, FILE, &format!("{FORM}{node:016x}\n"))?;
-    tracing::info!(node = format_args!("{node:016x}"), "new volume, new node");
+    tracing::info!(
+        node = format_args!("{node:016x}"),
+        "initialized an empty volume with a new node id"
+    );
     Ok(node)
 }
 

@@ -50,7 +50,10 @@ pub(crate) fn create_private(root: &Path) -> io::Result<()> {
     let Refused { count, first } = revoke(root, revoked);
     if let Some((path, error)) = first {
         let path = path.display();
-        tracing::warn!(count, %path, %error, "other users may read some files of the volume");
+        tracing::warn!(
+            count, %path, %error,
+            "failed to restrict permissions; some files in the volume may be readable by other users"
+        );
     }
     Ok(())
 }
@@ -64,7 +67,8 @@ pub(crate) fn check_is_volume(root: &Path) -> io::Result<()> {
         && let Some(other) = foreign_file(root)?
     {
         let other = other.to_string_lossy();
-        let text = format!("it has other files, such as {other:?}: give an empty directory");
+        let text =
+            format!("it contains unrelated files, such as {other:?}; use an empty directory");
         return Err(io::Error::new(io::ErrorKind::DirectoryNotEmpty, text));
     }
     Ok(())

@@ -36,7 +36,7 @@ impl TimeNotes for VolumeTime {
             return Ok(None);
         };
         let note = parse(&text).ok_or_else(|| {
-            let problem = format!("the file `{FILE}` in the volume cannot be understood: {text:?}");
+            let problem = format!("cannot parse the file `{FILE}` in the volume: {text:?}");
             io::Error::new(io::ErrorKind::InvalidData, problem)
         });
         note.map(Some)

@@ -67,10 +67,13 @@ fn users_are_read_from_tables_and_texts_alike() {
     }
     for (users, reason) in [
         ("AKIAONE:ann", "expected ACCESS_KEY_ID:NAME:POLICY_FILE"),
-        ("AKIATWO:ann:/p", "must name access keys of auth.keys"),
+        (
+            "AKIATWO:ann:/p",
+            "may only refer to access keys in auth.keys",
+        ),
         (
             "AKIAONE:ann:/p,AKIAONE:bob:/p",
-            "must name each access key once",
+            "must not list an access key more than once",
         ),
     ] {
         let refusal = load("", &[key, ("auth.users", users)]).unwrap_err();
@@ -136,8 +139,9 @@ fn a_node_without_credentials_does_not_start_unless_any_are_accepted() {
     assert!(matches!(refusal, ServeError::Configuration(_)));
     assert_eq!(
         refusal.to_string(),
-        "auth.keys = not set (default) must name an access key, unless operators create \
-         some, with auth.sealing_key_file, or everyone may ask for everything by auth.accept_any_credentials = false (default)"
+        "auth.keys = not set (default) must contain at least one access key; alternatively, set \
+         auth.sealing_key_file to create keys with `hikyaku key`, or turn off authentication by changing \
+         auth.accept_any_credentials = false (default)"
     );
     let open = load("", &[("auth.accept_any_credentials", "true")]).unwrap();
     open.check_servable().unwrap();
@@ -151,7 +155,7 @@ fn a_node_without_credentials_does_not_start_unless_any_are_accepted() {
     let refusal = load("", &both).unwrap_err().to_string();
     assert!(
         refusal.starts_with(
-            "auth.keys = 000000000000:AKIAONE:(hidden) (from --auth-keys) means nothing beside"
+            "auth.keys = 000000000000:AKIAONE:(hidden) (from --auth-keys) cannot be combined with"
         ),
         "{refusal}"
     );
@@ -162,7 +166,7 @@ fn one_id_names_one_key() {
     let keys = format!("000000000000:AKIAONE:{SECRET},123456789012:AKIAONE:{SECRET}");
     let refusal = load("", &[("auth.keys", &keys)]).unwrap_err().to_string();
     assert!(
-        refusal.contains("must name each access key once"),
+        refusal.contains("must not list an access key more than once"),
         "{refusal}"
     );
     assert!(

@@ -210,7 +210,7 @@ fn values_are_taken_in_their_usual_spellings() {
     let in_brackets = "region = [\"eu\"]\nroles = [\"storage\", \"router\"]";
     assert_eq!(load(in_brackets, &[], &[]).unwrap().config.region, "eu");
     let two = refusal("region = [\"eu\", \"us\"]", &[], &[]);
-    assert!(two.contains("expected a text"), "{two}");
+    assert!(two.contains("expected a string"), "{two}");
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn a_hundred_queues_have_metrics_of_their_own_and_no_more() {
     assert!(load(&queues(100), &[], &[]).is_ok());
     let refused = refusal(&queues(101), &[], &[]);
     assert!(
-        refused.contains("must name no more queues than 100"),
+        refused.contains("lists too many queues; the maximum is 100"),
         "{refused}"
     );
 }
@@ -246,15 +246,15 @@ fn an_empty_variable_is_as_none_where_a_value_is_needed() {
 fn values_that_cannot_be_read_say_what_was_expected() {
     let cases = [
         ("listen", "localhost", "expected ADDRESS:PORT"),
-        ("cluster.partitions", "-1", "expected a whole number"),
+        ("cluster.partitions", "-1", "expected an integer"),
         ("cluster.peers", "1=one:1", "expected HOST:PORT"),
         ("log.format", "xml", "expected json or text"),
-        ("log.level", "inof", "is none of off, error"),
-        ("storage.cache_bytes", "64 sacks", "KiB, MiB, GiB or TiB"),
-        ("storage.cache_bytes", "99999999TiB", "too many bytes"),
+        ("log.level", "inof", "expected off, error"),
+        ("storage.cache_bytes", "64 sacks", "KiB, MiB, GiB, TiB"),
+        ("storage.cache_bytes", "99999999TiB", "too large"),
         ("public_url", "sqs.example.org", "expected http[s]://HOST"),
         ("public_url", "http://a/b", "without a path"),
-        ("region", "", "expected a text"),
+        ("region", "", "expected a non-empty string"),
     ];
     for (key, value, expected) in cases {
         let text = refusal("", &[], &[(key, value)]);
@@ -271,7 +271,7 @@ fn values_that_cannot_be_read_say_what_was_expected() {
     );
     assert!(text.contains("expected a list of \"HOST:PORT\""), "{text}");
     let text = refusal("region = 1.5", &[], &[]);
-    assert!(text.contains("expected a text or a whole number"), "{text}");
+    assert!(text.contains("expected a string or an integer"), "{text}");
 }
 
 #[test]
@@ -287,44 +287,44 @@ fn a_disagreement_names_both_values_and_where_they_are_from() {
 /// Values that cannot work, and the rule that says so.
 const BROKEN_RULES: &str = "\
 cluster.cooldown_ms=600001 | must be at most 600000
-region=eu.north | must be letters, digits, hyphens
+region=eu.north | may contain only letters, digits, hyphens
 admin.listen=127.0.0.1:9324 | must differ from listen
 admin.listen=127.0.0.1:9325 cluster.peer_listen=127.0.0.1:9325 | must differ from cluster.peer_listen
-admin.listen=0.0.0.0:9326 | must be a loopback address without admin.token_file
-admin.listen=0.0.0.0:9326 admin.token_file=/etc/hikyaku/token | must be a loopback address without admin.cert_file
-admin.cert_file=/admin.crt | means nothing without admin.key_file
-admin.metrics_token_file=/etc/hikyaku/readers | means nothing without admin.token_file
+admin.listen=0.0.0.0:9326 | is not a loopback address, so it requires admin.token_file
+admin.listen=0.0.0.0:9326 admin.token_file=/etc/hikyaku/token | is not a loopback address, so it requires admin.cert_file
+admin.cert_file=/admin.crt | requires admin.key_file
+admin.metrics_token_file=/etc/hikyaku/readers | requires admin.token_file
 cluster.partitions=0 | must be at least 1
 cluster.partitions=257 | must be at most 256
 cluster.peer_listen=127.0.0.1:9324 | must differ from listen
-cluster.peers=a:1,A:1 | must name each node once
-cluster.peer_listen=0.0.0.0:1 | must be a loopback address without cluster.tls.cert_file
-roles=router cluster.peers=one:1 | must be loopback addresses without cluster.tls.cert_file
-cluster.tls.name=orders.hikyaku | means nothing without cluster.tls.cert_file
-cluster.peer_listen=0.0.0.0:1 cluster.tls.name=orders.hikyaku cluster.tls.cert_file=/node.crt cluster.tls.key_file=/node.key cluster.tls.ca_file=/ca.crt | is no address at which others reach this node; they need cluster.advertise
+cluster.peers=a:1,A:1 | must not list a node more than once
+cluster.peer_listen=0.0.0.0:1 | is not a loopback address, so it requires cluster.tls.cert_file
+roles=router cluster.peers=one:1 | includes a non-loopback address, so it requires cluster.tls.cert_file
+cluster.tls.name=orders.hikyaku | requires cluster.tls.cert_file
+cluster.peer_listen=0.0.0.0:1 cluster.tls.name=orders.hikyaku cluster.tls.cert_file=/node.crt cluster.tls.key_file=/node.key cluster.tls.ca_file=/ca.crt | is a wildcard address that other nodes cannot connect to, so it requires cluster.advertise
 cluster.replication=0 | must be at least 1
 cluster.replication=8 | must be at most 7
 cluster.replace_after_ms=9999 | must be at least 10000
-roles=router | must name nodes with storage, for a node that has none
-cluster.peers=a:1,b:1 cluster.advertise=a:1 | can only connect if
-cluster.peers=a:1,b:1 cluster.advertise=a:1 cluster.peer_listen=0.0.0.0:1 | must be a loopback address
-limits.request_bytes=1023KiB | must hold a message of 1048576
-limits.memory_bytes=1MiB | must be more than limits.request_bytes
+roles=router | must list the storage nodes when this node is only a router
+cluster.peers=a:1,b:1 cluster.advertise=a:1 | lists several nodes, so it requires
+cluster.peers=a:1,b:1 cluster.advertise=a:1 cluster.peer_listen=0.0.0.0:1 | is not a loopback address
+limits.request_bytes=1023KiB | must be at least the maximum message size of 1048576
+limits.memory_bytes=1MiB | must be greater than limits.request_bytes
 limits.threads=0 | must be at least 1
 limits.threads=1025 | must be at most 1024
 limits.request_budget_ms=60001 | must be at most 60000
-limits.request_budget_ms=2000 | must outlast an election
-limits.bodies_bytes=1MiB | must hold a form, which is three times limits.request_bytes
-limits.unproved_bytes=1MiB | must hold a form
+limits.request_budget_ms=2000 | must be longer than a leader election
+limits.bodies_bytes=1MiB | must fit a form-encoded request, which can be three times limits.request_bytes
+limits.unproved_bytes=1MiB | must fit a form-encoded request
 limits.connections_per_address=0 | must be at least 1
 limits.header_timeout_ms=0 | must be at least 1
-tls.cert_file=/tls.crt | means nothing without tls.key_file
-tls.key_file=/tls.key | means nothing without tls.cert_file
+tls.cert_file=/tls.crt | requires tls.key_file, which is not set (default)
+tls.key_file=/tls.key | requires tls.cert_file
 limits.stop_delay_ms=60001 | must be at most 60000
 tls.reload_ms=99 | must be at least 100
 tls.reload_ms=3600001 | must be at most 3600000
 tls.handshake_timeout_ms=60001 | must be at most 60000
-raft.election_max_ms=600 | must be more than raft.election_min_ms
+raft.election_max_ms=600 | must be greater than raft.election_min_ms
 storage.segment_bytes=4095 | must be a multiple of 4096
 storage.segment_bytes=4096 | must be at least four times
 storage.purge_budget_bytes=1MiB | must be at least storage.segment_bytes";
@@ -372,7 +372,7 @@ fn a_missing_or_invalid_file_is_named() {
     assert!(error.to_string().contains("/nonexistent/hikyaku.toml"));
     let text = refusal("listen = ", &[], &[]);
     assert!(
-        text.contains("hikyaku.toml is not TOML") && text.contains("line 1"),
+        text.contains("hikyaku.toml is not valid TOML") && text.contains("line 1"),
         "{text}"
     );
 }

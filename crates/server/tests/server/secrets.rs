@@ -169,8 +169,8 @@ async fn planted_secrets_are_found_nowhere() {
     let logged = logged.0.lock().unwrap();
     for event in [
         &b"not authenticated"[..],
-        b"certificate not renewed",
-        b"certificate renewed",
+        b"failed to reload the certificate",
+        b"reloaded the certificate",
     ] {
         assert!(holds(&logged, event), "{}", String::from_utf8_lossy(event));
     }

@@ -77,8 +77,8 @@ fn a_lost_quorum() {
     let found = problems_after(|survey| survey.current = false);
     assert_problem(
         &found,
-        "cluster: no leader of the metadata answered",
-        "start nodes",
+        "cluster: the metadata leader did not respond",
+        "start the nodes",
     );
 }
 
@@ -88,7 +88,7 @@ fn a_partition_without_a_leader() {
     assert_problem(
         &found,
         "cluster: partition 0 has no leader",
-        "3 of its 3 replicas answer",
+        "3 of its 3 replicas are reachable",
     );
 }
 
@@ -103,7 +103,7 @@ fn a_full_disk() {
     assert_problem(
         &found,
         "cluster: the disk of node 0000000000000003",
-        "make the disk larger",
+        "expand the disk",
     );
 }
 

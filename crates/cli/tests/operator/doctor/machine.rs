@@ -46,14 +46,14 @@ fn a_volume_with_other_files() {
     assert_problem(
         &found,
         "volume: cannot use",
-        "\"letter.txt\": give an empty directory",
+        "\"letter.txt\"; use an empty directory",
     );
 }
 
 #[test]
 fn a_full_disk_below_the_volume() {
     let found = problems_of("storage.min_free_bytes = 9000000000000000000", |_| {});
-    assert_problem(&found, "volume: cannot use", "bytes free, fewer than");
+    assert_problem(&found, "volume: cannot use", "bytes free, less than");
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_file_that_is_missing() {
     let found = problems_of("admin.token_file = \"/nonexistent/token\"", |_| {});
     assert_problem(
         &found,
-        "files: cannot read the operator's token from",
+        "files: cannot read the admin token from",
         "/nonexistent/token",
     );
 }

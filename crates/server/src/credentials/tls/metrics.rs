@@ -56,21 +56,21 @@ impl CertificateMetrics {
 
     /// Writes them to a page of metrics.
     pub(crate) fn write(&self, page: &mut String) {
-        let refused = "Whether the files of the certificate hold one that is not in use.";
-        let ends_at = "When the certificate in use ends, in seconds since 1970.";
+        let refused = "Whether the certificate currently on disk was rejected and is not in use.";
+        let ends_at = "Expiry time of the certificate in use, in seconds since the Unix epoch.";
         let (refusals, renewals) = (&self.refusals, &self.renewals);
         for (kind, name, help, value) in [
             ("gauge", "refused", refused, self.is_refused().into()),
             (
                 "counter",
                 "refusals_total",
-                "Changes of the files that were no good.",
+                "Failed certificate reloads.",
                 read(refusals),
             ),
             (
                 "counter",
                 "renewals_total",
-                "Certificates taken from changed files.",
+                "Successful certificate reloads.",
                 read(renewals),
             ),
             (

@@ -59,10 +59,10 @@ pub enum TlsError {
         source: io::Error,
     },
     /// A file is not PEM, or ends too early.
-    #[error("{} is not whole PEM", .0.display())]
+    #[error("{} is not valid PEM, or is truncated", .0.display())]
     NotPem(PathBuf),
     /// A file is PEM, of something else.
-    #[error("{} holds no {what}", path.display())]
+    #[error("{} contains no {what}", path.display())]
     Absent {
         /// The file.
         path: PathBuf,
@@ -70,7 +70,7 @@ pub enum TlsError {
         what: &'static str,
     },
     /// The type of the key is not supported, or the certificate cannot be parsed.
-    #[error("cannot use the key of {} for the certificate of {}: {reason}", files.key.display(), files.cert.display())]
+    #[error("cannot use private key {} with certificate {}: {reason}", files.key.display(), files.cert.display())]
     Unusable {
         /// The certificate and its key.
         files: PairFiles,
@@ -78,10 +78,10 @@ pub enum TlsError {
         reason: String,
     },
     /// The key belongs to another certificate.
-    #[error("the key of {} does not match the certificate of {}", .0.key.display(), .0.cert.display())]
+    #[error("private key {} does not match certificate {}", .0.key.display(), .0.cert.display())]
     Mismatch(PairFiles),
     /// A new certificate is expired or not valid yet, and the one in use is valid.
-    #[error("the certificate of {} is good from {from} to {until} alone", path.display())]
+    #[error("certificate {} is only valid from {from} to {until}", path.display())]
     NotNow {
         /// The file.
         path: PathBuf,
@@ -91,7 +91,7 @@ pub enum TlsError {
         until: Moment,
     },
     /// A certificate is not for this node or this cluster.
-    #[error("the certificate of {} is not for {name}", path.display())]
+    #[error("certificate {} is not valid for the name {name}", path.display())]
     NotFor {
         /// The file.
         path: PathBuf,
@@ -99,7 +99,7 @@ pub enum TlsError {
         name: String,
     },
     /// A certificate of an authority cannot be used.
-    #[error("cannot trust the certificates of {}: {reason}", path.display())]
+    #[error("invalid CA certificates in {}: {reason}", path.display())]
     NoAuthority {
         /// The file.
         path: PathBuf,
@@ -110,7 +110,7 @@ pub enum TlsError {
     #[error(transparent)]
     Credentials(#[from] CredentialsError),
     /// There are no random numbers for session tickets, or no common TLS version.
-    #[error("cannot prepare TLS: {0}")]
+    #[error("cannot initialize TLS: {0}")]
     Provider(rustls::Error),
 }
 
@@ -229,7 +229,7 @@ impl Certificate {
             return; // The files hold the certificate in use again, or only white space changed.
         }
         self.metrics.renewed();
-        tracing::info!(cert_file = %self.files.cert.display(), "certificate renewed");
+        tracing::info!(cert_file = %self.files.cert.display(), "reloaded the certificate");
     }
 
     /// Refuses for a reason that may pass without a change of the files: they are checked each time, but only the first
@@ -242,7 +242,7 @@ impl Certificate {
 
     fn refuse(&self, error: &TlsError) {
         self.metrics.refused();
-        tracing::warn!(%error, "certificate not renewed; the one before stays");
+        tracing::warn!(%error, "failed to reload the certificate; keeping the previous one");
     }
 }
 

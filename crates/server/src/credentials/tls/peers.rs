@@ -98,7 +98,7 @@ impl PeerCredentials {
                 self.metrics.in_use(validity);
                 self.metrics.renewed();
                 let cert_file = self.files.pair.cert.display();
-                tracing::info!(%cert_file, "credentials among nodes renewed");
+                tracing::info!(%cert_file, "reloaded the peer TLS credentials");
             }
             Err(error @ TlsError::NotNow { .. }) => return self.refuse_once(&error),
             Err(error) => self.refuse(&error),
@@ -116,7 +116,7 @@ impl PeerCredentials {
 
     fn refuse(&self, error: &TlsError) {
         self.metrics.refused();
-        tracing::warn!(%error, "credentials among nodes not renewed; those before stay");
+        tracing::warn!(%error, "failed to reload the peer TLS credentials; keeping the previous ones");
     }
 }
 

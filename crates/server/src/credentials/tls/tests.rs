@@ -250,23 +250,23 @@ fn errors_name_the_file_and_show_nothing_of_a_key() {
             "does not match",
             "tls.key",
         ),
-        (Some(&pair.cert), Some(&torn), "is not whole PEM", "tls.key"),
+        (Some(&pair.cert), Some(&torn), "is not valid PEM", "tls.key"),
         (
             Some(&pair.cert),
             Some(&misspelt),
-            "is not whole PEM",
+            "is not valid PEM",
             "tls.key",
         ),
         (
             Some(&pair.cert),
             Some(&pair.cert),
-            "holds no private key",
+            "contains no private key",
             "tls.key",
         ),
         (
             Some(&pair.key),
             Some(&pair.key),
-            "holds no certificate",
+            "contains no certificate",
             "tls.crt",
         ),
     ];
