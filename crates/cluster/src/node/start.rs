@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use futures_util::future::BoxFuture;
 use hikyaku_queue::PartitionId;
-use hikyaku_raft::Peers;
+use hikyaku_raft::{Peers, RaftNode};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -26,13 +26,13 @@ use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
 use crate::limits::memory_budget::MemoryBudget;
-use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::catalogue_check::check_catalogue;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
 use crate::metadata::notifier::ChangeNotifier;
+use crate::ports::ApplyObserver;
 use crate::router::Router;
 use crate::router::leader_table::GroupRoute;
 use crate::router::return_unread::return_unread;
@@ -60,13 +60,7 @@ impl Node {
         let mut tasks = JoinSet::new();
         let catalogue = Arc::new(Catalogue::open(Arc::clone(&parts.catalogue)));
         check_only_process(&settings, &parts.peers, &catalogue).await?;
-        for record in catalogue.cluster().iter().flat_map(|it| &it.nodes) {
-            let is_other = record.node != settings.node && record.is_member();
-            if is_other && !record.address.is_empty() {
-                let address = record.address.clone();
-                parts.peers.remember_address(record.node, address);
-            }
-        }
+        remember_addresses(settings.node, &parts.peers, &catalogue);
         let notifier = ChangeNotifier::new();
         let route = GroupRoute::new(METADATA_GROUP, Arc::clone(&parts.clock));
         let control = Arc::new(ControlPlane::new(
@@ -89,8 +83,6 @@ impl Node {
             settings.request_budget,
         );
         let router = Arc::new(router);
-        let memory = MemoryBudget::new(settings.memory_bytes);
-        let refusals = Arc::<Refusals>::default();
         let view = Arc::new(ClusterView {
             node: settings.node,
             peers: parts.peers.clone(),
@@ -121,99 +113,134 @@ impl Node {
             keeper.restore();
             tasks.spawn(until(stop.subscribe(), Arc::clone(keeper).run()));
         }
-        let refusal = watch::Sender::new(None);
-        let catching_up = watch::Sender::new(None);
-        let mut local_replicas = None;
-        if let Some(raft) = &parts.replicas {
-            let (busy, busy_queues) = mpsc::channel(BUSY_QUEUES_WAITING);
-            let replicas = Arc::new(LocalReplicas {
-                settings: settings.clone(),
-                raft: Arc::clone(raft),
-                entropy: Arc::clone(&parts.entropy),
-                view: Arc::clone(&view),
-                dissemination: Arc::clone(&dissemination),
-                memory: memory.clone(),
-                refusals: Arc::clone(&refusals),
-                busy,
-                observer: parts.observer.clone(),
-                open: tokio::sync::Mutex::default(),
-            });
-            raft.answer(Arc::new(PeerRequestHandler {
-                view: Arc::clone(&view),
-                dissemination: Arc::clone(&dissemination),
-            }));
-            let catch_up = CatchUp::new(Arc::clone(&dissemination), Arc::clone(raft));
-            replicas.start().await?;
-            if !parts.peers.nodes().is_empty() {
-                catching_up.send_replace(Some(JOINING.to_owned()));
-                tasks.spawn(until(stop.subscribe(), catch_up.run(catching_up.clone())));
-            }
-            let monitor = monitor_zones(Arc::clone(&catalogue));
-            tasks.spawn(until(stop.subscribe(), monitor));
-            raft.start_maintenance();
-            tasks.spawn(Arc::clone(&replicas).run(stop.subscribe()));
-            let snapshots = monitor_snapshots(Arc::clone(&view), Arc::clone(raft));
-            tasks.spawn(until(stop.subscribe(), snapshots));
-            let transfer = transfer_while_full(Arc::clone(&view), raft.watch_space());
-            tasks.spawn(until(stop.subscribe(), transfer));
-            let monitor = monitor_joins(Arc::clone(&dissemination), Arc::clone(raft));
-            tasks.spawn(until(stop.subscribe(), monitor));
-            let monitor = monitor_volume(Arc::clone(&view), Arc::clone(raft));
-            tasks.spawn(until(stop.subscribe(), monitor));
-            if let Some(place) = settings.announces.clone() {
-                let catalogue = Arc::clone(&catalogue);
-                let announce = announce(Arc::clone(&control), catalogue, place, refusal.clone());
-                tasks.spawn(until(stop.subscribe(), announce));
-            }
-            let monitor = monitor_memory(Arc::clone(&view), Arc::clone(raft), memory.clone());
-            tasks.spawn(until(stop.subscribe(), monitor));
-            if settings.grow_spreads {
-                let scaler = SpreadScaler {
-                    control: Arc::clone(&control),
-                    catalogue: Arc::clone(&catalogue),
-                    router: Arc::clone(&router),
-                };
-                tasks.spawn(scaler.run(busy_queues, stop.subscribe()));
-            }
-            local_replicas = Some(replicas);
-        }
-        tasks.spawn(until(stop.subscribe(), check_catalogue(Arc::clone(&view))));
-        let keeping = Arc::clone(&catalogue);
-        let stopped = stop.subscribe();
-        tasks.spawn(until(stopped, async move { keeping.keep().await }));
-        tasks.spawn(return_unread(Arc::clone(&router), unread, stop.subscribe()));
-        tasks.spawn(Arc::clone(&dissemination).run(stop.subscribe()));
-        let connectivity = maintain_connectivity(Arc::clone(&view));
-        tasks.spawn(until(stop.subscribe(), connectivity));
-        let search = AddressSearch {
-            node: settings.node,
-            peers: parts.peers.clone(),
-            control: Arc::clone(&control),
-            contacts: settings.contacts.clone(),
-        };
-        tasks.spawn(until(stop.subscribe(), search.run()));
-        let settings_sync = Arc::new(SettingsSync::new(settings.cooldown_ms));
-        let (syncing, asked) = (Arc::clone(&settings_sync), Arc::clone(&control));
-        let stopped = stop.subscribe();
-        tasks.spawn(until(stopped, async move { syncing.run(asked).await }));
-        Ok(Arc::new(Self {
+        let mut node = Self {
+            memory: MemoryBudget::new(settings.memory_bytes),
+            settings_sync: Arc::new(SettingsSync::new(settings.cooldown_ms)),
             settings,
             raft: parts.replicas,
-            local_replicas,
-            refusal,
-            catching_up,
+            local_replicas: None,
+            refusal: watch::Sender::new(None),
+            catching_up: watch::Sender::new(None),
             view,
             dissemination,
             clock: parts.clock,
             entropy: parts.entropy,
-            memory,
-            refusals,
-            settings_sync,
+            refusals: Arc::default(),
             stored_bytes: StoredBytes::default(),
             time_keeper,
             stop,
-            tasks: Mutex::new(tasks),
-        }))
+            tasks: Mutex::default(),
+        };
+        if let Some(raft) = &node.raft {
+            let replicas = node.start_replicas(raft, parts.observer, &mut tasks);
+            node.local_replicas = Some(replicas.await?);
+        }
+        tasks.spawn(return_unread(router, unread, node.stop.subscribe()));
+        node.spawn_common_tasks(&mut tasks);
+        node.tasks = Mutex::new(tasks);
+        Ok(Arc::new(node))
+    }
+
+    /// Opens the replicas of a storage node, and spawns the tasks that maintain and monitor them.
+    async fn start_replicas(
+        &self,
+        raft: &Arc<RaftNode>,
+        observer: Option<Arc<dyn ApplyObserver>>,
+        tasks: &mut JoinSet<()>,
+    ) -> Result<Arc<LocalReplicas>, StartError> {
+        let (view, dissemination, stop) = (&self.view, &self.dissemination, &self.stop);
+        let (busy, busy_queues) = mpsc::channel(BUSY_QUEUES_WAITING);
+        let replicas = Arc::new(LocalReplicas {
+            settings: self.settings.clone(),
+            raft: Arc::clone(raft),
+            entropy: Arc::clone(&self.entropy),
+            view: Arc::clone(view),
+            dissemination: Arc::clone(dissemination),
+            memory: self.memory.clone(),
+            refusals: Arc::clone(&self.refusals),
+            busy,
+            observer,
+            open: tokio::sync::Mutex::default(),
+        });
+        raft.answer(Arc::new(PeerRequestHandler {
+            view: Arc::clone(view),
+            dissemination: Arc::clone(dissemination),
+        }));
+        let catch_up = CatchUp::new(Arc::clone(dissemination), Arc::clone(raft));
+        replicas.start().await?;
+        if !view.peers.nodes().is_empty() {
+            self.catching_up.send_replace(Some(JOINING.to_owned()));
+            tasks.spawn(until(
+                stop.subscribe(),
+                catch_up.run(self.catching_up.clone()),
+            ));
+        }
+        let monitor = monitor_zones(Arc::clone(&view.catalogue));
+        tasks.spawn(until(stop.subscribe(), monitor));
+        raft.start_maintenance();
+        tasks.spawn(Arc::clone(&replicas).run(stop.subscribe()));
+        let snapshots = monitor_snapshots(Arc::clone(view), Arc::clone(raft));
+        tasks.spawn(until(stop.subscribe(), snapshots));
+        let transfer = transfer_while_full(Arc::clone(view), raft.watch_space());
+        tasks.spawn(until(stop.subscribe(), transfer));
+        let monitor = monitor_joins(Arc::clone(dissemination), Arc::clone(raft));
+        tasks.spawn(until(stop.subscribe(), monitor));
+        let monitor = monitor_volume(Arc::clone(view), Arc::clone(raft));
+        tasks.spawn(until(stop.subscribe(), monitor));
+        if let Some(place) = self.settings.announces.clone() {
+            let catalogue = Arc::clone(&view.catalogue);
+            let announce = announce(
+                Arc::clone(&view.control),
+                catalogue,
+                place,
+                self.refusal.clone(),
+            );
+            tasks.spawn(until(stop.subscribe(), announce));
+        }
+        let monitor = monitor_memory(Arc::clone(view), Arc::clone(raft), self.memory.clone());
+        tasks.spawn(until(stop.subscribe(), monitor));
+        if self.settings.grow_spreads {
+            let scaler = SpreadScaler {
+                control: Arc::clone(&view.control),
+                catalogue: Arc::clone(&view.catalogue),
+                router: Arc::clone(&view.router),
+            };
+            tasks.spawn(scaler.run(busy_queues, stop.subscribe()));
+        }
+        Ok(replicas)
+    }
+
+    /// Spawns the tasks that both storage nodes and routers run.
+    fn spawn_common_tasks(&self, tasks: &mut JoinSet<()>) {
+        let (view, dissemination, stop) = (&self.view, &self.dissemination, &self.stop);
+        tasks.spawn(until(stop.subscribe(), check_catalogue(Arc::clone(view))));
+        let keeping = Arc::clone(&view.catalogue);
+        let stopped = stop.subscribe();
+        tasks.spawn(until(stopped, async move { keeping.keep().await }));
+        tasks.spawn(Arc::clone(dissemination).run(stop.subscribe()));
+        let connectivity = maintain_connectivity(Arc::clone(view));
+        tasks.spawn(until(stop.subscribe(), connectivity));
+        let search = AddressSearch {
+            node: self.settings.node,
+            peers: view.peers.clone(),
+            control: Arc::clone(&view.control),
+            contacts: self.settings.contacts.clone(),
+        };
+        tasks.spawn(until(stop.subscribe(), search.run()));
+        let (syncing, asked) = (Arc::clone(&self.settings_sync), Arc::clone(&view.control));
+        let stopped = stop.subscribe();
+        tasks.spawn(until(stopped, async move { syncing.run(asked).await }));
+    }
+}
+
+/// Gives `peers` the last known addresses of the other members.
+fn remember_addresses(node: u64, peers: &Peers, catalogue: &Catalogue) {
+    for record in catalogue.cluster().iter().flat_map(|it| &it.nodes) {
+        let is_other = record.node != node && record.is_member();
+        if is_other && !record.address.is_empty() {
+            let address = record.address.clone();
+            peers.remember_address(record.node, address);
+        }
     }
 }
 
