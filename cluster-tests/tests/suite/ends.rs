@@ -69,7 +69,7 @@ async fn a_drained_node_leaves_nothing_behind() -> anyhow::Result<()> {
         connection.receive(&url, wanted).await
     });
 
-    let report = operate(&[leaving.admin()], &["drain", "--timeout", "20"])
+    let report = operate(&[leaving.admin()], &["node", "stop", "--timeout", "20"])
         .await?
         .well()?;
     assert_eq!(
@@ -138,12 +138,12 @@ async fn a_node_that_waits_says_for_whom_and_is_founded_by_hand() -> anyhow::Res
     let told = operate(&node, &["cluster", "status"]).await?;
     assert!(told.code == 1 && told.said.contains(&missing), "{told:?}");
 
-    let warned = operate(&node, &["cluster", "found"]).await?;
+    let warned = operate(&node, &["cluster", "bootstrap"]).await?;
     assert!(
         warned.code == 1 && warned.said.contains("second cluster"),
         "{warned:?}"
     );
-    operate(&node, &["cluster", "found", "--force"])
+    operate(&node, &["cluster", "bootstrap", "--force"])
         .await?
         .well()?;
     servers[1].ready().await?;

@@ -102,7 +102,8 @@ pub(crate) enum Phase {
     Sends,
     /// Receives and deletes of a preloaded backlog, until the time or the backlog is over.
     Receives,
-    /// Sends, receives and deletes at the same time.
+    /// Send, receive and delete concurrently. `lives` is an alias, and the name in the JSON report.
+    #[value(name = "lifecycle", alias = "lives")]
     Lives,
 }
 

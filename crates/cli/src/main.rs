@@ -69,8 +69,8 @@ enum Command {
     Tenant(operator::tenant::Tenant),
     /// Create access keys for tenants, disable and delete them.
     Key(operator::key::Key),
-    /// Stop one node in order: it answers its clients, hands over what it leads, and ends.
-    Drain(operator::drain::Drain),
+    /// Shut down one node gracefully; an alias of `node stop`.
+    Drain(operator::stop::Drain),
     /// Change the volume of a node that does not run.
     Volume(volume::Volume),
     /// Commands that the Helm chart runs in its pods.
@@ -173,7 +173,8 @@ fn exit_code(error: &Error) -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use super::{command, error_chain};
+    use super::{Cli, command, error_chain};
+    use clap::FromArgMatches;
 
     #[test]
     fn a_cause_is_in_the_line_once() {
@@ -185,6 +186,24 @@ mod tests {
             error_chain(&error),
             "cannot start: cannot open: the disk is on fire"
         );
+    }
+
+    #[test]
+    fn released_names_are_aliases_of_the_standard_ones() {
+        let parse = |line: &str| {
+            let words = ["hikyaku"].into_iter().chain(line.split(' '));
+            let matches = command().try_get_matches_from(words).unwrap();
+            format!("{:?}", Cli::from_arg_matches(&matches).unwrap())
+        };
+        for (released, standard) in [
+            ("cluster found --force", "cluster bootstrap --force"),
+            ("cluster recover --plan", "cluster recover --dry-run"),
+            ("send q --deduplication d", "send q --deduplication-id d"),
+            ("peek q --look-at 5", "peek q --scan-limit 5"),
+            ("bench --phase lives", "bench --phase lifecycle"),
+        ] {
+            assert_eq!(parse(released), parse(standard));
+        }
     }
 
     #[test]

@@ -60,6 +60,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         CLUSTER,
         "hikyaku node decommission NODE --wait",
     ),
+    (
+        "node stop",
+        "skip=\"the examples below need the node; cluster-tests/tests/suite/ends.rs runs it\"",
+        "hikyaku node stop --admin node-1.example:9326 --timeout 20",
+    ),
     ("partition list", CLUSTER, "hikyaku partition list"),
     ("partition show", CLUSTER, "hikyaku partition show 0"),
     ("cluster status", DEV, "hikyaku cluster status"),
@@ -70,14 +75,14 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ),
     ("cluster finalize", CLUSTER, "hikyaku cluster finalize"),
     (
-        "cluster found",
-        "skip=\"for nodes that wait for a lost one\"",
-        "hikyaku cluster found --force",
+        "cluster bootstrap",
+        "skip=\"only for nodes that wait for a lost peer\"",
+        "hikyaku cluster bootstrap --force",
     ),
     (
         "cluster recover",
         "skip=\"cluster-tests/tests/suite/recovery.rs runs it when two of three volumes are lost\"",
-        "hikyaku cluster recover --lost a1b2 --lost c3d4 --plan\nhikyaku cluster recover --lost a1b2 --lost c3d4",
+        "hikyaku cluster recover --lost a1b2 --lost c3d4 --dry-run\nhikyaku cluster recover --lost a1b2 --lost c3d4",
     ),
     ("queue list", DEV, "hikyaku queue list --sort age"),
     (
@@ -233,8 +238,14 @@ fn row(arg: &Arg) -> String {
     if !default.is_empty() && arg.get_action().takes_values() {
         meaning.push_str(&format!(" Default: `{default}`."));
     }
+    for alias in arg.get_visible_aliases().unwrap_or_default() {
+        meaning.push_str(&format!(" Alias: `--{alias}`."));
+    }
     if let Some(variable) = arg.get_env() {
-        meaning.push_str(&format!(" Variable: `{}`.", variable.to_string_lossy()));
+        meaning.push_str(&format!(
+            " Environment variable: `{}`.",
+            variable.to_string_lossy()
+        ));
     }
     let name = arg.to_string().replace('|', "\\|");
     format!("| `{name}` | {} |\n", meaning.replace('|', "\\|"))
@@ -263,6 +274,9 @@ fn reference() -> String {
         let about = command.get_long_about().or(command.get_about()).unwrap();
         let about = sentence(&about.to_string());
         text.push_str(&format!("## hikyaku {name}\n\n{about}\n\n"));
+        for alias in command.get_visible_aliases() {
+            text.push_str(&format!("Alias: `{alias}`.\n\n"));
+        }
         let own = |arg: &&Arg| !is_under(arg, &SHARED) && !is_under(arg, &[KEYS]);
         text.push_str(&table(command.get_arguments().filter(own)));
         if command.get_arguments().any(|arg| is_under(arg, &[KEYS])) {

@@ -44,8 +44,9 @@ enum Command {
     /// another node is founded by hand too, or where the others found one after all: make sure that no node
     /// of `cluster.peers` belongs to a cluster, and do it on one node. The others join that one; who
     /// promised itself to a lost node has to be given an empty volume.
-    Found {
-        /// The above is so.
+    #[command(visible_alias = "found")]
+    Bootstrap {
+        /// Confirm that no node in `cluster.peers` already belongs to a cluster.
         #[arg(long)]
         force: bool,
     },
@@ -64,7 +65,7 @@ impl Cluster {
         match self.command {
             Command::Status => block_on(status(&self.args)),
             Command::Finalize(finalize) => block_on(finalize.run(&self.args)),
-            Command::Found { force } => block_on(found(&self.args, force)),
+            Command::Bootstrap { force } => block_on(bootstrap(&self.args, force)),
             Command::Recover(recover) => block_on(recover.run(&self.args)),
             Command::Replication { replicas } => block_on(replication(&self.args, replicas)),
         }
@@ -85,7 +86,7 @@ async fn status(args: &ConnectionArgs) -> anyhow::Result<()> {
     }
 }
 
-async fn found(args: &ConnectionArgs, force: bool) -> anyhow::Result<()> {
+async fn bootstrap(args: &ConnectionArgs, force: bool) -> anyhow::Result<()> {
     ensure!(
         force,
         "a second cluster comes out of this if any node of cluster.peers belongs to one, or is founded by \

@@ -26,8 +26,8 @@ pub struct Send {
     group: Option<String>,
 
     /// Its deduplication id, on FIFO queues.
-    #[arg(long, value_name = "ID")]
-    deduplication: Option<String>,
+    #[arg(long, visible_alias = "deduplication", value_name = "ID")]
+    deduplication_id: Option<String>,
 
     /// How long it cannot be received yet, in seconds.
     #[arg(long, value_name = "SECONDS")]
@@ -77,7 +77,7 @@ impl Send {
             ("MessageGroupId", self.group.map(Value::from)),
             (
                 "MessageDeduplicationId",
-                self.deduplication.map(Value::from),
+                self.deduplication_id.map(Value::from),
             ),
             ("DelaySeconds", self.delay.map(Value::from)),
         ];

@@ -2,6 +2,7 @@
 
 use super::connection::{Connection, NotReady};
 use super::progress::Progress;
+use super::stop::Stop;
 use super::table::Table;
 use super::{ConnectionArgs, Unhealthy, block_on, names, note};
 use anyhow::{Context, Error};
@@ -40,6 +41,11 @@ enum Command {
     Drain(Emptied),
     /// Move the replicas of a node to others, then refuse it for ever.
     Decommission(Emptied),
+    /// Shut down the node at the first --admin address gracefully.
+    ///
+    /// The node completes requests in progress, transfers its leaderships and exits. It keeps its replicas; use `node
+    /// drain` to move them. Exits with 3 if the timeout expired first.
+    Stop(Stop),
 }
 
 #[derive(Debug, Args)]
@@ -78,6 +84,7 @@ impl Node {
             Command::Uncordon(One { node }) => block_on(set(args, node, NodeState::Active)),
             Command::Drain(it) => block_on(empty(args, it, NodeState::Draining)),
             Command::Decommission(it) => block_on(empty(args, it, NodeState::Decommissioned)),
+            Command::Stop(stop) => stop.run(args),
         }
     }
 }

@@ -21,8 +21,8 @@ pub struct Recover {
     start_empty: bool,
 
     /// Show what would be done, and change nothing.
-    #[arg(long, conflicts_with = "yes")]
-    plan: bool,
+    #[arg(long, visible_alias = "plan", conflicts_with = "yes")]
+    dry_run: bool,
 
     /// Do not ask.
     #[arg(long)]
@@ -41,7 +41,7 @@ impl Recover {
             plan_only: true,
         };
         let planned = connection.recover(request.clone()).await?;
-        if self.plan {
+        if self.dry_run {
             return print(args, &planned);
         }
         if !self.yes {

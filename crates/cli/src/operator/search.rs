@@ -23,7 +23,12 @@ pub struct Filter {
     group: Option<String>,
 
     /// Look at no more than so many messages of the queue for them.
-    #[arg(long, value_name = "MESSAGES", default_value_t = 100_000)]
+    #[arg(
+        long = "scan-limit",
+        visible_alias = "look-at",
+        value_name = "MESSAGES",
+        default_value_t = 100_000
+    )]
     look_at: usize,
 
     /// Go on where an earlier command ended.

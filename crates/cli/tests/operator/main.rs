@@ -14,6 +14,7 @@ mod fake;
 mod messages;
 mod queues;
 mod server;
+mod stop;
 
 use std::process::Command;
 

@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::{Child, Command, Stdio};
 use std::thread;
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// A `hikyaku dev`, which ends with the test.
@@ -51,6 +52,18 @@ impl Server {
             operators,
             _folder: folder,
         }
+    }
+
+    /// Waits up to a minute for the process to exit with code 0.
+    pub fn exits_successfully(&mut self) -> bool {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while Instant::now() < deadline {
+            if let Some(status) = self.process.try_wait().unwrap() {
+                return status.success();
+            }
+            thread::sleep(Duration::from_millis(10));
+        }
+        false
     }
 }
 

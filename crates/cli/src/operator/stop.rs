@@ -1,6 +1,6 @@
-//! `hikyaku drain`: stops one node in order.
+//! `hikyaku node stop`, also available as `hikyaku drain`: graceful shutdown of one node.
 //!
-//! It stops the node at the first address or none. Without `--force` it refuses while another member does not answer: with two of
+//! It stops the node at the first address or none. Without `--force` it fails while another member is unreachable: with two of
 //! three nodes stopped there is no majority.
 
 use super::connection::Connection;
@@ -13,26 +13,39 @@ use hikyaku_proto::admin as wire;
 use serde_json::json;
 
 #[derive(Debug, Args)]
-pub struct Drain {
-    #[command(flatten)]
-    args: ConnectionArgs,
-
-    /// How long it may take, in seconds; without, as the node is configured.
+pub struct Stop {
+    /// Time limit for the shutdown, 1 to 100 seconds. Defaults to the node's `limits.stop_timeout_ms`.
     #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=100))]
     timeout: Option<u64>,
 
-    /// Stop it although another member of the cluster is away.
+    /// Stop the node even if another member is unreachable, which may cause a loss of quorum.
     #[arg(long)]
     force: bool,
 }
 
-impl Drain {
-    pub fn run(self) -> anyhow::Result<()> {
-        block_on(drain(&self.args, self.timeout, self.force))
+/// The released top-level spelling of [`Stop`].
+#[derive(Debug, Args)]
+pub struct Drain {
+    #[command(flatten)]
+    args: ConnectionArgs,
+
+    #[command(flatten)]
+    stop: Stop,
+}
+
+impl Stop {
+    pub fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
+        block_on(stop(args, self.timeout, self.force))
     }
 }
 
-async fn drain(args: &ConnectionArgs, timeout: Option<u64>, force: bool) -> anyhow::Result<()> {
+impl Drain {
+    pub fn run(self) -> anyhow::Result<()> {
+        self.stop.run(&self.args)
+    }
+}
+
+async fn stop(args: &ConnectionArgs, timeout: Option<u64>, force: bool) -> anyhow::Result<()> {
     let mut connection = Connection::open_first(args).await?;
     // A node that is not part of a cluster yet has no status, and may stop.
     if let Ok((survey, _)) = connection.dated_survey().await {
