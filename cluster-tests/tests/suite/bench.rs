@@ -185,7 +185,7 @@ async fn bench_fails_when_a_message_is_stolen_or_slipped_in() -> anyhow::Result<
     assert!(number(&report, "/check/foreign") >= 1.0, "{report:#}");
     let words = report["wrong"].as_str().context("words")?;
     assert!(
-        words.starts_with("the queues were wrong: 1 lost, "),
+        words.starts_with("verification failed: 1 lost, "),
         "{words}"
     );
     let err = String::from_utf8(output.stderr)?;
@@ -205,7 +205,7 @@ async fn bench_refuses_bad_flags_and_dead_endpoints() -> anyhow::Result<()> {
     };
     let (code, words) = run(&["--batch", "11"]).await?;
     assert_eq!(code, Some(2), "{words}");
-    assert_eq!(words, "hikyaku: --batch is from 1 to 10, unlike 11\n");
+    assert_eq!(words, "hikyaku: --batch must be between 1 and 10, got 11\n");
     // Nothing listens on the discard port.
     let (code, words) = run(&["--endpoint", "http://127.0.0.1:9"]).await?;
     assert_eq!(code, Some(1), "{words}");

@@ -290,7 +290,7 @@ async fn a_command_that_waits_is_patient_with_a_cluster_that_starts() -> anyhow:
     let (answer, launched) = tokio::join!(operate(&nodes, &patient), late);
     launched?;
     let answer = answer?;
-    assert!(answer.said.contains("no node"), "{answer:?}");
+    assert!(answer.said.contains("not found"), "{answer:?}");
     Ok(())
 }
 
@@ -338,7 +338,7 @@ async fn without_the_token_nothing_is_told() -> anyhow::Result<()> {
     let status = ["cluster", "status"];
     let refused = operate(&nodes, &status).await?;
     let mistaken = operate(&nodes, &[&status[..], &["--token-file", &wrong]].concat()).await?;
-    let expected = ["wants the operator's token", "refused the token"];
+    let expected = ["wants the operator's token", "rejected the admin token"];
     for (answer, expected) in [refused, mistaken].iter().zip(expected) {
         assert_eq!(
             (answer.code, &answer.shown),

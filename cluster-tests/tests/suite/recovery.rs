@@ -57,7 +57,7 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
 
     let asked = operate(&admin, &recover).await?;
     assert_eq!(asked.code, 1, "{asked:?}");
-    assert!(asked.said.contains("give --yes"), "{asked:?}");
+    assert!(asked.said.contains("pass --yes"), "{asked:?}");
     let half = ["cluster", "recover", "--lost", first, "--yes"];
     let refused = operate(&admin, &half).await?;
     assert_eq!(refused.code, 1, "{refused:?}");

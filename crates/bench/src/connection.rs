@@ -36,13 +36,13 @@ pub enum CallError {
     #[error("cannot connect: {0}")]
     Connect(io::Error),
     /// The connection ended before the answer did.
-    #[error("the connection broke: {0}")]
+    #[error("connection lost: {0}")]
     Broken(#[from] hyper::Error),
     /// The time is over.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     TooSlow(Duration),
     /// The answer is not one of SQS.
-    #[error("answer not understood: {0}")]
+    #[error("invalid response: {0}")]
     NotUnderstood(String),
 }
 

@@ -18,13 +18,15 @@ use tokio_rustls::TlsConnector;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointError {
     /// Not a URL of a service.
-    #[error("{0:?} is not http://HOST:PORT or https://HOST:PORT, without a path")]
+    #[error(
+        "{0:?} is not a valid endpoint: expected http://HOST:PORT or https://HOST:PORT without a path"
+    )]
     Url(String),
     /// The file of `--ca` is of no use.
-    #[error("{0}: no certificates: {1}")]
+    #[error("cannot read CA certificates from {0}: {1}")]
     Ca(String, String),
     /// Nothing to check certificates against.
-    #[error("the system has no trusted certificates ({0}); name a file of them with --ca")]
+    #[error("no system CA certificates found ({0}); pass a CA file with --ca")]
     NoRoots(String),
 }
 
@@ -115,7 +117,7 @@ fn connector(ca: Option<&Path>) -> Result<TlsConnector, EndpointError> {
             roots.add(certificate).map_err(|e| refused(e.to_string()))?;
         }
         if roots.is_empty() {
-            return Err(refused("none in the file".to_owned()));
+            return Err(refused("the file contains no certificates".to_owned()));
         }
     } else {
         let found = rustls_native_certs::load_native_certs();

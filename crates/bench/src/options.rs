@@ -10,19 +10,19 @@ use zeroize::Zeroizing;
 /// The flags of `hikyaku bench`.
 #[derive(Clone, Debug, Args)]
 pub struct Options {
-    /// Where the service is: http://HOST:PORT or https://HOST.
+    /// The SQS endpoint: http://HOST:PORT or https://HOST.
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:9324")]
     pub(crate) endpoint: String,
-    /// Trust the certificates of this PEM file instead of the system's.
+    /// Trust the CA certificates in this PEM file instead of the system's.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
-    /// The region that requests are signed for.
+    /// The region used to sign requests.
     #[arg(long, env = "AWS_REGION", default_value = "us-east-1")]
     pub(crate) region: String,
-    /// The access key; without one, requests are signed with a key named `any`.
+    /// The access key id. If omitted, requests are signed with the placeholder key `any`.
     #[arg(long, value_name = "ID", env = "AWS_ACCESS_KEY_ID")]
     pub(crate) access_key_id: Option<String>,
-    /// Its secret. Other users of the machine can see flags: prefer the environment.
+    /// The secret access key. Prefer the environment variable: other local users can see command-line flags.
     #[arg(
         long,
         value_name = "SECRET",
@@ -30,7 +30,7 @@ pub struct Options {
         hide_env_values = true
     )]
     pub(crate) secret_access_key: Option<Secret>,
-    /// The token of temporary credentials.
+    /// The session token, for temporary credentials.
     #[arg(
         long,
         value_name = "TOKEN",
@@ -39,68 +39,69 @@ pub struct Options {
     )]
     pub(crate) session_token: Option<Secret>,
 
-    /// What is measured.
+    /// The workload to measure.
     #[arg(long, value_enum, default_value_t = Phase::Lives)]
     pub(crate) phase: Phase,
-    /// Queues to create and use.
+    /// The number of queues to create.
     #[arg(long, default_value_t = 1)]
     pub(crate) queues: u32,
     /// Use FIFO queues.
     #[arg(long)]
     pub(crate) fifo: bool,
-    /// Message groups of each FIFO queue [default: 100].
+    /// The number of message groups per FIFO queue [default: 100].
     #[arg(long)]
     pub(crate) groups: Option<u32>,
-    /// Create FIFO queues with deduplication and throughput per message group.
+    /// Use high-throughput FIFO queues: deduplication and throughput limits apply per message group.
     #[arg(long)]
     pub(crate) high_throughput: bool,
-    /// Messages a call, 1 to 10; 1 uses the actions without a batch.
+    /// Messages per request, 1 to 10. With 1, the non-batch actions are used.
     #[arg(long, default_value_t = 10)]
     pub(crate) batch: u32,
-    /// Bytes of each message's body.
+    /// The size of each message body, in bytes.
     #[arg(long, default_value_t = 1_000)]
     pub(crate) body_bytes: u32,
-    /// Connections that send.
+    /// The number of connections that send messages.
     #[arg(long, default_value_t = 8)]
     pub(crate) producers: u32,
-    /// Connections that receive and delete.
+    /// The number of connections that receive and delete messages.
     #[arg(long, default_value_t = 16)]
     pub(crate) consumers: u32,
-    /// How long is measured.
+    /// The duration of the measurement, in seconds.
     #[arg(long, default_value_t = 30)]
     pub(crate) seconds: u64,
-    /// How long the load runs before that, in seconds.
+    /// The duration of the warm-up before the measurement, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 3)]
     pub(crate) warm_up: u64,
-    /// Send so many messages a second, at instants fixed beforehand, instead of as many as go.
+    /// Send this many messages per second on a fixed schedule (open loop). By default, producers send as fast as
+    /// possible.
     #[arg(long, value_name = "MESSAGES")]
     pub(crate) rate: Option<f64>,
-    /// Send so many messages before the measured phase, all queues together.
+    /// The number of messages to send before the warm-up, in total across all queues.
     #[arg(long, value_name = "MESSAGES", default_value_t = 0)]
     pub(crate) preload: u64,
-    /// Keep the preloaded backlog as deep as it is: send as many as are deleted.
+    /// Keep the preloaded backlog at a constant depth by sending one message for each one deleted.
     #[arg(long)]
     pub(crate) keep_depth: bool,
     /// The queues' visibility timeout, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub(crate) visibility_timeout: u64,
-    /// How long an answer may take, in seconds.
+    /// The request timeout, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub(crate) timeout: u64,
-    /// Do not delete the queues at the end.
+    /// Keep the queues after the run instead of deleting them.
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Report as JSON.
+    /// Print the report as JSON.
     #[arg(long)]
     pub(crate) json: bool,
 }
 
-/// What is measured.
+/// The workload to measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Phase {
-    /// Sends alone; what was sent is received afterwards, for the check.
+    /// Send only. The messages are received afterwards for verification.
     Sends,
-    /// Receives and deletes of a preloaded backlog, until the time or the backlog is over.
+    /// Receive and delete a preloaded backlog, until the time is up or the backlog is empty.
     Receives,
     /// Send, receive and delete concurrently. `lives` is an alias, and the name in the JSON report.
     #[value(name = "lifecycle", alias = "lives")]
@@ -113,6 +114,15 @@ impl Phase {
             Self::Sends => "sends",
             Self::Receives => "receives",
             Self::Lives => "lives",
+        }
+    }
+
+    /// The workload in the text report.
+    pub(crate) fn description(self) -> &'static str {
+        match self {
+            Self::Sends => "send",
+            Self::Receives => "receive and delete",
+            Self::Lives => "send, receive and delete",
         }
     }
 

@@ -37,7 +37,7 @@ pub enum PlanError {
     #[error("--endpoint: {0}")]
     Endpoint(#[from] EndpointError),
     /// A number is out of its range.
-    #[error("--{flag} is from {least} to {most}, unlike {given}")]
+    #[error("--{flag} must be between {least} and {most}, got {given}")]
     Range {
         /// The flag's name.
         flag: &'static str,
@@ -49,17 +49,19 @@ pub enum PlanError {
         most: u64,
     },
     /// No messages a second.
-    #[error("--rate is a number of messages a second above 0, unlike {0}")]
+    #[error("--rate must be a positive number of messages per second, got {0}")]
     Rate(String),
     /// Too short for its stamp.
-    #[error("--body-bytes {given}: a body has a stamp of {STAMP_BYTES} bytes to be checked by")]
+    #[error(
+        "--body-bytes {given} is too small: each body starts with a {STAMP_BYTES}-byte verification header"
+    )]
     BodyTooShort {
         /// What was given.
         given: u32,
     },
     /// More than AWS takes in one call.
     #[error(
-        "--batch {batch} × --body-bytes {body_bytes} is over the {CALL_BYTES_LIMIT} bytes of a call"
+        "--batch {batch} × --body-bytes {body_bytes} exceeds the limit of {CALL_BYTES_LIMIT} bytes per request"
     )]
     CallTooLong {
         /// Messages of a call.
@@ -72,8 +74,8 @@ pub enum PlanError {
     Together(&'static str),
     /// Each message group has one producer.
     #[error(
-        "--groups {groups} is fewer than the {producers} producers of a queue: a message group has \
-         one producer, so that its order is known"
+        "--groups {groups} is less than the {producers} producers per queue: each producer needs its own message \
+         group so that ordering can be verified"
     )]
     TooFewGroups {
         /// Groups of a queue.
@@ -82,10 +84,10 @@ pub enum PlanError {
         producers: u32,
     },
     /// More streams than a stamp has numbers for.
-    #[error("{0} message groups in all are more than {STREAM_LIMIT}")]
+    #[error("the total of {0} message groups exceeds the limit of {STREAM_LIMIT}")]
     TooManyStreams(u64),
     /// A credential that cannot be in a header; it is not shown.
-    #[error("--{0} has characters that cannot be in a request")]
+    #[error("--{0} contains characters that are not allowed in an HTTP header")]
     Credential(&'static str),
 }
 
@@ -229,7 +231,7 @@ fn check_together(options: &Options) -> Result<(), PlanError> {
     let rules = [
         (
             !options.fifo && (options.groups.is_some() || options.high_throughput),
-            "--groups and --high-throughput are of FIFO queues: add --fifo",
+            "--groups and --high-throughput apply only to FIFO queues: add --fifo",
         ),
         (
             receives && options.preload == 0,
@@ -237,19 +239,19 @@ fn check_together(options: &Options) -> Result<(), PlanError> {
         ),
         (
             receives && options.rate.is_some(),
-            "--phase receives sends nothing that --rate could be of",
+            "--rate cannot be used with --phase receives, which sends no messages",
         ),
         (
             options.keep_depth && options.phase != Phase::Lives,
-            "--keep-depth sends what is deleted: it is of --phase lives",
+            "--keep-depth requires --phase lifecycle",
         ),
         (
             options.keep_depth && options.preload == 0,
-            "--keep-depth keeps a backlog: add --preload",
+            "--keep-depth requires a backlog: add --preload",
         ),
         (
             options.keep_depth && options.rate.is_some(),
-            "--keep-depth sends as many as are deleted, not at a --rate",
+            "--keep-depth cannot be used with --rate: it sends one message for each one deleted",
         ),
     ];
     match rules.into_iter().find(|(broken, _)| *broken) {
@@ -264,7 +266,7 @@ fn credentials(options: &Options) -> Result<Credentials, PlanError> {
         (None, None) => (ANY_KEY.to_owned(), Zeroizing::new(ANY_KEY.to_owned())),
         (Some(_), None) | (None, Some(_)) => {
             return Err(PlanError::Together(
-                "an access key id and its secret go together: give both, or neither",
+                "--access-key-id and --secret-access-key must be set together",
             ));
         }
     };

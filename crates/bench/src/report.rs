@@ -93,21 +93,21 @@ impl Report {
             let counts = Fault::ALL.map(|fault| (tally.count(fault), fault.word()));
             let counts = counts.into_iter().filter(|(count, _)| *count > 0);
             let counts: Vec<String> = counts.map(|(n, word)| format!("{n} {word}")).collect();
-            return Some(format!("the queues were wrong: {}", counts.join(", ")));
+            return Some(format!("verification failed: {}", counts.join(", ")));
         }
         if outcome.outstanding > 0 {
             let outstanding = outcome.outstanding;
             return Some(format!(
-                "interrupted while {outstanding} acknowledged messages were not received yet"
+                "interrupted while {outstanding} acknowledged messages had not been received yet"
             ));
         }
         let phase = self.summary.options.phase;
         let idle = |deed| outcome.measured.of(deed).messages == 0;
         if phase.produces() && idle(Deed::Send) {
-            return Some("no send was acknowledged in the measured time".to_owned());
+            return Some("no send was acknowledged during the measurement".to_owned());
         }
         if phase.consumes() && idle(Deed::Receive) {
-            return Some("no message was received in the measured time".to_owned());
+            return Some("no message was received during the measurement".to_owned());
         }
         None
     }
@@ -125,8 +125,8 @@ impl Report {
         let measured = &outcome.measured;
         writeln!(
             out,
-            "{} of {}",
-            options.phase.word(),
+            "{}: {}",
+            options.phase.description(),
             self.words_of_queues()
         )?;
         if let Some(preloaded) = outcome.preloaded {
@@ -134,7 +134,7 @@ impl Report {
             let rate = per_second(messages, took);
             writeln!(
                 out,
-                "preloaded {messages} messages in {took:.1} s, {rate:.0} a second"
+                "preloaded {messages} messages in {took:.1} s, {rate:.0} per second"
             )?;
         }
         let seconds = seconds_of(measured.window);
@@ -163,13 +163,13 @@ impl Report {
         if let Some(untaken) = outcome.untaken {
             writeln!(
                 out,
-                "due and not sent, for want of a free producer: {untaken} calls"
+                "scheduled calls not sent because all producers were busy: {untaken}"
             )?;
         }
         for (deed, word) in DEEDS {
             write_errors(out, word, &measured.of(deed).errors)?;
         }
-        write_errors(out, "outside the measured time", &measured.other_errors)?;
+        write_errors(out, "outside the measurement", &measured.other_errors)?;
         self.write_check(out)
     }
 
@@ -177,8 +177,8 @@ impl Report {
         let (outcome, tally) = (&self.outcome, &self.outcome.tally);
         writeln!(
             out,
-            "check: {} acknowledged, {} unknown, {} refused; {} received, {} duplicates; {} waited at \
-             the end, drained in {:.1} s",
+            "check: {} acknowledged, {} unknown, {} rejected; {} received, {} duplicates; final backlog of {} \
+             drained in {:.1} s",
             tally.acknowledged,
             tally.unknown,
             tally.refused,
@@ -191,10 +191,10 @@ impl Report {
             writeln!(out, "  {fault}")?;
         }
         match self.wrong() {
-            Some(words) => writeln!(out, "WRONG: {words}"),
+            Some(words) => writeln!(out, "FAILED: {words}"),
             None => writeln!(
                 out,
-                "right: everything acknowledged was received, and nothing else"
+                "passed: every acknowledged message was received, and no unexpected ones"
             ),
         }
     }
@@ -207,8 +207,8 @@ impl Report {
             (false, _) => "standard queues".to_owned(),
         };
         let pace = match options.rate {
-            Some(rate) => format!("{rate} messages a second"),
-            None if options.keep_depth => "as many sends as deletes".to_owned(),
+            Some(rate) => format!("{rate} messages per second"),
+            None if options.keep_depth => "constant backlog".to_owned(),
             None => "closed loop".to_owned(),
         };
         format!(

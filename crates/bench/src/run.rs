@@ -45,7 +45,7 @@ pub enum BenchError {
     #[error(transparent)]
     Plan(#[from] PlanError),
     /// The process lacks something.
-    #[error("cannot run: {0}")]
+    #[error("cannot run the benchmark: {0}")]
     Io(#[from] io::Error),
     /// A queue cannot be created.
     #[error("cannot create queue {name}: {error}")]
@@ -56,16 +56,16 @@ pub enum BenchError {
         error: String,
     },
     /// The preload gets nowhere.
-    #[error("gave up the preload: {0}")]
+    #[error("the preload failed after too many errors: {0}")]
     Preload(String),
     /// Nothing is left to measure.
-    #[error("the warm-up received the whole backlog: preload more, or give --warm-up 0")]
+    #[error("the warm-up consumed the whole backlog: increase --preload, or pass --warm-up 0")]
     WarmedAway,
     /// Interrupted early.
     #[error("interrupted before anything was measured")]
     Interrupted,
     /// A bug of ours; its message is on standard error.
-    #[error("a client ended: {0}")]
+    #[error("a client task failed: {0}")]
     Client(String),
     /// The run is over and reported, and what it saw is wrong.
     #[error("{0}")]
@@ -286,7 +286,7 @@ impl Stages {
             depth.release();
         }
 
-        note("draining what is left");
+        note("draining the remaining messages");
         if !options.phase.consumes() {
             self.consume(&mut crew, None);
         }

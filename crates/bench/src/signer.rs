@@ -26,13 +26,13 @@ pub struct Credentials {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialError {
     /// The access key's id.
-    #[error("the access key id has characters that cannot be in a request")]
+    #[error("the access key id contains characters that are not allowed in an HTTP header")]
     AccessKeyId,
     /// The region.
-    #[error("the region has characters that cannot be in a request")]
+    #[error("the region contains characters that are not allowed in an HTTP header")]
     Region,
     /// The token of temporary credentials.
-    #[error("the session token has characters that cannot be in a request")]
+    #[error("the session token contains characters that are not allowed in an HTTP header")]
     SessionToken,
 }
 

@@ -43,11 +43,11 @@ pub(crate) struct Stamp {
 /// Why a body is not one of the run's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum BodyFault {
-    #[error("has no stamp of this run")]
+    #[error("was not sent by this run")]
     Stranger,
-    #[error("has a stamp of this run that is damaged")]
+    #[error("has a corrupted verification header")]
     Stamp,
-    #[error("is not what was sent with its stamp")]
+    #[error("has a body that differs from the one sent")]
     Rest,
 }
 

@@ -16,15 +16,15 @@ pub struct Config {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Check a configuration with the files that it names and the volume, and change nothing.
+    /// Validate a configuration, the files it refers to and the data directory, without changing anything.
     ///
-    /// Variables of the environment count, as for `hikyaku server`.
+    /// Environment variables apply as they do for `hikyaku server`.
     Check {
-        /// The TOML file; without, variables and defaults alone are checked.
+        /// The TOML configuration file. If omitted, only environment variables and defaults are validated.
         #[arg(env = "HIKYAKU_CONFIG")]
         file: Option<PathBuf>,
     },
-    /// Write a TOML file with all keys, what they mean and their defaults.
+    /// Print an example TOML file with every key, its description and its default.
     Example,
 }
 
@@ -42,7 +42,7 @@ impl Config {
                 loaded.check_servable()?;
                 check_files(&loaded.config)?;
                 check_volume(&loaded.config)?;
-                Ok(writeln!(stdout(), "a node can start with this")?)
+                Ok(writeln!(stdout(), "the configuration is valid")?)
             }
             Command::Example => Ok(stdout().write_all(example().as_bytes())?),
         }
@@ -51,7 +51,8 @@ impl Config {
 
 /// All keys as comments, so that the file has no effect until a line is used.
 fn example() -> String {
-    let mut text = "# The configuration of `hikyaku server`, with all defaults.\n".to_owned();
+    let mut text =
+        "# Configuration for `hikyaku server`. The values shown are the defaults.\n".to_owned();
     let mut section = "";
     for key in KEYS {
         let (of_key, name) = key.name.rsplit_once('.').unwrap_or(("", key.name));

@@ -22,11 +22,11 @@ pub struct Dev {
     #[arg(long, conflicts_with = "data_dir")]
     ephemeral: bool,
 
-    /// Create the queues of this TOML file at startup.
+    /// Create the queues defined in this TOML file at startup.
     #[arg(long, value_name = "FILE")]
     queues: Option<PathBuf>,
 
-    /// Account in queue URLs and ARNs, 12 digits.
+    /// The 12-digit account id in queue URLs and ARNs.
     #[arg(long, value_name = "ID", value_parser = TenantId::parse)]
     account_id: Option<TenantId>,
 
@@ -77,7 +77,10 @@ const COMMON_KEYS: [(&str, &str); 5] = [
         "admin.listen",
         "Admin port and console [default: 127.0.0.1:9326]",
     ),
-    ("data_dir", "Data [default: ~/.local/share/hikyaku/dev]"),
+    (
+        "data_dir",
+        "Data path [default: ~/.local/share/hikyaku/dev]",
+    ),
     ("region", "Region in ARNs [default: us-east-1]"),
     ("log.level", "off, error, warn, info, debug or trace"),
 ];
@@ -119,7 +122,7 @@ impl Dev {
         loaded.config.release = release();
         ensure!(
             self.account_id.is_none() || loaded.config.auth.accept_any_credentials,
-            "--account-id needs auth.accept_any_credentials: an access key has its own account"
+            "--account-id requires auth.accept_any_credentials: otherwise the access key determines the account"
         );
         loaded.config.auth.account = self.account_id;
         let hook = startup_hook(loaded.config.clone(), self.ephemeral, queues);
@@ -205,16 +208,12 @@ fn preset(data_dir: &Path, operators: SocketAddr) -> Preset {
 fn print_startup_hint(config: &Config, ephemeral: bool) -> std::io::Result<()> {
     let endpoint = config.public_url.as_ref().map(|it| it.0.clone());
     let endpoint = endpoint.unwrap_or_else(|| format!("{}://{}", config.scheme(), config.listen));
-    let note = if ephemeral {
-        " (removed at the end)"
-    } else {
-        ""
-    };
+    let note = if ephemeral { " (removed on exit)" } else { "" };
     let mut err = stderr().lock();
     let credentials = if config.auth.accept_any_credentials {
         &format!("account {}, any credentials", config.auth.default_tenant())
     } else {
-        "credentials of auth.keys"
+        "credentials from auth.keys"
     };
     writeln!(err, "hikyaku dev: SQS at {endpoint}, {credentials}")?;
     if let Some(operators) = config.admin.listen {

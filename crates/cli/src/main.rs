@@ -25,7 +25,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// A self-hosted queue service that speaks the Amazon SQS API.
+/// A self-hosted, replicated queue service with the Amazon SQS API.
 #[derive(Debug, Parser)]
 #[command(version, arg_required_else_help = true)]
 struct Cli {
@@ -35,56 +35,58 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a development server: one process, any credentials, no configuration.
+    /// Run a single-process development server that needs no configuration and accepts any credentials.
     Dev(dev::Dev),
-    /// Run a node.
+    /// Run a cluster node.
     Server(server::Server),
-    /// Check the configuration of a node, or write an example of one.
+    /// Validate a node's configuration, or print an example.
     Config(config::Config),
-    /// Find out why something does not work, and say what to do.
+    /// Diagnose connection, configuration and cluster problems.
+    ///
+    /// Each finding names the cause and a fix. Nothing is changed. Exits with 3 if a problem is found.
     Doctor(operator::doctor::Doctor),
-    /// List nodes, and take them out of service or back.
+    /// List, cordon, drain, decommission and stop nodes.
     Node(operator::node::Node),
-    /// Show where partitions and their leaders are.
+    /// Show partitions, their leaders and their replicas.
     Partition(operator::partition::Partition),
-    /// Show how the cluster is, and what is wanted of it.
+    /// Show cluster health, set the replication factor, finalize upgrades and recover from quorum loss.
     Cluster(operator::cluster::Cluster),
-    /// List queues with what is in them, create, change, purge and delete them, and move dead letters back.
+    /// List, create, configure, pause, purge, redrive and delete queues.
     Queue(operator::queue::Queue),
-    /// Show the queues that grow or shrink, and how fast.
+    /// Monitor the depth and message rates of active queues.
     Top(operator::top::Top),
-    /// Create and change queues as a file has them.
+    /// Create and update queues to match a TOML file.
     Apply(operator::apply::Apply),
-    /// Write the queues as a file that `apply` reads.
+    /// Print queue definitions as a TOML file for `apply`.
     Export(operator::apply::export::Export),
     /// Send a message.
     Send(operator::message::Send),
     /// Receive messages.
     Receive(operator::receive::Receive),
-    /// Look at the oldest messages of a queue, without receiving them.
+    /// Show the oldest messages in a queue without receiving them.
     Peek(operator::message::Peek),
-    /// Delete or move single messages of a queue.
+    /// Manage individual messages in a queue.
     Message(operator::chosen::Message),
-    /// Create tenants, suspend and delete them.
+    /// Manage tenants, the accounts that own queues and access keys.
     Tenant(operator::tenant::Tenant),
-    /// Create access keys for tenants, disable and delete them.
+    /// Manage the access keys of tenants.
     Key(operator::key::Key),
     /// Shut down one node gracefully; an alias of `node stop`.
     Drain(operator::stop::Drain),
-    /// Change the volume of a node that does not run.
+    /// Modify the data directory of a stopped node.
     Volume(volume::Volume),
     /// Commands that the Helm chart runs in its pods.
     #[command(hide = true)]
     Kubernetes(operator::kubernetes::Kubernetes),
-    /// Save connections under names, and choose one.
+    /// Manage contexts: named, saved connection settings.
     Context(operator::context::ContextCommand),
-    /// Show the version of this program and of the nodes.
+    /// Show the versions of this client and of the cluster's nodes.
     Version(operator::version::Version),
-    /// Write the script that completes commands in a shell.
+    /// Print a shell completion script.
     Completion(manual::Completion),
-    /// Write pages for `man`.
+    /// Generate man pages.
     Man(manual::Manual),
-    /// Load an SQS endpoint, measure it, and check what it hands out.
+    /// Benchmark an SQS endpoint and verify the messages it delivers.
     Bench(Box<hikyaku_bench::Options>),
 }
 

@@ -10,13 +10,13 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct Completion {
-    /// The shell: `source <(hikyaku completion bash)` has the commands at once.
+    /// The target shell. To enable completion in the current bash session, run `source <(hikyaku completion bash)`.
     shell: Shell,
 }
 
 #[derive(Debug, Args)]
 pub struct Manual {
-    /// The command that the page is about, such as `queue list`; without, the page is about all.
+    /// The command to document, such as `queue list`. Defaults to the top-level page.
     command: Vec<String>,
 
     /// Write the pages of all commands to this directory.
@@ -44,7 +44,8 @@ impl Manual {
         let mut page = &command;
         for name in &self.command {
             let below = page.find_subcommand(name);
-            page = below.with_context(|| format!("{} has no command {name}", page.get_name()))?;
+            page =
+                below.with_context(|| format!("{} has no subcommand {name}", page.get_name()))?;
         }
         let mut text = Vec::new();
         Man::new(page.clone()).render(&mut text)?;

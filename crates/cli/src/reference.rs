@@ -23,12 +23,12 @@ const CLUSTER: &str = "run=cluster";
 const EXAMPLES: &[(&str, &str, &str)] = &[
     (
         "dev",
-        "skip=\"it runs until it is stopped\"",
+        "skip=\"runs until it is stopped\"",
         "hikyaku dev --ephemeral --queues queues.toml",
     ),
     (
         "server",
-        "skip=\"it runs until it is stopped\"",
+        "skip=\"runs until it is stopped\"",
         "hikyaku server --config /etc/hikyaku.toml",
     ),
     (
@@ -44,7 +44,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     (
         "doctor",
         DEV,
-        "hikyaku doctor                                        # a node's port for operators\nhikyaku doctor --endpoint-url http://127.0.0.1:9324   # a client's endpoint and keys",
+        "hikyaku doctor                                        # check the admin port and the cluster\nhikyaku doctor --endpoint-url http://127.0.0.1:9324   # check an SQS endpoint and credentials",
     ),
     (
         "node list",
@@ -99,7 +99,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     (
         "queue pause",
         DEV,
-        "hikyaku queue pause orders            # with --group, one message group of a FIFO queue",
+        "hikyaku queue pause orders            # add --group to pause one FIFO message group",
     ),
     ("queue resume", DEV, "hikyaku queue resume orders"),
     ("queue purge", DEV, "hikyaku queue purge orders --yes"),
@@ -146,7 +146,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     (
         "key create",
         DEV,
-        "key=$(hikyaku key create 000000000000 --description web -o name)    # without it, the secret too",
+        "key=$(hikyaku key create 000000000000 --description web -o name)    # omit -o name to see the secret",
     ),
     ("key list", DEV, "hikyaku key list"),
     ("key disable", DEV, "hikyaku key disable \"$key\""),
@@ -207,7 +207,7 @@ fn table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
     if rows.is_empty() {
         return rows;
     }
-    format!("| argument | meaning |\n|---|---|\n{rows}\n")
+    format!("| argument | description |\n|---|---|\n{rows}\n")
 }
 
 /// A text with the full stop that help leaves out.
@@ -261,7 +261,7 @@ fn reference() -> String {
         .iter()
         .find(|(name, _)| name == "queue list")
         .unwrap();
-    let mut text = "## Flags of many commands\n\n".to_owned();
+    let mut text = "## Common flags\n\n".to_owned();
     text.push_str(&table(
         queue_list
             .get_arguments()
@@ -280,7 +280,7 @@ fn reference() -> String {
         let own = |arg: &&Arg| !is_under(arg, &SHARED) && !is_under(arg, &[KEYS]);
         text.push_str(&table(command.get_arguments().filter(own)));
         if command.get_arguments().any(|arg| is_under(arg, &[KEYS])) {
-            text.push_str("Each key of the [configuration](configuration.md) is a flag, too.\n\n");
+            text.push_str("Every [configuration key](configuration.md) is also a flag.\n\n");
         }
         text.push_str(&format!("```sh {mark}\n{example}\n```\n\n"));
     }

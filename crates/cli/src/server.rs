@@ -11,11 +11,11 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct Server {
-    /// A TOML file. The environment wins over it, and flags over both.
+    /// The TOML configuration file. Environment variables override it, and flags override both.
     #[arg(long, value_name = "FILE", env = "HIKYAKU_CONFIG")]
     config: Option<PathBuf>,
 
-    /// Show every value and where it is from, and end.
+    /// Print the effective configuration with the source of each value, then exit.
     #[arg(long)]
     print_config: bool,
 

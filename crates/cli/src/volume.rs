@@ -14,16 +14,16 @@ pub struct Volume {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Make a copied volume part of a new cluster, which never mixes with the one it was copied from.
+    /// Assign a copied volume to a new cluster, so that it cannot join the original one.
     ///
-    /// Do this with the copies of all nodes' volumes before the first one is started, with the same id.
-    /// The new nodes find each other at `cluster.peers`.
+    /// Run this on the copy of every node's volume, with the same cluster id, before starting any of the new nodes.
+    /// They discover each other through `cluster.peers`.
     NewCluster {
-        /// The copied volume.
+        /// The data directory of the copied volume.
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
 
-        /// The new cluster's id, 32 hexadecimal digits at random: `openssl rand -hex 16`.
+        /// The new cluster id, 32 hexadecimal digits. Generate one with `openssl rand -hex 16`.
         #[arg(long, value_name = "ID", value_parser = cluster_id)]
         cluster: u128,
     },
@@ -34,10 +34,10 @@ impl Volume {
         let Command::NewCluster { data_dir, cluster } = self.command;
         let volume = data_dir.display();
         let moved = move_to_new_cluster(&data_dir, cluster);
-        moved.with_context(|| format!("{volume} stays as it is"))?;
+        moved.with_context(|| format!("{volume} was not modified"))?;
         Ok(writeln!(
             stdout(),
-            "{volume} belongs to cluster {cluster:032x}"
+            "{volume} now belongs to cluster {cluster:032x}"
         )?)
     }
 }
@@ -45,7 +45,7 @@ impl Volume {
 fn cluster_id(text: &str) -> Result<u128, String> {
     let id = u128::from_str_radix(text, 16).ok();
     let id = id.filter(|id| *id != 0 && text.len() == 32);
-    id.ok_or_else(|| "32 hexadecimal digits are an id, not all of them zero".to_owned())
+    id.ok_or_else(|| "expected 32 hexadecimal digits, not all zero".to_owned())
 }
 
 #[cfg(test)]

@@ -172,7 +172,7 @@ impl Check {
                 if state.is_received() {
                     self.tally.add(
                         Fault::Foreign,
-                        format_args!("message {sequence} of stream {stream}, received, is refused"),
+                        format_args!("message {sequence} of stream {stream} was received although its send was rejected"),
                     );
                 }
             }
@@ -199,7 +199,7 @@ impl Check {
     pub(crate) fn stranger(&mut self, queue: u32, why: impl fmt::Display) {
         self.tally.add(
             Fault::Foreign,
-            format_args!("a message of queue {queue} {why}"),
+            format_args!("a message in queue {queue} {why}"),
         );
     }
 
@@ -224,7 +224,7 @@ impl Check {
             Place::Unborn => {
                 self.stranger(
                     queue,
-                    format_args!("was never sent: {sequence} of {stream}"),
+                    format_args!("was never sent: message {sequence} of stream {stream}"),
                 );
                 return false;
             }
@@ -237,7 +237,10 @@ impl Check {
                 return false;
             }
             Place::Kept(state) if state.outcome() == Some(SendOutcome::Refused) => {
-                self.stranger(queue, format_args!("is refused: {sequence} of {stream}"));
+                self.stranger(
+                    queue,
+                    format_args!("was rejected when sent: message {sequence} of stream {stream}"),
+                );
                 return false;
             }
             Place::Kept(state) => state,
@@ -257,7 +260,10 @@ impl Check {
             let after = stream.received_end - 1;
             self.tally.add(
                 Fault::Misordered,
-                format_args!("{sequence} of stream {} came after {after}", key.0),
+                format_args!(
+                    "message {sequence} of stream {} was received after message {after}",
+                    key.0
+                ),
             );
         }
         stream.received_end = stream.received_end.max(sequence + 1);
@@ -282,7 +288,7 @@ impl Check {
             let (stream, sequence) = key;
             self.tally.add(
                 Fault::Returned,
-                format_args!("{sequence} of stream {stream} was deleted or refused before"),
+                format_args!("message {sequence} of stream {stream} was received after it had been deleted or rejected"),
             );
         }
     }
@@ -301,7 +307,9 @@ impl Check {
             let after = (now - before.min(begun)) / 1_000_000;
             self.tally.add(
                 Fault::TooSoon,
-                format_args!("{sequence} of stream {stream} came again within {after} ms"),
+                format_args!(
+                    "message {sequence} of stream {stream} was redelivered within {after} ms"
+                ),
             );
         }
     }
@@ -345,7 +353,9 @@ impl Check {
             for sequence in stream.missing() {
                 self.tally.add(
                     Fault::Lost,
-                    format_args!("{sequence} of stream {number} was acknowledged"),
+                    format_args!(
+                        "message {sequence} of stream {number} was acknowledged but never received"
+                    ),
                 );
             }
         }

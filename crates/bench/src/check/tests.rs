@@ -94,7 +94,10 @@ fn what_was_acknowledged_and_never_came_is_lost() {
     assert_eq!(scenario.check.outstanding(), 1);
     let tally = scenario.check.close();
     assert_eq!(tally.count(Fault::Lost), 1);
-    assert_eq!(tally.described, ["lost: 1 of stream 0 was acknowledged"]);
+    assert_eq!(
+        tally.described,
+        ["lost: message 1 of stream 0 was acknowledged but never received"]
+    );
 }
 
 #[test]

@@ -27,44 +27,56 @@ fn refusal(flags: &str) -> String {
 #[test]
 fn refuses_each_flag_out_of_its_range_by_name() {
     for (flags, words) in [
-        ("--batch 11", "--batch is from 1 to 10, unlike 11"),
-        ("--batch 0", "--batch is from 1 to 10, unlike 0"),
-        ("--queues 0", "--queues is from 1 to 10000, unlike 0"),
+        ("--batch 11", "--batch must be between 1 and 10, got 11"),
+        ("--batch 0", "--batch must be between 1 and 10, got 0"),
+        ("--queues 0", "--queues must be between 1 and 10000, got 0"),
         (
             "--fifo --groups 0",
-            "--groups is from 1 to 1048576, unlike 0",
+            "--groups must be between 1 and 1048576, got 0",
         ),
-        ("--producers 0", "--producers is from 1 to 10000, unlike 0"),
-        ("--consumers 0", "--consumers is from 1 to 10000, unlike 0"),
-        ("--seconds 0", "--seconds is from 1 to 86400, unlike 0"),
-        ("--timeout 1", "--timeout is from 2 to 86400, unlike 1"),
+        (
+            "--producers 0",
+            "--producers must be between 1 and 10000, got 0",
+        ),
+        (
+            "--consumers 0",
+            "--consumers must be between 1 and 10000, got 0",
+        ),
+        (
+            "--seconds 0",
+            "--seconds must be between 1 and 86400, got 0",
+        ),
+        (
+            "--timeout 1",
+            "--timeout must be between 2 and 86400, got 1",
+        ),
         (
             "--visibility-timeout 0",
-            "--visibility-timeout is from 1 to 43200, unlike 0",
+            "--visibility-timeout must be between 1 and 43200, got 0",
         ),
         (
             "--rate 0",
-            "--rate is a number of messages a second above 0, unlike 0",
+            "--rate must be a positive number of messages per second, got 0",
         ),
         (
             "--rate=-1",
-            "--rate is a number of messages a second above 0, unlike -1",
+            "--rate must be a positive number of messages per second, got -1",
         ),
         (
             "--rate NaN",
-            "--rate is a number of messages a second above 0, unlike NaN",
+            "--rate must be a positive number of messages per second, got NaN",
         ),
         (
             "--body-bytes 20",
-            "--body-bytes 20: a body has a stamp of 54 bytes to be checked by",
+            "--body-bytes 20 is too small: each body starts with a 54-byte verification header",
         ),
         (
             "--body-bytes 104858",
-            "--batch 10 × --body-bytes 104858 is over the 1048576 bytes of a call",
+            "--batch 10 × --body-bytes 104858 exceeds the limit of 1048576 bytes per request",
         ),
         (
             "--region a/b",
-            "--region has characters that cannot be in a request",
+            "--region contains characters that are not allowed in an HTTP header",
         ),
     ] {
         assert_eq!(refusal(flags), words);
@@ -77,22 +89,25 @@ fn refuses_flags_that_do_not_go_together() {
         ("--groups 5", "add --fifo"),
         ("--high-throughput", "add --fifo"),
         ("--phase receives", "add --preload"),
-        ("--phase receives --preload 1 --rate 5", "sends nothing"),
+        ("--phase receives --preload 1 --rate 5", "sends no messages"),
         ("--keep-depth", "add --preload"),
         (
             "--keep-depth --preload 1 --phase sends",
-            "is of --phase lives",
+            "requires --phase lifecycle",
         ),
-        ("--keep-depth --preload 1 --rate 1", "not at a --rate"),
+        (
+            "--keep-depth --preload 1 --rate 1",
+            "cannot be used with --rate",
+        ),
         (
             "--fifo --groups 7",
-            "--groups 7 is fewer than the 8 producers of a queue",
+            "--groups 7 is less than the 8 producers per queue",
         ),
         (
             "--fifo --queues 2 --groups 600000",
             "1200000 message groups",
         ),
-        ("--endpoint localhost:9324", "is not http://HOST:PORT"),
+        ("--endpoint localhost:9324", "expected http://HOST:PORT"),
     ] {
         let refusal = refusal(flags);
         assert!(refusal.contains(words), "{flags}: {refusal}");

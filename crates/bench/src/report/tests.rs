@@ -100,9 +100,9 @@ fn faults_are_told_by_their_names() {
     let mut report = report("");
     report.outcome.tally.faults[Fault::Lost as usize] = 2;
     report.outcome.tally.faults[Fault::TooSoon as usize] = 1;
-    let words = "the queues were wrong: 2 lost, 1 received_too_soon";
+    let words = "verification failed: 2 lost, 1 received_too_soon";
     assert_eq!(report.wrong().as_deref(), Some(words));
-    assert!(report.text().ends_with(&format!("WRONG: {words}\n")));
+    assert!(report.text().ends_with(&format!("FAILED: {words}\n")));
     let json = json_of(&report);
     assert_eq!(
         (&json["ok"], &json["wrong"]),
@@ -126,6 +126,6 @@ fn what_an_interrupted_drain_left_is_not_right() {
 fn a_run_that_measured_nothing_is_not_right() {
     let mut report = report("");
     report.outcome.measured = Meter::new().result();
-    let words = "no send was acknowledged in the measured time";
+    let words = "no send was acknowledged during the measurement";
     assert_eq!(report.wrong().as_deref(), Some(words));
 }

@@ -118,10 +118,10 @@ impl AdminEndpoint {
         let address = &self.address;
         match protocol(address).await {
             Protocol::Http => {
-                anyhow!("{address} is the port of clients (listen); give that of admin.listen")
+                anyhow!("{address} is the SQS port (listen); use the admin port (admin.listen)")
             }
             Protocol::Tls if !self.uses_tls => {
-                anyhow!("{address} speaks TLS; give the file of its authority with --ca-file")
+                anyhow!("{address} requires TLS; pass its CA certificate with --ca-file")
             }
             Protocol::Tls | Protocol::Other => anyhow!(
                 "cannot reach {address}: {}",
@@ -181,17 +181,22 @@ fn system_tls() -> ClientTlsConfig {
 }
 
 fn token(path: &Path) -> anyhow::Result<MetadataValue<Ascii>> {
-    let read = || format!("cannot read the operator's token from {}", path.display());
+    let read = || format!("cannot read the admin token from {}", path.display());
     let text = read_text(path).with_context(read)?;
     let head = Zeroizing::new(format!("Bearer {}", text.trim()));
     let value = MetadataValue::try_from(head.as_str());
-    let mut value = value.map_err(|_| anyhow!("{} holds more than a token", path.display()))?;
+    let mut value = value.map_err(|_| {
+        anyhow!(
+            "{} must contain only the token, on one line",
+            path.display()
+        )
+    })?;
     value.set_sensitive(true);
     Ok(value)
 }
 
 fn tls(path: &Path) -> anyhow::Result<ClientTlsConfig> {
-    let read = || format!("cannot read authorities from {}", path.display());
+    let read = || format!("cannot read CA certificates from {}", path.display());
     let authorities = read_pem(path).with_context(read)?;
     Ok(ClientTlsConfig::new().ca_certificate(Certificate::from_pem(&*authorities)))
 }

@@ -24,11 +24,13 @@ pub struct Cluster {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Tell how the cluster is; exit code 3 when something is not well.
+    /// Show cluster health. Exits with 3 if the cluster is unhealthy.
     Status,
-    /// Set how many replicas each group is to have; they are moved there one by one.
+    /// Set the replication factor of all partitions and the metadata.
+    ///
+    /// Replicas are added or removed one at a time, in the background.
     Replication {
-        /// 1 to 7; more than there are nodes waits for more nodes.
+        /// The replication factor, 1 to 7. If it exceeds the number of nodes, replicas are added as nodes join.
         replicas: u32,
     },
     /// Finalize an upgrade: enable the new release's formats. This cannot be undone.
@@ -37,26 +39,29 @@ enum Command {
     /// otherwise the command lists those that are not, changes nothing and exits with 3. Routers may be older. It asks
     /// for confirmation only on a terminal, and is safe to repeat.
     Finalize(Finalize),
-    /// Found a cluster of one waiting node alone, when the others will never all be there.
+    /// Force a waiting node to bootstrap a single-node cluster without its peers.
     ///
-    /// Nodes found their cluster by themselves when all of `cluster.peers` are there; this is for when one
-    /// of them promised itself to another and that one's volume is lost. Two clusters come out of it where
-    /// another node is founded by hand too, or where the others found one after all: make sure that no node
-    /// of `cluster.peers` belongs to a cluster, and do it on one node. The others join that one; who
-    /// promised itself to a lost node has to be given an empty volume.
+    /// A cluster normally bootstraps automatically once every node in `cluster.peers` is reachable. Use this command if
+    /// that can never finish, for example because the node chosen to bootstrap the cluster lost its volume. The other
+    /// nodes then join the new cluster; any that had already committed to the lost node need an empty volume first.
+    ///
+    /// Run it on one node only, and make sure that no peer belongs to a cluster or is about to bootstrap one. Otherwise
+    /// you get two separate clusters.
     #[command(visible_alias = "found")]
     Bootstrap {
         /// Confirm that no node in `cluster.peers` already belongs to a cluster.
         #[arg(long)]
         force: bool,
     },
-    /// Go on when nodes are lost for good and too few replicas of a partition or of the metadata are left.
+    /// Recover from permanent quorum loss. This can lose data.
     ///
-    /// Without a majority of its replicas a group stands still, because a node that is gone for good cannot be told
-    /// from one that is cut off. Say which nodes are lost; all others have to run. Each such group goes on from
-    /// the most complete replica that is left. Messages that only lost nodes had are gone, and deleted ones may come
-    /// again. The lost nodes must never be started again with their volumes: they might serve the old state to
-    /// clients that reach them. Repeat the command if it was interrupted.
+    /// A Raft group (a partition or the metadata) is unavailable without a majority of its replicas, because it cannot
+    /// distinguish a lost node from a network partition. Name the lost nodes with --lost; all other nodes must be
+    /// running. Each affected group resumes from its most complete surviving replica.
+    ///
+    /// Messages stored only on the lost nodes are lost, and deleted messages may be delivered again. Never restart a
+    /// lost node with its old volume: it could serve stale data to clients. If the command is interrupted, run it
+    /// again.
     Recover(Recover),
 }
 
@@ -79,9 +84,11 @@ async fn status(args: &ConnectionArgs) -> anyhow::Result<()> {
     args.output.print(&page(&survey, &problems), json)?;
     match problems.len() {
         0 => Ok(()),
-        1 => Err(Error::new(Unhealthy("one thing is not well".to_owned()))),
+        1 => Err(Error::new(Unhealthy(
+            "the cluster is unhealthy: 1 problem".to_owned(),
+        ))),
         several => Err(Error::new(Unhealthy(format!(
-            "{several} things are not well"
+            "the cluster is unhealthy: {several} problems"
         )))),
     }
 }
@@ -89,13 +96,16 @@ async fn status(args: &ConnectionArgs) -> anyhow::Result<()> {
 async fn bootstrap(args: &ConnectionArgs, force: bool) -> anyhow::Result<()> {
     ensure!(
         force,
-        "a second cluster comes out of this if any node of cluster.peers belongs to one, or is founded by \
-         hand too; `--force` says that none does"
+        "this creates a second cluster if any node in cluster.peers already belongs to one or is also bootstrapped \
+         manually; pass --force to confirm that none is"
     );
     let cluster = Connection::open_first(args).await?.found().await?;
-    note("the other nodes join it when their volumes are new; those that wait for another do not");
-    let founded = format!("founded cluster {cluster}, of this node alone");
-    let page = Table::value("FOUNDED", &founded);
+    note(
+        "nodes with empty volumes will join this cluster; nodes that already committed to another bootstrap node \
+        will not",
+    );
+    let summary = format!("bootstrapped cluster {cluster} with this node as its only member");
+    let page = Table::value("FOUNDED", &summary);
     args.output.print(&page, || json!({ "cluster": cluster }))
 }
 
@@ -104,7 +114,7 @@ async fn replication(args: &ConnectionArgs, replicas: u32) -> anyhow::Result<()>
         .await?
         .set_replication(replicas)
         .await?;
-    let wanted = format!("each group is to have {replicas} replicas");
+    let wanted = format!("replication factor set to {replicas}");
     let page = Table::value("REPLICATION", &wanted);
     args.output
         .print(&page, || json!({ "replication": replicas }))
@@ -127,7 +137,7 @@ fn page(survey: &wire::Survey, problems: &[String]) -> Table {
         .collect();
     let silent = members.iter().filter(|it| !it.answers).count();
     if silent > 0 {
-        states.push(format!("{silent} silent"));
+        states.push(format!("{silent} unreachable"));
     }
     let led = survey
         .groups
@@ -137,7 +147,7 @@ fn page(survey: &wire::Survey, problems: &[String]) -> Table {
     let mut page = Table::page();
     let mut line = |name: &str, text: &str| page.row([name, text]);
     line("cluster", &names::cluster_id(&survey.cluster_id));
-    line("answered by", &names::id(survey.answered_by));
+    line("reported by", &names::id(survey.answered_by));
     line(
         "nodes",
         &format!("{}: {}", members.len(), states.join(", ")),
@@ -149,26 +159,26 @@ fn page(survey: &wire::Survey, problems: &[String]) -> Table {
     let moving = moving(survey);
     line(
         "groups",
-        &format!("{groups}: {led} led, {moving} with a move under way"),
+        &format!("{groups}: {led} with a leader, {moving} moving replicas"),
     );
     line("replication", &survey.replication.to_string());
     if let Some(format) = survey.format {
         line("format", &describe_level(format));
     }
     line(
-        "may fail",
+        "tolerates",
         match may_fail(survey) {
-            0 => "no node, without messages being refused".to_owned(),
-            1 => "one more node, any of them".to_owned(),
-            several => format!("{several} more nodes, any of them"),
+            0 => "no further node failure".to_owned(),
+            1 => "the failure of any 1 node".to_owned(),
+            several => format!("the failure of any {several} nodes"),
         }
         .as_str(),
     );
     if problems.is_empty() {
-        line("health", "all is well");
+        line("health", "healthy");
     }
     for problem in problems {
-        line("not well", problem);
+        line("problem", problem);
     }
     page
 }
@@ -180,7 +190,7 @@ fn about(node: &wire::Node) -> String {
     let role = if node.answers {
         format!("{replicas} replicas, leads {leads}")
     } else {
-        format!("silent, {replicas} replicas")
+        format!("unreachable, {replicas} replicas")
     };
     about.push_str(&role);
     let lag: u64 = node.lags.iter().map(|lag| lag.entries).sum();
@@ -215,12 +225,12 @@ mod tests {
         survey.groups[0].leader = None;
         let page = page(&survey, &problems(&survey)).text(true, Style::new());
         for line in [
-            "nodes        3: 2 active, 1 silent",
+            "nodes        3: 2 active, 1 unreachable",
             "node         0000000000000001 at node-1:1: 2 replicas, leads 0, 5.0 GiB of disk free",
             "node         0000000000000002 at node-2:1: 2 replicas, leads 0, 12 entries behind",
-            "node         0000000000000003 at node-3:1: silent, 2 replicas",
-            "groups       2: 1 led, 0 with a move under way",
-            "may fail     no node, without messages being refused",
+            "node         0000000000000003 at node-3:1: unreachable, 2 replicas",
+            "groups       2: 1 with a leader, 0 moving replicas",
+            "tolerates    no further node failure",
         ] {
             assert!(page.lines().any(|it| it == line), "no {line:?} in\n{page}");
         }

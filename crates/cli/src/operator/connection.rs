@@ -19,7 +19,7 @@ use tonic::{Code, Response, Status};
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The error for an answer without the expected value.
-const INCOMPLETE_ANSWER: &str = "the node did not say what came of it";
+const INCOMPLETE_ANSWER: &str = "the node returned an incomplete response";
 
 /// A connection to a node.
 pub struct Connection {
@@ -81,7 +81,7 @@ impl Connection {
         let opened = Self::open_any(&chosen, &addresses[..1], Duration::ZERO).await;
         match addresses.len() {
             1 => opened,
-            _ => opened.context("only the first of several addresses is used for this"),
+            _ => opened.context("this command uses only the first admin address"),
         }
     }
 
@@ -96,9 +96,7 @@ impl Connection {
             match Failover::connect(endpoints.clone()).await {
                 Ok(nodes) => return Ok(Self { nodes }),
                 Err(_) if began.elapsed() < limit => sleep(RETRY_INTERVAL).await,
-                Err(error) => bail!(
-                    "{error}; --admin names the operator's port of a node, which its admin.listen opens"
-                ),
+                Err(error) => bail!("{error}; set --admin to a node's admin port (admin.listen)"),
             }
         }
     }
@@ -137,9 +135,9 @@ impl Connection {
         let message = status.message();
         Err(match status.code() {
             Code::Unauthenticated if endpoint.has_token() => {
-                anyhow!("the node at {address} refused the token")
+                anyhow!("the node at {address} rejected the admin token")
             }
-            Code::Unauthenticated => anyhow!("{message}; give its file with --token-file"),
+            Code::Unauthenticated => anyhow!("{message}; pass the token with --token-file"),
             Code::NotFound | Code::FailedPrecondition | Code::InvalidArgument => {
                 anyhow!("{message}")
             }
@@ -148,11 +146,13 @@ impl Connection {
                 match self.nodes.call(Once, survey, |_| None).await {
                     Err(Failure::Status(status)) if status.code() == Code::Unimplemented => {
                         anyhow!(
-                            "{address} is the port for other nodes (cluster.peer_listen); give that of admin.listen"
+                            "{address} is the peer port (cluster.peer_listen); use the admin port (admin.listen)"
                         )
                     }
                     Ok(_) | Err(_) => {
-                        anyhow!("the node is of a version that does not know this command")
+                        anyhow!(
+                            "the node's version does not support this command; upgrade the node"
+                        )
                     }
                 }
             }
@@ -340,7 +340,7 @@ fn addresses(chosen: &Chosen) -> anyhow::Result<Vec<String>> {
     }
     ensure!(
         chosen.endpoint_url.is_none(),
-        "this needs the operator's port of a node, and the context has an SQS endpoint: give --admin"
+        "this command requires the admin port, but the context has only an SQS endpoint: pass --admin"
     );
     Ok(vec![DEFAULT_ADDRESS.to_owned()])
 }

@@ -64,7 +64,7 @@ impl EndpointQueues {
         }
         ensure!(
             SqsClient::knows(action),
-            "SQS has no request {action}: this needs the operator's port of a node, --admin"
+            "{action} is not part of the SQS API: use --admin to connect to a node's admin port"
         );
         let mut input = input.clone();
         if let Some(name) = input["QueueUrl"].as_str() {
@@ -163,7 +163,7 @@ impl EndpointQueues {
                     connection_fault(&error, "--ca-file")
                 )
             }
-            error => anyhow!("{url} does not answer as SQS does: {error}"),
+            error => anyhow!("{url} did not return a valid SQS response: {error}"),
         }
     }
 }
@@ -182,7 +182,7 @@ fn transient(error: &CallError) -> Option<Transient> {
 
 /// What to say of a URL that answers something else.
 pub fn no_endpoint(url: &str) -> String {
-    format!("{url} does not answer as SQS does: give the port of clients (listen) of a node")
+    format!("{url} is not an SQS endpoint: use a node's SQS port (listen)")
 }
 
 /// Whether an action was refused because there is no such queue.

@@ -19,32 +19,32 @@ pub struct Key {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Create an access key and show its secret, which is never shown again.
+    /// Create an access key and print its secret. The secret cannot be retrieved later.
     Create {
         /// The tenant's id or name.
         tenant: String,
 
-        /// What it is for.
-        #[arg(long, default_value = "")]
+        /// A description of the key's purpose.
+        #[arg(long, default_value = "", hide_default_value = true)]
         description: String,
     },
     /// List access keys, without their secrets.
     List {
-        /// Of this tenant alone, by its id or name.
+        /// List only the keys of the tenant with this id or name.
         #[arg(long)]
         tenant: Option<String>,
     },
-    /// Refuse what is signed with a key, until it is enabled.
+    /// Disable an access key. Requests signed with it are rejected until it is enabled again.
     Disable(One),
-    /// Accept again what is signed with a key.
+    /// Enable a disabled access key.
     Enable(One),
-    /// Delete a key for ever.
+    /// Delete an access key permanently.
     Delete(One),
 }
 
 #[derive(Debug, Args)]
 struct One {
-    /// Its id.
+    /// The access key id.
     key: String,
 }
 
@@ -71,7 +71,7 @@ async fn create(args: &ConnectionArgs, tenant: String, description: String) -> a
     };
     let mut connection = Connection::open(args).await?;
     let (key, secret) = connection.create_access_key(request).await?;
-    note("the secret is shown now and never again");
+    note("save the secret now: it cannot be retrieved later");
     let mut json = json_of(&key);
     json["secret"] = Value::from(&*secret);
     let mut table = Table::new(&["TENANT", "ACCESS KEY", "SECRET"]).named_by("ACCESS KEY");

@@ -18,18 +18,18 @@ pub struct Send {
     /// The name of the queue.
     queue: String,
 
-    /// The body; without, standard input is one.
+    /// The message body. If omitted, it is read from standard input.
     body: Option<String>,
 
-    /// Its message group; needed on FIFO queues.
+    /// The message group id. Required for FIFO queues.
     #[arg(long, value_name = "ID")]
     group: Option<String>,
 
-    /// Its deduplication id, on FIFO queues.
+    /// The deduplication id, for FIFO queues.
     #[arg(long, visible_alias = "deduplication", value_name = "ID")]
     deduplication_id: Option<String>,
 
-    /// How long it cannot be received yet, in seconds.
+    /// Delay delivery by this many seconds. Defaults to the queue's `DelaySeconds`.
     #[arg(long, value_name = "SECONDS")]
     delay: Option<u32>,
 
@@ -46,11 +46,11 @@ pub struct Peek {
     /// The name of the queue.
     queue: String,
 
-    /// Show at most so many.
+    /// The maximum number of messages to show.
     #[arg(long, default_value_t = 10)]
     max: usize,
 
-    /// Those with this id.
+    /// Show only the message with this id; repeatable.
     #[arg(long, value_name = "ID")]
     id: Vec<String>,
 
@@ -68,7 +68,7 @@ impl Send {
             None => {
                 let mut body = String::new();
                 let read = std::io::stdin().read_to_string(&mut body);
-                read.context("standard input is no text")?;
+                read.context("cannot read the message body from standard input as UTF-8")?;
                 body
             }
         };
@@ -88,7 +88,7 @@ impl Send {
         }
         for (name, value) in self.attribute {
             let entry = &mut input["MessageAttributes"][&name];
-            ensure!(entry.is_null(), "attribute {name:?} is given twice");
+            ensure!(entry.is_null(), "attribute {name:?} is specified twice");
             *entry = value;
         }
         let args = &self.args;

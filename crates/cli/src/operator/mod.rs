@@ -68,8 +68,8 @@ const CONNECTION: &str = "Connection";
 /// The flags that all of these commands have.
 #[derive(Debug, Args)]
 pub struct ConnectionArgs {
-    /// The admin port of any node: HOST:PORT or a URL. With several, comma-separated, commands fail over to
-    /// the next; `drain` and `cluster found` use only the first. Defaults to the context's, or 127.0.0.1:9326.
+    /// The admin port of any node, as HOST:PORT or a URL. List several, separated by commas, for failover; `node stop`
+    /// and `cluster bootstrap` use only the first. Defaults to the context's address, or 127.0.0.1:9326.
     #[arg(
         long,
         global = true,
@@ -80,7 +80,7 @@ pub struct ConnectionArgs {
     )]
     admin: Vec<String>,
 
-    /// The file of the operator's token.
+    /// The file that contains the admin token.
     #[arg(
         long,
         global = true,
@@ -91,7 +91,7 @@ pub struct ConnectionArgs {
     )]
     token_file: Option<PathBuf>,
 
-    /// Speak TLS, and trust certificates of the authorities in this file (PEM).
+    /// Connect with TLS and trust the CA certificates in this PEM file.
     #[arg(
         long,
         global = true,
@@ -102,7 +102,7 @@ pub struct ConnectionArgs {
     )]
     ca_file: Option<PathBuf>,
 
-    /// The saved connection to use; `hikyaku context` saves some.
+    /// The saved connection to use instead of the current one; see `hikyaku context`.
     #[arg(long, global = true, help_heading = CONNECTION, value_name = "NAME", env = CONTEXT)]
     context: Option<String>,
 
@@ -148,13 +148,12 @@ pub struct TenantArgs {
     #[command(flatten)]
     connection: ConnectionArgs,
 
-    /// The tenant whose queues are meant, by its id or its name. Without, that of the context, or
-    /// 000000000000.
+    /// The id or name of the tenant that owns the queues. Defaults to the context's tenant, or 000000000000.
     #[arg(long, global = true, help_heading = CONNECTION)]
     tenant: Option<String>,
 
-    /// Use this SQS endpoint instead of the operator's port, http[s]://HOST[:PORT], with the keys of
-    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or of the profile `AWS_PROFILE`.
+    /// Connect to this SQS endpoint, http[s]://HOST[:PORT], instead of the admin port. Credentials come from
+    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or from the profile named by `AWS_PROFILE`.
     #[arg(long, global = true, help_heading = CONNECTION, value_name = "URL")]
     endpoint_url: Option<String>,
 }

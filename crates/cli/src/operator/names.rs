@@ -22,13 +22,13 @@ pub fn find<'a>(nodes: &'a [wire::Node], meant: &str) -> anyhow::Result<&'a wire
     }
     ensure!(
         !found.is_empty(),
-        "no node of the cluster is {meant:?}; `hikyaku node list --all` shows them"
+        "node {meant:?} not found; list nodes with `hikyaku node list --all`"
     );
     match *found {
         [node] => Ok(node),
         _ => {
             let ids: Vec<String> = found.iter().map(|node| id(node.node)).collect();
-            bail!("{meant:?} may be any of {}", ids.join(", "))
+            bail!("{meant:?} is ambiguous: it matches {}", ids.join(", "))
         }
     }
 }
@@ -62,7 +62,11 @@ mod tests {
         ] {
             assert_eq!(find(&nodes, meant).expect(meant).node, nodes[index].node);
         }
-        for (meant, said) in [("a", "may be any of a1"), ("", "no node"), ("c", "no node")] {
+        for (meant, said) in [
+            ("a", "it matches a1"),
+            ("", "not found"),
+            ("c", "not found"),
+        ] {
             let error = find(&nodes, meant).expect_err(meant).to_string();
             assert!(error.contains(said), "{error}");
         }

@@ -27,19 +27,19 @@ pub struct Node {
 enum Command {
     /// List the nodes of the cluster.
     List {
-        /// Decommissioned ones too.
+        /// Include decommissioned nodes.
         #[arg(long)]
         all: bool,
     },
-    /// Show a node with its disk, its version and its replicas.
+    /// Show a node's state, version, free disk space and replicas.
     Show(One),
-    /// Give a node no more replicas, and nothing to lead that another can lead.
+    /// Stop placing new replicas on a node, and move its leaderships to other nodes where possible.
     Cordon(One),
-    /// Let a node keep its replicas and take more: undoes cordon, drain, and decommission on its way.
+    /// Return a node to service. Reverts a cordon, a drain or an unfinished decommission.
     Uncordon(One),
-    /// Move the replicas of a node to others; it stays a member, and empty.
+    /// Move all replicas off a node. It keeps running and remains a cluster member.
     Drain(Emptied),
-    /// Move the replicas of a node to others, then refuse it for ever.
+    /// Move all replicas off a node, then remove it from the cluster permanently.
     Decommission(Emptied),
     /// Shut down the node at the first --admin address gracefully.
     ///
@@ -50,20 +50,20 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct One {
-    /// Its id, the beginning of it, or its address.
+    /// The node's id, a unique prefix of its id, or its address.
     node: String,
 }
 
 #[derive(Debug, Args)]
 struct Emptied {
-    /// Its id, the beginning of it, or its address.
+    /// The node's id, a unique prefix of its id, or its address.
     node: String,
 
-    /// Wait until it is done, and tell how far it is. Without, the cluster does it just the same.
+    /// Wait for completion and show progress. Without this flag, the operation runs in the background.
     #[arg(long)]
     wait: bool,
 
-    /// How long to wait, in seconds; exit code 3 when it is not done by then.
+    /// Time limit for --wait, in seconds. If it expires, the command exits with 3 and the operation continues.
     #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
     timeout: u64,
 }
@@ -92,7 +92,7 @@ impl Node {
 async fn list(args: &ConnectionArgs, all: bool) -> anyhow::Result<()> {
     let mut survey = Connection::open(args).await?.survey().await?;
     if !survey.current {
-        note("no leader of the metadata answered: this is what the node heard last");
+        note("warning: the metadata leader did not respond, so this list may be out of date");
     }
     let shown = |node: &wire::Node| all || node.state() != NodeState::Decommissioned;
     survey.nodes.retain(shown);
@@ -134,7 +134,7 @@ fn page(survey: &wire::Survey, node: &wire::Node) -> Table {
     line("node", &names::id(node.node));
     line("address", &node.address);
     line("state", names::state(node.state()));
-    line("answers", if node.answers { "yes" } else { "no" });
+    line("reachable", if node.answers { "yes" } else { "no" });
     for (name, text) in [
         ("version", &node.release),
         ("zone", &node.zone),
@@ -146,7 +146,7 @@ fn page(survey: &wire::Survey, node: &wire::Node) -> Table {
     }
     if let Some(space) = node.space {
         let refuses = if space.refuses_sends {
-            ", too little for new messages"
+            ", too low to accept new messages"
         } else {
             ""
         };
@@ -156,7 +156,7 @@ fn page(survey: &wire::Survey, node: &wire::Node) -> Table {
     for (group, role) in replicas(survey, node.node) {
         let mut about = format!("{}, {}", names::group(group), names::role(role));
         if group.leader == Some(node.node) {
-            about.push_str(", leads");
+            about.push_str(", leader");
         }
         let lag = node
             .lags
@@ -223,12 +223,15 @@ async fn empty(args: &ConnectionArgs, emptied: Emptied, wanted: NodeState) -> an
         let waited = timeout(limit, wait(args, connection, node.clone(), wanted)).await;
         node = waited.unwrap_or_else(|_| {
             let id = names::id(node.node);
-            let unfinished = format!("node {id} is not empty yet; the same command waits on");
+            let unfinished = format!(
+                "timed out waiting for node {id}; its replicas are still moving, repeat the command to keep waiting"
+            );
             Err(Error::new(Unhealthy(unfinished)))
         })?;
     } else if !is_done(&node, wanted) {
         note(
-            "its replicas are being moved; `--wait` tells when that is done, `hikyaku node uncordon` stops it",
+            "replicas are moving in the background; use `--wait` to follow progress, or `hikyaku node uncordon` to \
+             cancel",
         );
     }
     show_one(args, &node)
@@ -266,7 +269,7 @@ async fn wait(
                 );
                 if taken_back {
                     let state = names::state(now.state());
-                    let text = format!("node {id} is {state} by now: somebody took it back");
+                    let text = format!("the operation was cancelled: node {id} is now {state}");
                     return Err(Error::new(Unhealthy(text)));
                 }
                 progress.show(&format!("node {id}: {} replicas left", now.replicas));
@@ -274,7 +277,9 @@ async fn wait(
             Err(error) => {
                 connection = None;
                 if answered.elapsed() > SILENCE_LIMIT {
-                    return Err(error.context("lost sight of the cluster; the cluster goes on"));
+                    return Err(error.context(
+                        "lost the connection to the cluster; the operation continues in the background",
+                    ));
                 }
             }
         }
@@ -293,7 +298,7 @@ async fn poll(
     };
     let survey = connection.survey().await?;
     let found = survey.nodes.into_iter().find(|it| it.node == node);
-    found.context("the node is not known there")
+    found.context("the node is missing from the cluster status")
 }
 
 fn show_one(args: &ConnectionArgs, node: &wire::Node) -> anyhow::Result<()> {
@@ -303,8 +308,15 @@ fn show_one(args: &ConnectionArgs, node: &wire::Node) -> anyhow::Result<()> {
 
 fn table(nodes: &[wire::Node]) -> Table {
     let mut table = Table::new(&[
-        "NODE", "STATE", "ANSWERS", "REPLICAS", "LEADS", "ADDRESS", "ZONE",
-    ]);
+        "NODE",
+        "STATE",
+        "REACHABLE",
+        "REPLICAS",
+        "LEADS",
+        "ADDRESS",
+        "ZONE",
+    ])
+    .csv_name("REACHABLE", "answers");
     for node in nodes {
         table.row([
             names::id(node.node),

@@ -12,15 +12,15 @@ use std::io::{BufRead, ErrorKind, IsTerminal, Write, stderr, stdin, stdout};
 /// The flags of all commands that list or show something.
 #[derive(Clone, Debug, Args)]
 pub struct OutputArgs {
-    /// How the answer is shown.
+    /// The output format.
     #[arg(short = 'o', long = "output", global = true, help_heading = HEADING, value_enum, default_value_t = Format::Table)]
     format: Format,
 
-    /// The columns that are shown, in this order; `in_flight` is the column IN FLIGHT.
+    /// Show only these columns, in this order. Use underscores for spaces: `in_flight` selects IN FLIGHT.
     #[arg(long, global = true, help_heading = HEADING, value_name = "A,B,...", value_delimiter = ',')]
     columns: Vec<String>,
 
-    /// Leave out the line of headings.
+    /// Omit the header row.
     #[arg(long, global = true, help_heading = HEADING)]
     no_headers: bool,
 }
@@ -30,13 +30,13 @@ const HEADING: &str = "Output";
 /// The form of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// A table for people.
+    /// A human-readable table.
     Table,
-    /// JSON for scripts, with all that is known.
+    /// JSON with all available fields.
     Json,
     /// Comma-separated values, with the table's columns.
     Csv,
-    /// The name or id of each item, alone.
+    /// Only the name or id of each item.
     Name,
 }
 
@@ -107,7 +107,10 @@ pub fn confirm(what: &str, yes: bool) -> anyhow::Result<()> {
     if yes {
         return Ok(());
     }
-    ensure!(is_interactive(), "to {what}, give --yes");
+    ensure!(
+        is_interactive(),
+        "confirmation required: pass --yes to {what}"
+    );
     prompt(what, stdin().lock())
 }
 
@@ -118,7 +121,7 @@ pub fn prompt(what: &str, mut terminal: impl BufRead) -> anyhow::Result<()> {
     let mut answer = String::new();
     terminal.read_line(&mut answer)?;
     let agreed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
-    ensure!(agreed, "nothing was changed");
+    ensure!(agreed, "cancelled; nothing was changed");
     Ok(())
 }
 

@@ -20,11 +20,11 @@ pub struct Partition {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List the partitions and the metadata, their leaders and their replicas.
+    /// List the Raft groups (all partitions and the metadata) with their leaders and replicas.
     List,
-    /// Show a partition with its leader and the nodes of its replicas.
+    /// Show a partition's replicas with their nodes, roles and replication lag.
     Show {
-        /// Its number, or `metadata`.
+        /// The partition number, or `metadata`.
         partition: String,
     },
 }
@@ -54,7 +54,9 @@ async fn show(args: &ConnectionArgs, meant: &str) -> anyhow::Result<()> {
     let group = survey.groups.iter().find(is_meant);
     let group = group.with_context(|| {
         let partitions = survey.groups.len().saturating_sub(1);
-        format!("there is no partition {meant:?}: give a number below {partitions}, or `metadata`")
+        format!(
+            "partition {meant:?} not found: expected a number below {partitions}, or `metadata`"
+        )
     })?;
     args.output
         .print(&replicas(&survey, group), || json::group(group))
@@ -62,8 +64,11 @@ async fn show(args: &ConnectionArgs, meant: &str) -> anyhow::Result<()> {
 
 /// The replicas of a group, each with its node.
 fn replicas(survey: &wire::Survey, group: &wire::Group) -> Table {
-    let columns = ["NODE", "ADDRESS", "ROLE", "LEADS", "ANSWERS", "BEHIND"];
-    let mut table = Table::new(&columns);
+    let columns = ["NODE", "ADDRESS", "ROLE", "LEADER", "REACHABLE", "LAG"];
+    let mut table = Table::new(&columns)
+        .csv_name("LEADER", "leads")
+        .csv_name("REACHABLE", "answers")
+        .csv_name("LAG", "behind");
     for replica in &group.replicas {
         let node = survey.nodes.iter().find(|it| it.node == replica.node);
         let lags = node.into_iter().flat_map(|node| &node.lags);

@@ -49,7 +49,7 @@ pub async fn protocol(address: &str) -> Protocol {
 pub async fn get(address: &str, path: &str) -> io::Result<Answer> {
     let answer = ask(address, path).await?;
     let answer = String::from_utf8_lossy(&answer);
-    let no_http = || io::Error::other("it does not speak HTTP");
+    let no_http = || io::Error::other("the response is not HTTP");
     let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(no_http)?;
     let status = head
         .split(' ')
@@ -88,10 +88,10 @@ pub fn connection_fault(error: &(dyn Error + 'static), authorities: &str) -> Str
     }
     match find::<io::Error>(error).map(io::Error::kind) {
         Some(ErrorKind::ConnectionRefused) => {
-            "nothing listens there: start the node, or correct the address".to_owned()
+            "connection refused: start the node, or check the address".to_owned()
         }
         Some(ErrorKind::TimedOut) => {
-            "it does not answer: see whether the machine runs, and whether a firewall is between"
+            "connection timed out: check that the host is up and that no firewall blocks the port"
                 .to_owned()
         }
         _ => root(error).to_string(),
@@ -103,31 +103,32 @@ fn tls_fault(error: &TlsError, authorities: &str) -> String {
         return match error {
             TlsError::AlertReceived(
                 AlertDescription::CertificateRequired | AlertDescription::BadCertificate,
-            ) => "it wants a certificate of its clients, as the port for other nodes does \
-                  (cluster.peer_listen): give that of admin.listen"
+            ) => "the server requires a client certificate, so this may be the peer port (cluster.peer_listen): use \
+                the admin port (admin.listen)"
                 .to_owned(),
             TlsError::InvalidMessage(_) => {
-                format!("it does not speak TLS: leave out {authorities}")
+                format!("the server does not use TLS: omit {authorities}")
             }
             other => other.to_string(),
         };
     };
     match certificate {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "its certificate is expired: renew it, or correct this machine's clock".to_owned()
+            "the server certificate has expired: renew it, or check this machine's clock".to_owned()
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "its certificate is not valid yet: correct this machine's clock, or issue it again".to_owned()
+            "the server certificate is not valid yet: check this machine's clock, or reissue the certificate".to_owned()
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            "its certificate is for another name: use a name that is in it, or issue it for this one, too"
+            "the server certificate is not valid for this host name: use a name that it lists, or reissue it with \
+             this one"
                 .to_owned()
         }
         // Two authorities may have the same name.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
-            "its certificate is from an unknown authority: give the file of its authority with {authorities}"
+            "the server certificate is signed by an unknown CA: pass the CA certificate with {authorities}"
         ),
-        other => format!("its certificate cannot be used: {other}"),
+        other => format!("the server certificate is invalid: {other}"),
     }
 }
 
@@ -169,10 +170,13 @@ mod tests {
         let certificate = Error::InvalidCertificate(CertificateError::Expired);
         let error = io::Error::other(io::Error::other(certificate));
         let fault = connection_fault(&error, "--ca-file");
-        assert!(fault.starts_with("its certificate is expired"), "{fault}");
+        assert!(
+            fault.starts_with("the server certificate has expired"),
+            "{fault}"
+        );
         let error = io::Error::other(io::Error::from(io::ErrorKind::ConnectionRefused));
         let fault = connection_fault(&error, "--ca-file");
-        assert!(fault.starts_with("nothing listens there"), "{fault}");
+        assert!(fault.starts_with("connection refused"), "{fault}");
         let error = io::Error::other("out of luck");
         assert_eq!(connection_fault(&error, "--ca-file"), "out of luck");
     }

@@ -64,10 +64,10 @@ fn key_of_profile(
         }
         (Err(error), _) => Err(error),
         (Ok(None), Some(name)) => bail!(
-            "profile {name} has no aws_access_key_id with aws_secret_access_key, and no credential_process"
+            "profile {name} has no credentials: set aws_access_key_id and aws_secret_access_key, or credential_process"
         ),
         (Ok(None), None) => bail!(
-            "there is no access key: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
+            "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
         ),
     }
 }
@@ -109,7 +109,7 @@ impl Profile {
             }
         }
         if let Some(name) = named.filter(|_| settings.is_empty()) {
-            bail!("there is no profile {name} in ~/.aws/credentials and ~/.aws/config");
+            bail!("profile {name} not found in ~/.aws/credentials or ~/.aws/config");
         }
         Ok(Self(settings))
     }

@@ -25,24 +25,24 @@ pub struct Queue {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List queues with the messages in them.
+    /// List queues with their message counts.
     List {
-        /// Those whose names start with this.
-        #[arg(default_value = "")]
+        /// List only queues whose names start with this prefix.
+        #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
 
-        /// What comes first.
+        /// The sort order.
         #[arg(long, value_enum, default_value_t = Sort::Name)]
         sort: Sort,
     },
     /// Show the attributes and tags of a queue.
     Show(One),
-    /// Create a queue, or show the one that has the name and these attributes.
+    /// Create a queue and show it. Also succeeds if the queue already exists with the same attributes.
     Create {
         #[command(flatten)]
         one: One,
 
-        /// Attributes, as SQS names them.
+        /// SQS queue attributes, such as `VisibilityTimeout=60`.
         #[arg(value_name = "NAME=VALUE", value_parser = pair)]
         attributes: Vec<(String, String)>,
     },
@@ -51,28 +51,28 @@ enum Command {
         #[command(flatten)]
         one: One,
 
-        /// Attributes, as SQS names them; an empty value removes a policy.
+        /// SQS queue attributes, such as `VisibilityTimeout=60`. An empty value removes a policy.
         #[arg(value_name = "NAME=VALUE", value_parser = pair, required = true)]
         attributes: Vec<(String, String)>,
     },
-    /// Hand nothing out any more; sends go on.
+    /// Pause delivery from a queue. Sends are still accepted.
     Pause(Pause),
-    /// Hand messages out again.
+    /// Resume delivery from a paused queue.
     Resume(Pause),
-    /// Delete all messages of a queue.
+    /// Delete all messages in a queue.
     Purge(Sure),
-    /// Delete a queue with its messages.
+    /// Delete a queue and its messages.
     Delete(Sure),
-    /// Move dead letters back to the queues that they came from, and show how far it is.
+    /// Move messages from a dead-letter queue back to their source queues, and show progress.
     Redrive {
         #[command(flatten)]
         one: One,
 
-        /// Move them to this queue instead.
+        /// Move the messages to this queue instead of their source queues.
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
 
-        /// At most so many messages a second.
+        /// The maximum number of messages to move per second.
         #[arg(long, value_name = "MESSAGES")]
         rate: Option<u32>,
     },
@@ -89,7 +89,7 @@ struct Sure {
     #[command(flatten)]
     one: One,
 
-    /// Yes, with everything that is in it.
+    /// Confirm that all messages in the queue will be permanently deleted. Required.
     #[arg(long)]
     yes: bool,
 }
@@ -98,15 +98,15 @@ struct Sure {
 enum Sort {
     /// By name.
     Name,
-    /// The most messages first.
+    /// By message count, largest first.
     Messages,
-    /// The oldest message first.
+    /// By the age of the oldest message, oldest first.
     Age,
 }
 
 fn pair(text: &str) -> Result<(String, String), String> {
     let pair = text.split_once('=');
-    let (name, value) = pair.ok_or("it is not NAME=VALUE")?;
+    let (name, value) = pair.ok_or("expected NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
 
@@ -159,8 +159,9 @@ fn table(queues: &[Value]) -> Table {
         "OLDEST",
         "BYTES",
         "PAUSED",
-        "DEAD LETTERS TO",
-    ]);
+        "DEAD-LETTER QUEUE",
+    ])
+    .csv_name("DEAD-LETTER QUEUE", "dead_letters_to");
     for queue in queues {
         let text = |name: &str| Cell::from(queue[name].as_str().unwrap_or_default());
         // SQS endpoints do not tell all numbers.
@@ -260,7 +261,7 @@ fn object(attributes: Vec<(String, String)>) -> Map<String, Value> {
 async fn end(args: &TenantArgs, sure: Sure, action: &str) -> anyhow::Result<()> {
     let queue = &sure.one.queue;
     if !sure.yes {
-        bail!("all messages of queue {queue:?} go for ever: give --yes");
+        bail!("this permanently deletes all messages in queue {queue:?}: pass --yes to confirm");
     }
     let input = json!({ "QueueUrl": queue });
     let mut queues = TenantQueues::open(args).await?;
@@ -283,7 +284,7 @@ async fn redrive(
         input["MaxNumberOfMessagesPerSecond"] = rate.into();
     }
     queues.run("StartMessageMoveTask", &input).await?;
-    note("it goes on if this command is interrupted");
+    note("the redrive continues in the background if this command is interrupted");
     let input = json!({ "SourceArn": source, "MaxResults": 1 });
     let mut shown = Progress::new();
     loop {
@@ -305,8 +306,8 @@ async fn redrive(
             Some("RUNNING" | "CANCELLING") => shown.show(&progress),
             status => {
                 let reason = task["FailureReason"].as_str();
-                let reason = reason.or(status).unwrap_or("the task is gone");
-                bail!("{progress}, then it ended: {reason}");
+                let reason = reason.or(status).unwrap_or("the task no longer exists");
+                bail!("the redrive stopped with {progress}: {reason}");
             }
         }
         tokio::time::sleep(REDRIVE_PAUSE).await;

@@ -98,7 +98,7 @@ impl QueueFile {
         let tables: Table = text.parse().map_err(|error: toml::de::Error| {
             let line = line_at(error.span().unwrap_or_default().start);
             let (cause, hint) = (escape::line(error.message()), format_hint(text));
-            anyhow!("{source}, line {line}: TOML is expected: {cause}{hint}")
+            anyhow!("{source}, line {line}: invalid TOML: {cause}{hint}")
         })?;
         // Only the document has positions, and distinguishes declared tables from implicit ones.
         let document = Document::parse(text)?;
@@ -221,7 +221,7 @@ fn parse_queue(name: &str, table: Table, problems: &mut Vec<Problem>) -> WantedQ
     for (key, value) in table {
         let parsed = match key.as_str() {
             DEAD_LETTER_QUEUE => parse_target(value).map(|it| target = Some(it)),
-            MAX_RECEIVE_COUNT if !has_target => Err(anyhow!("needs {DEAD_LETTER_QUEUE}")),
+            MAX_RECEIVE_COUNT if !has_target => Err(anyhow!("requires {DEAD_LETTER_QUEUE}")),
             MAX_RECEIVE_COUNT => parse_receives(value).map(|it| receives = it),
             "RedrivePolicy" if has_target => Err(anyhow!("conflicts with {DEAD_LETTER_QUEUE}")),
             TAGS => parse_tags(&name, value).map(|it| wanted.tags = Some(it)),
@@ -290,7 +290,7 @@ fn check_type(name: &QueueName, value: Value) -> anyhow::Result<()> {
     match (text(value)?.to_lowercase().parse(), name.is_fifo()) {
         (Ok(true), true) | (Ok(false), false) => Ok(()),
         (Ok(true), false) => {
-            bail!("the name of a FIFO queue ends with .fifo: write [\"{name}.fifo\"]")
+            bail!("the name of a FIFO queue must end with .fifo: write [\"{name}.fifo\"]")
         }
         (Ok(false), true) => bail!("a queue whose name ends with .fifo is a FIFO queue"),
         (Err(_), _) => bail!("expected true or false"),
@@ -361,7 +361,7 @@ mod tests {
         for (file, expected) in [
             ("name = 1", "each queue is a table, [name]"),
             ("[orders]\nDelaySeconds = 1.5", "orders: DelaySeconds"),
-            ("[orders]\nMaxReceiveCount = 2", "needs DeadLetterQueue"),
+            ("[orders]\nMaxReceiveCount = 2", "requires DeadLetterQueue"),
             ("[orders]\n= 3", "line 2"),
         ] {
             let error = format!("{:#}", parse(file).unwrap_err());

@@ -35,15 +35,15 @@ pub struct Receive {
     /// The name of the queue.
     queue: String,
 
-    /// The maximum number of messages per request, up to ten.
+    /// The maximum number of messages per request, 1 to 10.
     #[arg(long, default_value_t = 1)]
     max: u32,
 
-    /// How long to wait for the first one, in seconds.
+    /// How long to wait for a message (long polling), 0 to 20 seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
 
-    /// Delete each message after it was written in full.
+    /// Delete each message once it has been completely written to standard output.
     #[arg(long)]
     delete: bool,
 
@@ -221,7 +221,9 @@ impl Consumer<'_> {
             });
             let request = self.queues.run("ChangeMessageVisibility", &input);
             if !matches!(self.shutdown.finish(request).await, Some(Ok(_))) {
-                return note("they become visible when their visibility timeout expires");
+                return note(
+                    "they will become visible again when their visibility timeout expires",
+                );
             }
         }
     }

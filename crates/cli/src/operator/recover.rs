@@ -11,20 +11,20 @@ use std::time::{Duration, UNIX_EPOCH};
 
 #[derive(Debug, Args)]
 pub struct Recover {
-    /// A permanently lost node: its id, a prefix of its id, or its address. Repeat it for each. Omit it if all nodes
-    /// run, but groups have no quorum after a restore.
+    /// A permanently lost node: its id, a prefix of its id, or its address. Repeat the flag for each lost node. Omit it
+    /// if all nodes are running but groups have no quorum after a restore.
     #[arg(long, value_name = "NODE")]
     lost: Vec<String>,
 
-    /// Start partitions anew, without messages, of which no replica is left.
+    /// Recreate partitions that have no surviving replica as empty partitions.
     #[arg(long)]
     start_empty: bool,
 
-    /// Show what would be done, and change nothing.
+    /// Show the recovery plan without changing anything.
     #[arg(long, visible_alias = "plan", conflicts_with = "yes")]
     dry_run: bool,
 
-    /// Do not ask.
+    /// Skip the confirmation prompt.
     #[arg(long)]
     yes: bool,
 }
@@ -63,13 +63,13 @@ fn effect(planned: &[wire::RecoveredGroup]) -> String {
     let groups = planned.len();
     let empty = planned.iter().filter(|it| it.node.is_none()).count();
     let mut effect = match groups {
-        0 => "every group has a majority without the lost nodes".to_owned(),
+        0 => "every group has a quorum without the lost nodes".to_owned(),
         _ => format!(
-            "{groups} groups go on from one replica each; what only the lost nodes had is gone"
+            "{groups} groups will be recovered from one replica each; data stored only on the lost nodes will be lost"
         ),
     };
     if empty > 0 {
-        effect.push_str(&format!("; {empty} of them start without messages"));
+        effect.push_str(&format!("; {empty} of them will be recreated empty"));
     }
     effect
 }
@@ -116,7 +116,8 @@ fn rollback_text(rollback: &wire::Rollback) -> String {
 }
 
 fn table(recovered: &[wire::RecoveredGroup]) -> Table {
-    let mut table = Table::new(&["GROUP", "GOES ON FROM", "LAST ENTRY"]);
+    let mut table =
+        Table::new(&["GROUP", "SOURCE NODE", "LAST ENTRY"]).csv_name("SOURCE NODE", "goes_on_from");
     for group in recovered {
         let (from, last) = match group.node {
             Some(node) => (names::id(node), group.last_index.to_string()),
@@ -184,7 +185,7 @@ mod tests {
 
     #[test]
     fn the_question_says_what_is_lost() {
-        assert!(effect(&[]).contains("every group has a majority"));
+        assert!(effect(&[]).contains("every group has a quorum"));
         let whole = wire::RecoveredGroup {
             partition: None,
             node: Some(1),
@@ -196,8 +197,8 @@ mod tests {
             ..wire::RecoveredGroup::default()
         };
         let both = effect(&[whole, empty.clone()]);
-        assert!(both.starts_with("2 groups go on from one replica each"));
-        assert!(both.ends_with("1 of them start without messages"));
+        assert!(both.starts_with("2 groups will be recovered from one replica each"));
+        assert!(both.ends_with("1 of them will be recreated empty"));
         assert_eq!(
             in_json(&empty),
             json!({ "partition": 4, "node": null, "last_entry": null })

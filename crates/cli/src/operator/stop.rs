@@ -52,8 +52,8 @@ async fn stop(args: &ConnectionArgs, timeout: Option<u64>, force: bool) -> anyho
         let away = away(&survey);
         ensure!(
             force || away.is_empty(),
-            "{} does not answer, and groups that have replicas on both may lose their majority: start it first, \
-             or give --force",
+            "{} is unreachable, so stopping this node may cause a loss of quorum: restart the unreachable node \
+             first, or pass --force",
             away.join(", ")
         );
         note(&format!("stopping {}", stopped(&survey)));
@@ -63,7 +63,8 @@ async fn stop(args: &ConnectionArgs, timeout: Option<u64>, force: bool) -> anyho
     if report.left.is_empty() && report.connections_left == 0 {
         return Ok(());
     }
-    let problem = "the node stopped before everything was handed over or answered";
+    let problem =
+        "the node stopped before it had transferred all leaderships and completed all requests";
     Err(Error::new(Unhealthy(problem.to_owned())))
 }
 
@@ -95,22 +96,19 @@ fn page(report: &wire::StopReport) -> Table {
     let mut page = Table::page();
     let mut line = |name: &str, text: &str| page.row([name, text]);
     line(
-        "handed over",
+        "transferred",
         &format!("{} leaderships", report.handed_over),
     );
     if report.alone > 0 {
-        line("led by no other", &format!("{} groups", report.alone));
+        line("no other voter", &format!("{} groups", report.alone));
     }
-    line(
-        "answered early",
-        &format!("{} long polls", report.polls_ended),
-    );
+    line("ended early", &format!("{} long polls", report.polls_ended));
     for group in &report.left {
-        line("not handed over", group);
+        line("not transferred", group);
     }
     if report.connections_left > 0 {
         let connections = report.connections_left;
-        line("cut off", &format!("{connections} connections"));
+        line("aborted", &format!("{connections} connections"));
     }
     line("took", &format!("{} ms", report.took_ms));
     page

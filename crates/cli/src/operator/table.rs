@@ -14,6 +14,8 @@ const GAP: &str = "  ";
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
     headings: Vec<String>,
+    /// The names of the columns in CSV. They are released, so they stay when a heading is reworded.
+    column_names: Vec<String>,
     rows: Vec<Vec<Cell>>,
     /// The column that names an item.
     name: usize,
@@ -49,6 +51,7 @@ impl Table {
     pub fn new(headings: &[&str]) -> Self {
         Self {
             headings: headings.iter().map(ToString::to_string).collect(),
+            column_names: headings.iter().map(|it| column_name(it)).collect(),
             rows: Vec::new(),
             name: 0,
             has_header: true,
@@ -78,6 +81,13 @@ impl Table {
         self
     }
 
+    /// Keeps a released name for a column in CSV. `--columns` accepts both it and the heading.
+    pub fn csv_name(mut self, heading: &str, name: &str) -> Self {
+        let column = self.column(heading).expect("the table has the column");
+        name.clone_into(&mut self.column_names[column]);
+        self
+    }
+
     /// Cuts a column after so many characters where people read it.
     pub fn cut(mut self, heading: &str, characters: usize) -> Self {
         let column = self.column(heading).expect("the table has the column");
@@ -98,17 +108,16 @@ impl Table {
             self.column(wanted).with_context(|| {
                 let columns = self.headings.iter().map(|heading| column_name(heading));
                 let columns = columns.collect::<Vec<_>>().join(", ");
-                format!("there is no column {wanted:?}, but there are {columns}")
+                format!("unknown column {wanted:?}; available columns: {columns}")
             })
         });
         let columns = columns.collect::<anyhow::Result<Vec<usize>>>()?;
         let place = |column| columns.iter().position(|it| *it == column);
         let cells = |row: &Vec<Cell>| columns.iter().map(|it| row[*it].clone()).collect();
+        let pick = |all: &[String]| columns.iter().map(|it| all[*it].clone()).collect();
         Ok(Self {
-            headings: columns
-                .iter()
-                .map(|it| self.headings[*it].clone())
-                .collect(),
+            headings: pick(&self.headings),
+            column_names: pick(&self.column_names),
             rows: self.rows.iter().map(cells).collect(),
             name: place(self.name).unwrap_or(0),
             has_header: self.has_header,
@@ -167,7 +176,7 @@ impl Table {
     pub fn csv(&self, with_headers: bool) -> anyhow::Result<String> {
         let mut writer = csv::Writer::from_writer(Vec::new());
         if with_headers {
-            writer.write_record(self.headings.iter().map(|it| column_name(it)))?;
+            writer.write_record(&self.column_names)?;
         }
         for row in &self.rows {
             writer.write_record(row.iter().map(|cell| match cell {
@@ -189,8 +198,8 @@ impl Table {
 
     fn column(&self, meant: &str) -> Option<usize> {
         let meant = column_name(meant);
-        let mut headings = self.headings.iter();
-        headings.position(|heading| column_name(heading) == meant)
+        let mut columns = self.headings.iter().zip(&self.column_names);
+        columns.position(|(heading, name)| *name == meant || column_name(heading) == meant)
     }
 }
 
@@ -252,8 +261,18 @@ b                 zürich  2m
         );
         assert_eq!(chosen.names(), nodes().names());
         let error = nodes().select(&["size".to_owned()]).unwrap_err();
-        let expected = "there is no column \"size\", but there are node, zone, in_state";
+        let expected = "unknown column \"size\"; available columns: node, zone, in_state";
         assert_eq!(error.to_string(), expected);
+    }
+
+    #[test]
+    fn a_reworded_heading_keeps_its_released_name() {
+        let table = nodes().csv_name("ZONE", "place");
+        for name in ["zone", "place"] {
+            let chosen = table.select(&[name.to_owned()]).unwrap();
+            assert!(chosen.text(true, Style::new()).starts_with("ZONE\n"));
+            assert!(chosen.csv(true).unwrap().starts_with("place\n"));
+        }
     }
 
     #[test]

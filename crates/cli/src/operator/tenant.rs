@@ -22,33 +22,33 @@ pub struct Tenant {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Create a tenant, or show the one that has the name.
+    /// Create a tenant and show it. Also succeeds if a tenant with this name already exists.
     Create {
-        /// What it is called: a letter, then lower-case letters, digits and hyphens.
+        /// The tenant name: lower-case letters, digits and hyphens, starting with a letter.
         name: String,
 
-        /// Its id, twelve digits that no tenant ever had; without, one is drawn.
+        /// The 12-digit tenant id, which must never have been used before. Generated if omitted.
         #[arg(long, value_name = "DIGITS")]
         id: Option<String>,
     },
     /// List the tenants.
     List {
-        /// Deleted ones too.
+        /// Include deleted tenants.
         #[arg(long)]
         all: bool,
     },
-    /// Show a tenant with what its queues have in them.
+    /// Show a tenant's state and usage: queues, access keys, messages and stored bytes.
     Show(One),
-    /// Refuse whatever a tenant asks for; its queues and keys stay.
+    /// Suspend a tenant. Its requests are rejected; its queues and access keys are kept.
     Suspend(One),
-    /// Let a suspended tenant go on.
+    /// Reactivate a suspended tenant.
     Resume(One),
-    /// Delete a tenant for ever, with its access keys and all its queues.
+    /// Delete a tenant permanently, including its access keys and queues.
     Delete {
         #[command(flatten)]
         one: One,
 
-        /// Yes, with everything that is in its queues.
+        /// Confirm that the tenant and all its messages will be permanently deleted. Required.
         #[arg(long)]
         yes: bool,
     },
@@ -56,7 +56,7 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct One {
-    /// Its id or its name.
+    /// The tenant's id or name.
     tenant: String,
 }
 
@@ -81,7 +81,7 @@ async fn create(args: &ConnectionArgs, name: String, id: Option<String>) -> anyh
     };
     let (tenant, existed) = Connection::open(args).await?.create_tenant(request).await?;
     if existed {
-        note("it was there before");
+        note("the tenant already exists");
     }
     show_one(args, &tenant)
 }
@@ -99,7 +99,7 @@ async fn show(args: &ConnectionArgs, meant: &str) -> anyhow::Result<()> {
     let mut found = tenants.iter();
     let found = found.find(|it| it.tenant == meant || it.name == meant);
     let tenant = found.with_context(|| {
-        format!("there is no tenant {meant:?}; `hikyaku tenant list --all` shows all")
+        format!("tenant {meant:?} not found; list tenants with `hikyaku tenant list --all`")
     })?;
     let usage = match tenant.state() {
         TenantState::Deleting | TenantState::Deleted => None,
@@ -179,7 +179,7 @@ async fn set(args: &ConnectionArgs, one: One, state: TenantState) -> anyhow::Res
 async fn delete(args: &ConnectionArgs, one: One, yes: bool) -> anyhow::Result<()> {
     if !yes {
         bail!(
-            "tenant {:?} goes for ever, with all its queues and keys: give --yes",
+            "this permanently deletes tenant {:?} with all its queues and access keys: pass --yes to confirm",
             one.tenant
         );
     }
@@ -187,7 +187,7 @@ async fn delete(args: &ConnectionArgs, one: One, yes: bool) -> anyhow::Result<()
     let tenant = connection.set_tenant_state(one.tenant, TenantState::Deleted);
     let tenant = tenant.await?;
     if tenant.state() == TenantState::Deleting {
-        note("its keys are dead; its queues are being dropped");
+        note("the tenant's access keys are revoked, and its queues are being deleted");
     }
     show_one(args, &tenant)
 }

@@ -33,7 +33,7 @@ impl Version {
                 Err(error) => Err(error),
             };
             let nodes = survey.map(|survey| survey.nodes).unwrap_or_else(|error| {
-                note(&format!("no node says its version: {error:#}"));
+                note(&format!("cannot get the versions of the nodes: {error:#}"));
                 Vec::new()
             });
             let nodes: Vec<wire::Node> = nodes.into_iter().filter(|node| node.answers).collect();
@@ -44,7 +44,7 @@ impl Version {
 
 fn table(nodes: &[wire::Node]) -> Table {
     let mut table = Table::new(&["PROGRAM", "VERSION"]);
-    table.row(["this command", &release()]);
+    table.row(["client", &release()]);
     for node in nodes {
         let release = match &*node.release {
             "" => "unknown",

@@ -37,7 +37,7 @@ fn a_context_is_used_until_flags_or_variables_say_otherwise() {
     assert!(
         nodes
             .notes
-            .contains("the context has an SQS endpoint: give --admin"),
+            .contains("the context has only an SQS endpoint: pass --admin"),
         "{nodes:?}"
     );
     let listed = shown(
@@ -54,7 +54,7 @@ fn a_context_is_used_until_flags_or_variables_say_otherwise() {
     assert_eq!(listed, "context,current\nours,yes\nkeys,\n");
 
     let asked = run(&["context", "remove", "ours"], &home);
-    assert!(asked.notes.contains("give --yes"), "{asked:?}");
+    assert!(asked.notes.contains("pass --yes"), "{asked:?}");
     shown(&["context", "remove", "ours", "--yes"], &home);
     assert_eq!(shown(&["context", "list", "-o", "name"], &home), "keys\n");
 }

@@ -184,7 +184,7 @@ fn files_of_other_emulators_are_rejected_as_not_toml() {
         let output = run(&["dev", "--queues", file.path().to_str().unwrap()], &[]);
         assert_eq!(output.code, 1);
         assert!(
-            output.notes.contains("TOML is expected") && output.notes.contains("ElasticMQ"),
+            output.notes.contains("invalid TOML") && output.notes.contains("ElasticMQ"),
             "{output:?}"
         );
     }

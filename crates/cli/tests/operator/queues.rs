@@ -27,7 +27,7 @@ fn items_are_shown_in_the_form_that_was_asked_for() {
     assert!(
         unknown
             .notes
-            .contains("no column \"size\", but there are queue, visible")
+            .contains("unknown column \"size\"; available columns: queue, visible")
     );
 }
 
@@ -75,21 +75,18 @@ fn an_endpoint_needs_keys_and_no_port_of_operators() {
     assert!(
         peeked
             .notes
-            .contains("this needs the operator's port of a node, --admin"),
+            .contains("use --admin to connect to a node's admin port"),
         "{peeked:?}"
     );
     let operators = format!("http://{}", server.operators);
     let wrong = run(&["queue", "list", "--endpoint-url", &operators], &variables);
-    assert!(
-        wrong.notes.contains("give the port of clients"),
-        "{wrong:?}"
-    );
+    assert!(wrong.notes.contains("use a node's SQS port"), "{wrong:?}");
     let refused = run(
         &["queue", "list", "--endpoint-url", "https://sqs.example"],
         &[],
     );
     assert!(
-        refused.notes.contains("there is no access key"),
+        refused.notes.contains("no credentials found"),
         "{refused:?}"
     );
 }

@@ -51,13 +51,13 @@ impl Context {
 
     fn read(name: &str, table: &Item) -> anyhow::Result<Self> {
         let table = table.as_table_like();
-        let table = table.with_context(|| format!("context {name} is no table"))?;
+        let table = table.with_context(|| format!("context {name} is not a table"))?;
         let mut context = Self::default();
         for (key, item) in table.iter() {
             let place = || format!("context {name}: {key}");
             let text = || {
                 let text = item.as_str().map(str::to_owned);
-                text.with_context(|| format!("{} is no text", place()))
+                text.with_context(|| format!("{} is not a string", place()))
             };
             match key {
                 "admin" => context.admin = addresses(item).with_context(place)?,
@@ -68,7 +68,7 @@ impl Context {
                 "profile" => context.profile = Some(text()?),
                 "region" => context.region = Some(text()?),
                 _ => bail!(
-                    "context {name} has an unknown key {key}; there are admin, token_file, ca_file, tenant, \
+                    "context {name} has an unknown key {key}; valid keys are admin, token_file, ca_file, tenant, \
                      endpoint_url, profile and region"
                 ),
             }
@@ -105,7 +105,7 @@ fn addresses(item: &Item) -> anyhow::Result<Vec<String>> {
         Some(one) => one.as_str().map(|text| text.split(',').collect()),
         None => None,
     };
-    let texts = texts.context("it is no list of HOST:PORT")?;
+    let texts = texts.context("expected a list of HOST:PORT addresses")?;
     Ok(texts.iter().map(|text| text.trim().to_owned()).collect())
 }
 
@@ -172,10 +172,10 @@ impl Contexts {
         let contexts = self.document.get(CONTEXTS);
         let found = contexts.and_then(|it| it.get(name)).with_context(|| {
             let known = match &*self.names() {
-                [] => "none is saved yet".to_owned(),
-                names => format!("there are {}", names.join(", ")),
+                [] => "no contexts are saved".to_owned(),
+                names => format!("available contexts: {}", names.join(", ")),
             };
-            format!("there is no context {name:?}: {known}")
+            format!("context {name:?} not found; {known}")
         })?;
         Context::read(name, found).with_context(|| self.path.display().to_string())
     }
@@ -208,14 +208,14 @@ impl Contexts {
 
     /// Saves a context, and replaces the one with the same name.
     pub fn add(&mut self, name: &str, context: &Context) -> anyhow::Result<()> {
-        ensure!(!name.is_empty(), "a context needs a name");
+        ensure!(!name.is_empty(), "the context name must not be empty");
         let contexts = self.document.entry(CONTEXTS).or_insert_with(|| {
             let mut contexts = Table::new();
             contexts.set_implicit(true);
             Item::Table(contexts)
         });
         let contexts = contexts.as_table_like_mut();
-        let contexts = contexts.with_context(|| format!("{CONTEXTS} is no table"))?;
+        let contexts = contexts.with_context(|| format!("{CONTEXTS} is not a table"))?;
         contexts.insert(name, Item::Table(context.to_table()));
         self.write()
     }
@@ -253,7 +253,8 @@ fn path() -> anyhow::Result<PathBuf> {
     let configured = env::var_os("XDG_CONFIG_HOME").map(PathBuf::from);
     let home = || Some(env::home_dir()?.join(".config"));
     let folder = configured.filter(|it| it.is_absolute()).or_else(home);
-    let folder = folder.context("there is no home directory for contexts: set XDG_CONFIG_HOME")?;
+    let folder = folder
+        .context("cannot locate the contexts file without a home directory: set XDG_CONFIG_HOME")?;
     Ok(folder.join("hikyaku/contexts.toml"))
 }
 
@@ -301,11 +302,14 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("contexts.toml");
         for (text, expected) in [
-            ("current = \"prod\"", "no context \"prod\": none is saved"),
-            ("current = \"a\"\n[contexts.b]", "there are b"),
+            (
+                "current = \"prod\"",
+                "context \"prod\" not found; no contexts are saved",
+            ),
+            ("current = \"a\"\n[contexts.b]", "available contexts: b"),
             (
                 "current = \"a\"\n[contexts.a]\nadmin = 1",
-                "no list of HOST:PORT",
+                "expected a list of HOST:PORT",
             ),
             (
                 "current = \"a\"\n[contexts.a]\ntoken = \"x\"",

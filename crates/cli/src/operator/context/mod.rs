@@ -25,32 +25,32 @@ pub struct ContextCommand {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Save the connection that the flags describe, under a name.
+    /// Save the connection flags as a named context.
     Add {
-        /// The name; a context that has it is replaced.
+        /// The context name. An existing context with this name is replaced.
         name: String,
 
-        /// The profile of AWS's credentials file with the keys for `--endpoint-url`.
+        /// The AWS profile that provides the credentials for `--endpoint-url`.
         #[arg(long, value_name = "NAME", requires = "endpoint_url")]
         profile: Option<String>,
 
-        /// The region that requests to `--endpoint-url` are signed for.
+        /// The region used to sign requests to `--endpoint-url`.
         #[arg(long, requires = "endpoint_url")]
         region: Option<String>,
     },
-    /// Use a context from now on, where neither flags nor variables name another.
+    /// Set the current context. Commands use it unless flags or environment variables override it.
     Use {
-        /// Its name; without, no context is used.
+        /// The context name. Omit it to unset the current context.
         name: Option<String>,
     },
     /// List the contexts.
     List,
     /// Remove a context.
     Remove {
-        /// Its name.
+        /// The context name.
         name: String,
 
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
@@ -97,17 +97,17 @@ fn add(
     };
     ensure!(
         !context.admin.is_empty() || context.endpoint_url.is_some(),
-        "give --admin with the operator's port, or --endpoint-url with an SQS endpoint"
+        "a context requires an address: pass --admin for an admin port, or --endpoint-url for an SQS endpoint"
     );
     ensure!(
         context.admin.is_empty() || context.endpoint_url.is_none(),
-        "a context has an operator's port or an SQS endpoint: give one of --admin and --endpoint-url"
+        "a context cannot have both an admin port and an SQS endpoint: pass either --admin or --endpoint-url"
     );
     let mut contexts = Contexts::read()?;
     contexts.add(name, &context)?;
     if contexts.current_name() != Some(name) {
         note(&format!(
-            "`--context {name}` uses it once, `hikyaku context use {name}` from now on"
+            "context saved; select it with `--context {name}`, or make it current with `hikyaku context use {name}`"
         ));
     }
     Ok(())
@@ -122,7 +122,9 @@ fn list(args: &TenantArgs) -> anyhow::Result<()> {
     for mistake in contexts.mistakes() {
         note(&format!("warning: {mistake}"));
     }
-    let mut table = Table::new(&["CONTEXT", "CURRENT", "CONNECTS TO", "TENANT", "KEYS"]);
+    let mut table = Table::new(&["CONTEXT", "CURRENT", "ADDRESS", "TENANT", "CREDENTIALS"])
+        .csv_name("ADDRESS", "connects_to")
+        .csv_name("CREDENTIALS", "keys");
     let mut json = Vec::new();
     for name in contexts.names() {
         let context = contexts.get(&name)?;

@@ -14,7 +14,13 @@ pub fn check(survey: &wire::Survey, report: &mut Report) {
     let releases: BTreeSet<&str> = answer.clone().map(|node| &*node.release).collect();
     let releases: Vec<&str> = releases
         .into_iter()
-        .map(|it| if it.is_empty() { "an older one" } else { it })
+        .map(|it| {
+            if it.is_empty() {
+                "an older version"
+            } else {
+                it
+            }
+        })
         .collect();
     match &*releases {
         [] => {}
@@ -22,7 +28,8 @@ pub fn check(survey: &wire::Survey, report: &mut Report) {
         several => report.fault(
             "versions",
             format!(
-                "nodes run different versions ({}): complete the upgrade; `hikyaku version` shows each node's",
+                "nodes run different versions ({}): complete the upgrade; `hikyaku version` lists the version of \
+                 each node",
                 several.join(", ")
             ),
         ),
@@ -47,8 +54,8 @@ pub fn check(survey: &wire::Survey, report: &mut Report) {
             report.fault(
                 "replicas",
                 format!(
-                    "the replica of {group} on node {node} is damaged: it is replaced while most others are good; \
-                     if that does not happen, start all nodes"
+                    "the replica of {group} on node {node} is corrupted: it is replaced automatically if a majority \
+                     of replicas is healthy; otherwise, start all nodes"
                 ),
             );
         }
@@ -58,7 +65,7 @@ pub fn check(survey: &wire::Survey, report: &mut Report) {
         report.good(
             "cluster",
             format!(
-                "{nodes} nodes answer, and all {groups} groups have a leader and their replicas"
+                "{nodes} nodes are reachable, and all {groups} groups have a leader and are fully replicated"
             ),
         );
     }

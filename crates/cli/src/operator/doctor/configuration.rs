@@ -25,10 +25,7 @@ pub fn check(file: &Path, report: &mut Report) -> Option<Config> {
     }
     report.good("configuration", format!("{} is valid", file.display()));
     match check_files(&config) {
-        Ok(()) => report.good(
-            "files",
-            "certificates, keys, tokens and policies can be used",
-        ),
+        Ok(()) => report.good("files", "certificates, keys, tokens and policies are valid"),
         Err(error) => report.fault("files", error.to_string()),
     }
     match check_volume(&config) {
@@ -50,19 +47,19 @@ pub async fn check_ready(config: &Config, report: &mut Report) {
             let reason = answer.body.lines().collect::<Vec<_>>().join("; ");
             report.fault(
                 "node",
-                format!("{reason}; docs/troubleshooting.md says what to do"),
+                format!("{reason}; see docs/troubleshooting.md"),
             );
         }
         Ok(_) => report.fault(
             "node",
             format!(
-                "another program listens on {address}: stop it, or configure another port (listen)"
+                "another program is listening on {address}: stop it, or configure another port (listen)"
             ),
         ),
         Err(error) => report.fault(
             "node",
             format!(
-                "nothing answers at {address} ({error}): start the node; its log says why it ended"
+                "cannot reach {address} ({error}): start the node, or check its log for why it exited"
             ),
         ),
     }

@@ -57,7 +57,7 @@ pub async fn check(url: &str, queue_url: Option<&str>, chosen: &Context, report:
         Err(error) if url.starts_with("http://") && protocol(&port).await == Protocol::Tls => {
             report.fault(
                 "endpoint",
-                format!("{url} speaks TLS ({error}): begin the URL with https://"),
+                format!("{url} requires TLS ({error}): use an https:// URL"),
             );
             return;
         }
@@ -66,7 +66,7 @@ pub async fn check(url: &str, queue_url: Option<&str>, chosen: &Context, report:
             return;
         }
     };
-    report.good("access key", format!("{url} accepts it"));
+    report.good("access key", format!("accepted by {url}"));
     if !listed.is_null() {
         check_clock(date.as_deref(), report);
     }
@@ -75,8 +75,8 @@ pub async fn check(url: &str, queue_url: Option<&str>, chosen: &Context, report:
         report.fault(
             "queue URLs",
             format!(
-                "they lead to {}, not to {url}: SDKs that follow them go there; set public_url on the nodes, or let \
-                 the proxy pass the header Host on",
+                "queue URLs point to {} instead of {url}, and some SDKs connect to that address: set public_url on \
+                 the nodes, or configure the proxy to forward the Host header",
                 authority(found)
             ),
         );
@@ -91,18 +91,18 @@ async fn check_queue_url(url: &str, queue_url: &str, client: &mut SqsClient, rep
         report.fault(
             "queue URL",
             format!(
-                "{queue_url} is of another address than {url}: get it from there with GetQueueUrl, or use the name \
-                 of the queue"
+                "{queue_url} does not belong to the endpoint {url}: get the URL from that endpoint with \
+                 GetQueueUrl, or use the queue name"
             ),
         );
         return;
     }
     let input = json!({ "QueueUrl": queue_url, "AttributeNames": ["QueueArn"] });
     match client.call("GetQueueAttributes", &input).await {
-        Ok(_) => report.good("queue URL", format!("{queue_url} is a queue")),
+        Ok(_) => report.good("queue URL", format!("{queue_url} exists")),
         Err(error) => report.fault(
             "queue URL",
-            format!("{queue_url}: {error}: see whether the name and the account are right"),
+            format!("{queue_url}: {error}: check the queue name and the account id"),
         ),
     }
 }
@@ -113,20 +113,18 @@ fn refusal(url: &str, code: &str, message: &str) -> Option<String> {
     Some(match code {
         "AccessDenied" | "AccessDeniedException" => return None,
         "InvalidClientTokenId" | "UnrecognizedClientException" | "InvalidAccessKeyId" => format!(
-            "{url} does not know the access key, or it is disabled: correct AWS_ACCESS_KEY_ID; `hikyaku key list` \
-             shows those that there are"
+            "the access key is unknown to {url} or disabled: check AWS_ACCESS_KEY_ID against `hikyaku key list`"
         ),
         "RequestExpired" | "RequestTimeTooSkewed" => skew(message),
         _ if has("Signature expired") || has("Signature not yet current") => skew(message),
         _ if has("valid region") => {
             format!(
-                "the request is signed for another region than that of {url}: set AWS_REGION to the region in the ARNs \
-             of its queues"
+                "the request is signed for the wrong region: set AWS_REGION to the region in the queue ARNs of {url}"
             )
         }
         "SignatureDoesNotMatch" | "InvalidSignatureException" => {
-            "the secret is wrong, or a proxy changes the \
-             request: correct AWS_SECRET_ACCESS_KEY; a proxy has to pass the header Host on"
+            "the secret is wrong, or a proxy modifies the request: check AWS_SECRET_ACCESS_KEY, and that any proxy \
+             forwards the Host header"
                 .to_owned()
         }
         _ => format!("{code}: {message}"),
@@ -135,7 +133,8 @@ fn refusal(url: &str, code: &str, message: &str) -> Option<String> {
 
 fn skew(message: &str) -> String {
     format!(
-        "the signature has the wrong time: correct the clock of this machine or of the server ({message})"
+        "the signature was rejected because of clock skew: synchronize the clocks of this machine and the server \
+         ({message})"
     )
 }
 

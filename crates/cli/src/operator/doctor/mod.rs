@@ -22,11 +22,11 @@ pub struct Doctor {
     #[command(flatten)]
     args: TenantArgs,
 
-    /// Check the configuration file of a node of this machine, too, with its files, its volume and its ports.
+    /// Also check a local node: this configuration file, the files it refers to, the data directory and the ports.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Check the URL of a queue that a client uses with `--endpoint-url`.
+    /// Also check a queue URL that a client uses. Requires `--endpoint-url`.
     #[arg(long, value_name = "URL", requires = "endpoint_url")]
     queue_url: Option<String>,
 }
@@ -35,20 +35,23 @@ impl Doctor {
     pub fn run(self) -> anyhow::Result<()> {
         block_on(async {
             let report = self.examine().await;
-            let mut table = Table::new(&["CHECK", "RESULT", "FOUND"]);
+            let output = &self.args.connection.output;
+            let mut table =
+                Table::new(&["CHECK", "RESULT", "DETAILS"]).csv_name("DETAILS", "found");
             for finding in &report.0 {
                 let result = if finding.is_good { "ok" } else { "problem" };
-                table.row([finding.check, result, &finding.text]);
+                let check = match finding.check {
+                    port::CHECK if output.is_text() => "admin port",
+                    check => check,
+                };
+                table.row([check, result, &finding.text]);
             }
             let json = |finding: &Finding| json!({ "check": finding.check, "ok": finding.is_good, "found": finding.text });
-            let output = &self.args.connection.output;
             output.print(&table, || report.0.iter().map(json).collect::<Value>())?;
             match report.faults() {
                 0 => Ok(()),
-                1 => Err(Error::new(Unhealthy("one problem was found".to_owned()))),
-                several => Err(Error::new(Unhealthy(format!(
-                    "{several} problems were found"
-                )))),
+                1 => Err(Error::new(Unhealthy("found 1 problem".to_owned()))),
+                several => Err(Error::new(Unhealthy(format!("found {several} problems")))),
             }
         })
     }

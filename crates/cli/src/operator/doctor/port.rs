@@ -10,6 +10,9 @@ use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
+/// The released name of this check in JSON and CSV. The table shows "admin port".
+pub const CHECK: &str = "operator's port";
+
 /// How long a port may take to accept a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
@@ -19,10 +22,10 @@ pub async fn check(chosen: &Context, address: &str, report: &mut Report) -> Opti
     let authority = report.take("name", parsed)?.authority;
     is_open(&authority, "name", report).await?;
     let opened = Connection::open_at(chosen, address).await;
-    let mut connection = report.take("operator's port", opened)?;
+    let mut connection = report.take(CHECK, opened)?;
     let answer = connection.dated_survey().await;
-    let (survey, date) = report.take("operator's port", answer)?;
-    report.good("operator's port", format!("{address} answers"));
+    let (survey, date) = report.take(CHECK, answer)?;
+    report.good(CHECK, format!("{address} is reachable"));
     check_clock(date.as_deref(), report);
     Some(survey)
 }
@@ -41,7 +44,7 @@ pub async fn is_open(address: &str, check: &'static str, report: &mut Report) ->
         Err(error) => {
             report.fault(
                 check,
-                format!("the name {host} has no address ({error}): correct it, or the name server of this machine"),
+                format!("cannot resolve {host} ({error}): check the host name and this machine's DNS settings"),
             );
             return None;
         }
@@ -56,7 +59,8 @@ pub async fn is_open(address: &str, check: &'static str, report: &mut Report) ->
         Err(_) => {
             report.fault(
                 "port",
-                format!("{address} does not answer: see whether the machine runs, and whether a firewall is between"),
+                format!("{address}: connection timed out: check that the host is up and that no firewall blocks the \
+                    port"),
             );
             None
         }

@@ -64,13 +64,13 @@ pub fn check_clock(date: Option<&str>, report: &mut Report) {
     };
     let seconds = difference.as_secs();
     if difference < CLOCK_DIFFERENCE {
-        report.good("clock", "as here, within a minute");
+        report.good("clock", "within one minute of this machine's clock");
     } else {
         report.fault(
             "clock",
             format!(
-                "this machine's clock is {seconds} seconds {word} the server's: correct the wrong one; from 15 \
-                 minutes on signatures are refused"
+                "this machine's clock is {seconds} seconds {word} the server's: synchronize the clocks; signed \
+                 requests are rejected at a skew of 15 minutes"
             ),
         );
     }

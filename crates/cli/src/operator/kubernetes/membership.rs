@@ -63,7 +63,7 @@ impl Membership {
         for node in self.members() {
             ensure!(
                 self.ordinal(node).is_some(),
-                "cannot tell which pod the node at {} is; remove nodes with `hikyaku node decommission`",
+                "cannot determine the pod of the node at {}; remove nodes with `hikyaku node decommission`",
                 node.address
             );
         }

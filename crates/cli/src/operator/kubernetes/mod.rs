@@ -39,7 +39,7 @@ pub struct Kubernetes {
     #[arg(long)]
     namespace: String,
 
-    /// The name of its StatefulSet.
+    /// The name of the release's StatefulSet.
     #[arg(long)]
     name: String,
 
@@ -64,7 +64,7 @@ enum Command {
         #[arg(long, env = "POD_NAME")]
         pod: String,
     },
-    /// Decommission the nodes that a smaller StatefulSet will not have.
+    /// Decommission the nodes that scaling in the StatefulSet will remove.
     ScaleIn {
         /// The number of nodes that remain.
         #[arg(long, value_parser = value_parser!(u64).range(1..))]

@@ -145,6 +145,6 @@ fn the_admin_port_may_be_a_url() {
         server.operators,
         files.path("token")
     );
-    assert_exit(&run(&line, &[]), 1, &["unknown authority"]);
+    assert_exit(&run(&line, &[]), 1, &["unknown CA"]);
     assert_exit(&run(&line, &[("SSL_CERT_FILE", &files.path("ca"))]), 0, &[]);
 }

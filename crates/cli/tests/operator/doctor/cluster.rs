@@ -129,7 +129,7 @@ fn a_damaged_replica() {
     let damaged: Vec<String> = damaged.cloned().collect();
     assert_problem(
         &damaged,
-        "replicas: the replica of partition 0 on node 0000000000000003 is damaged",
+        "replicas: the replica of partition 0 on node 0000000000000003 is corrupted",
         "start all nodes",
     );
 }

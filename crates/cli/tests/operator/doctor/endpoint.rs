@@ -40,7 +40,7 @@ fn an_unknown_access_key() {
         &["--endpoint-url", &endpoint(&server)],
         &[(KEY.0, "HIKYOTHER"), SECRET],
     );
-    assert_problem(&found, "access key: ", "does not know the access key");
+    assert_problem(&found, "access key: ", "the access key is unknown");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn a_wrong_region() {
     );
     assert_problem(
         &found,
-        "access key: the request is signed for another region",
+        "access key: the request is signed for the wrong region",
         "AWS_REGION",
     );
 }
@@ -82,8 +82,8 @@ fn a_signature_from_another_time() {
     );
     assert_problem(
         &found,
-        "access key: the signature has the wrong time",
-        "correct the clock",
+        "access key: the signature was rejected because of clock skew",
+        "synchronize the clocks",
     );
 }
 
@@ -92,7 +92,7 @@ fn another_port_than_that_of_clients() {
     let server = server(&[]);
     let operators = format!("http://{}", server.operators);
     let found = problems(&["--endpoint-url", &operators], &[KEY, SECRET]);
-    assert_problem(&found, "endpoint: ", "give the port of clients (listen)");
+    assert_problem(&found, "endpoint: ", "use a node's SQS port (listen)");
 }
 
 #[test]
@@ -104,5 +104,5 @@ fn a_queue_url_of_another_address() {
         &["--endpoint-url", &endpoint, "--queue-url", url],
         &[KEY, SECRET],
     );
-    assert_problem(&found, "queue URL: ", "is of another address than");
+    assert_problem(&found, "queue URL: ", "does not belong to the endpoint");
 }

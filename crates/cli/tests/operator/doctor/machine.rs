@@ -23,7 +23,7 @@ fn problems_of(lines: &str, prepare: impl FnOnce(&Path)) -> Vec<String> {
     prepare(folder.path());
     let file = configuration(&folder, lines);
     let mut problems = problems(&["--config", &file], &[]);
-    problems.retain(|problem| !problem.starts_with("node: nothing answers"));
+    problems.retain(|problem| !problem.starts_with("node: cannot reach"));
     problems
 }
 
@@ -71,9 +71,5 @@ fn a_node_that_does_not_run() {
     let folder = tempfile::tempdir().unwrap();
     let file = configuration(&folder, "");
     let found = problems(&["--config", &file], &[]);
-    assert_problem(
-        &found,
-        "node: nothing answers at 127.0.0.1:",
-        "start the node",
-    );
+    assert_problem(&found, "node: cannot reach 127.0.0.1:", "start the node");
 }

@@ -19,7 +19,7 @@ fn a_name_without_an_address() {
     // Longer than a label may be, so that no name server is asked.
     let name = format!("{}:1", "a".repeat(64));
     let found = problems(&["--admin", &name], &[]);
-    assert_problem(&found, "name: the name aaa", "has no address");
+    assert_problem(&found, "name: cannot resolve aaa", "DNS settings");
 }
 
 #[test]
@@ -28,7 +28,7 @@ fn a_port_where_nothing_listens() {
     assert_problem(
         &found,
         "port: 127.0.0.1:",
-        "nothing listens there: start the node",
+        "connection refused: start the node",
     );
 }
 
@@ -36,11 +36,7 @@ fn a_port_where_nothing_listens() {
 fn the_port_of_clients() {
     let server = Server::start(&[]);
     let found = problems(&["--admin", &server.clients], &[]);
-    assert_problem(
-        &found,
-        "operator's port: ",
-        "is the port of clients (listen)",
-    );
+    assert_problem(&found, "operator's port: ", "is the SQS port (listen)");
 }
 
 #[test]
@@ -48,7 +44,7 @@ fn the_port_of_other_nodes() {
     let peers = free_address();
     let _server = Server::start(&["--cluster-peer-listen", &peers]);
     let found = problems(&["--admin", &peers], &[]);
-    assert_problem(&found, "operator's port: ", "is the port for other nodes");
+    assert_problem(&found, "operator's port: ", "is the peer port");
 }
 
 /// The files of a server with TLS and a token, and of an operator.
@@ -102,7 +98,7 @@ fn tls_that_was_not_expected() {
     assert_problem(
         &found,
         "operator's port: ",
-        "speaks TLS; give the file of its authority with --ca-file",
+        "requires TLS; pass its CA certificate with --ca-file",
     );
 }
 
@@ -117,7 +113,7 @@ fn tls_that_is_not_there() {
     assert_problem(
         &found,
         "operator's port: ",
-        "does not speak TLS: leave out --ca-file",
+        "does not use TLS: omit --ca-file",
     );
 }
 
@@ -134,7 +130,7 @@ fn a_certificate_of_another_authority() {
         ],
         &[],
     );
-    assert_problem(&found, "operator's port: ", "from an unknown authority");
+    assert_problem(&found, "operator's port: ", "signed by an unknown CA");
 }
 
 #[test]
@@ -148,7 +144,7 @@ fn an_expired_certificate() {
     assert_problem(
         &found,
         "operator's port: ",
-        "its certificate is expired: renew it",
+        "the server certificate has expired: renew it",
     );
 }
 
@@ -163,7 +159,7 @@ fn a_certificate_for_another_name() {
     assert_problem(
         &found,
         "operator's port: ",
-        "its certificate is for another name",
+        "the server certificate is not valid for this host name",
     );
 }
 
@@ -177,12 +173,12 @@ fn a_token_that_is_missing_or_wrong() {
     assert_problem(
         &found,
         "operator's port: ",
-        "wants the operator's token; give its file",
+        "wants the operator's token; pass the token with --token-file",
     );
 
     let with_token = [&arguments[..], &["--token-file", &token]].concat();
     assert_eq!(problems(&with_token, &[]), [""; 0]);
     fs::write(&token, TOKEN.to_lowercase()).unwrap();
     let found = problems(&with_token, &[]);
-    assert_problem(&found, "operator's port: ", "refused the token");
+    assert_problem(&found, "operator's port: ", "rejected the admin token");
 }

@@ -40,7 +40,7 @@ fn the_error_text_of_an_endpoint_is_escaped() {
 #[test]
 fn send_takes_typed_attributes() {
     let server = Fixture::with_queues(&["q"]);
-    server.fails("send q body -a n=1 -a n=2", "given twice");
+    server.fails("send q body -a n=1 -a n=2", "specified twice");
     server.fails("send q body -a n:Number=many", "InvalidParameterValue");
     server.ok("send q body --attribute url=a:b=c -a n:Number=3 -a b:Binary.gz=AAE=");
     let expected = json!({
