@@ -19,6 +19,8 @@
 mod blocking;
 mod config;
 mod consensus;
+#[doc(hidden)]
+pub mod decoders;
 mod group;
 mod machine;
 mod members;

@@ -2,6 +2,7 @@
 
 mod answers;
 mod corpus;
+mod frames;
 mod handles;
 mod metadata;
 mod names;
@@ -9,6 +10,7 @@ mod policies;
 mod queue;
 mod requests;
 mod sigv4;
+mod snapshots;
 mod wire;
 
 use crate::target::Target;
@@ -30,4 +32,8 @@ pub const TARGETS: &[Target] = &[
     metadata::ENTRIES,
     metadata::VALUES,
     wire::MESSAGES,
+    frames::REQUESTS,
+    frames::RESPONSES,
+    frames::OPENINGS,
+    snapshots::PIECES,
 ];

@@ -59,7 +59,8 @@ fn read<M: Message + Default + PartialEq>(bytes: Bytes) -> Result<usize, prost::
     Ok(written.len())
 }
 
-fn seeds() -> Vec<Vec<u8>> {
+/// One message of each kind, after the byte that names it: `Requests` first, then `Answers`.
+pub fn seeds() -> Vec<Vec<u8>> {
     let log_id = Some(node::LogId {
         term: 3,
         index: 70_000,
@@ -73,10 +74,9 @@ fn seeds() -> Vec<Vec<u8>> {
         voters: vec![node::VoterSet {
             replicas: vec![1, 2, 3],
         }],
-        replicas: vec![node::Replica {
-            replica: 1,
-            node: 7,
-        }],
+        replicas: [(1, 7), (2, 8), (3, 9)]
+            .map(|(replica, node)| node::Replica { replica, node })
+            .into(),
     };
     let data = node::entry::Payload::Data(node::Data {
         head: Bytes::from_static(b"head"),

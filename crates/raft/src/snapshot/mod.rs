@@ -10,7 +10,7 @@ pub mod incoming;
 pub mod receive;
 pub mod send;
 mod source;
-mod state_pieces;
+pub mod state_pieces;
 
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{LeaderId, LogId};

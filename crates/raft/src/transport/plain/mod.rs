@@ -7,7 +7,7 @@
 //! Both protocols are served on one port, by the first bytes of a connection. An earlier release begins with its HTTP/2
 //! settings instead of the greeting, and is spoken to by gRPC.
 
-mod frames;
+pub mod frames;
 pub mod server;
 #[cfg(test)]
 mod tests;

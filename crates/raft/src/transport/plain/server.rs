@@ -144,7 +144,8 @@ enum Begun {
     Http(BoxedStream),
 }
 
-fn head_of(fields: Vec<wire::HeadField>) -> MetadataMap {
+/// The valid fields of an opening, as gRPC metadata.
+pub fn head_of(fields: Vec<wire::HeadField>) -> MetadataMap {
     let mut head = MetadataMap::new();
     for field in fields {
         if let (Ok(name), Ok(value)) = (
