@@ -22,4 +22,5 @@ mod sdk;
 mod sled;
 mod tenants;
 mod traces;
+mod version;
 mod volume;
