@@ -259,7 +259,14 @@ async fn receipt_handles_outlive_kill_nine() -> anyhow::Result<()> {
             pause: Duration::ZERO,
         })
         .await;
-    let received = receive_once(&situation).await?;
+    // The handles of a FIFO queue expire with the visibility timeout, which a slow restart must not reach.
+    let wanted = Wanted {
+        max: MAX_BATCH as u32,
+        visibility_timeout: Some(600),
+        ..Wanted::default()
+    };
+    let mut connection = situation.server.connect().await?;
+    let received = situation.target.receive(&mut connection, wanted).await?;
     assert_eq!(received.len(), 5);
     situation.kill_and_restart().await?;
 

@@ -271,8 +271,10 @@ async fn a_command_that_waits_is_patient_with_a_cluster_that_starts() -> anyhow:
     servers[0].launch()?;
     let nodes = [servers[0].admin()];
     let hasty = ["node", "drain", "127.0.0.1:1"];
+    let deadline = Instant::now() + DEADLINE;
     let refused = loop {
         let answer = operate(&nodes, &hasty).await?;
+        ensure!(Instant::now() < deadline, "{answer:?}");
         if !answer.said.contains("cannot reach") {
             break answer;
         }

@@ -27,7 +27,9 @@ const BETWEEN: Duration = Duration::from_secs(4);
 /// Waits until the process is stopped: until then it may still be writing.
 async fn stopped(pid: u32) -> anyhow::Result<()> {
     let state = || std::fs::read_to_string(Path::new("/proc").join(pid.to_string()).join("stat"));
+    let mut polls = 0..60_000;
     while !state()?.contains(") T ") {
+        ensure!(polls.next().is_some(), "process {pid} does not stop");
         sleep(Duration::from_millis(1)).await;
     }
     Ok(())

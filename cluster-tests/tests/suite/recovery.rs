@@ -15,6 +15,21 @@ const DEADLINE: Duration = Duration::from_secs(300);
 
 const MESSAGES: usize = 30;
 
+/// Waits until `server` has applied all that the `others` have applied by now.
+async fn caught_up(server: &Server, others: &[Server]) -> anyhow::Result<()> {
+    const APPLIED: &str = "hikyaku_raft_applied_index";
+    let deadline = Instant::now() + DEADLINE;
+    for other in others {
+        for (partition, index) in other.by_partition(APPLIED).await? {
+            while server.by_partition(APPLIED).await?.get(&partition) < Some(&index) {
+                ensure!(Instant::now() < deadline, "partition {partition} lags");
+                sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
     let mut servers = Server::start_cluster(3).await?;
@@ -23,8 +38,8 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
     for number in 0..MESSAGES {
         connection.send_text(&url, &number.to_string()).await?;
     }
-    // What is acknowledged is on two of three; a moment later it is on all.
-    sleep(Duration::from_secs(2)).await;
+    // An acknowledged entry is on two of three nodes, and the survivor may be the third.
+    caught_up(&servers[2], &servers[..2]).await?;
     for server in &mut servers[..2] {
         server.kill()?;
     }

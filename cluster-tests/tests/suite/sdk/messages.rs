@@ -113,11 +113,16 @@ async fn system_attributes_tell_the_message_s_story() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn a_received_message_is_hidden_until_its_timeout() -> anyhow::Result<()> {
-    let (world, queue) = World::with_queue(&[(VisibilityTimeout, "1")]).await?;
-    world.send(&queue, "m").await?;
-    assert_eq!(bodies(&world.receive(&queue, 0).await?), ["m"]);
+    let (world, long) = World::with_queue(&[(VisibilityTimeout, "600")]).await?;
+    let queue = world
+        .queue_with("short", &[(VisibilityTimeout, "1")])
+        .await?;
+    for queue in [&long, &queue] {
+        world.send(queue, "m").await?;
+        assert_eq!(bodies(&world.receive(queue, 0).await?), ["m"]);
+    }
     world
-        .has(&queue, ApproximateNumberOfMessagesNotVisible, "1")
+        .has(&long, ApproximateNumberOfMessagesNotVisible, "1")
         .await?;
     // The long poll wakes when the timeout is over, with nothing else going on.
     assert_eq!(bodies(&world.receive(&queue, 20).await?), ["m"]);
@@ -181,11 +186,12 @@ async fn receipt_handles_that_we_never_gave_are_refused() -> anyhow::Result<()> 
 #[tokio::test]
 async fn a_delayed_message_comes_when_its_delay_is_over() -> anyhow::Result<()> {
     let (world, queue) = World::with_queue(&[]).await?;
-    let send = world.message(&queue, "m").delay_seconds(1);
+    let send = world.message(&queue, "later").delay_seconds(900);
     send.send().await?;
     world
         .has(&queue, ApproximateNumberOfMessagesDelayed, "1")
         .await?;
+    world.message(&queue, "m").delay_seconds(1).send().await?;
     assert_eq!(bodies(&world.receive(&queue, 20).await?), ["m"]);
 
     let late = world.message(&queue, "m").delay_seconds(901);

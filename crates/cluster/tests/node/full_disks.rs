@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::network::Wires;
 use super::three_nodes::{cluster, disks};
+use super::waits::until;
 use super::{message, queue, try_send, up_to};
 
 /// Leaves a disk no free space.
@@ -73,12 +74,8 @@ async fn leader(nodes: &[Arc<Node>], queue: &QueueRecord) -> u64 {
         let partition = node.router().partition(home).expect("hosted");
         partition.leadership().serving
     };
-    loop {
-        if let Some(leader) = nodes.iter().find(leads) {
-            return leader.id();
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    until("a node leads", || nodes.iter().any(|node| leads(&node))).await;
+    nodes.iter().find(leads).expect("a node leads").id()
 }
 
 fn disk_of(disks: &[Arc<SimDisk>], node: u64) -> &SimDisk {

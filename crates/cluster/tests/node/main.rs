@@ -25,6 +25,7 @@ mod storage_quota;
 mod three_nodes;
 mod time;
 mod two_voters;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -64,9 +65,7 @@ async fn start_at(
     time_notes: Option<Arc<dyn TimeNotes>>,
 ) -> Arc<Node> {
     let node = starting(disk, cooldown_ms, clock, time_notes).await;
-    while !node.is_ready() {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    waits::until("the node is ready", || node.is_ready()).await;
     node
 }
 

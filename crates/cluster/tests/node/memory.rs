@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::health::reporters;
 use super::network::Wires;
 use super::three_nodes::{Start, disks};
+use super::waits::until;
 use super::{Expect, message, ordered, queue, send, start_with_queue, try_send, up_to, waiting};
 
 async fn cluster_with(adjust: impl Fn(&mut NodeSettings)) -> Vec<Arc<Node>> {
@@ -30,9 +31,7 @@ async fn cluster_with(adjust: impl Fn(&mut NodeSettings)) -> Vec<Arc<Node>> {
                 .await,
         );
     }
-    while !nodes.iter().all(|node| node.is_ready()) {
-        sleep(Duration::from_millis(10)).await;
-    }
+    until("all are ready", || nodes.iter().all(|it| it.is_ready())).await;
     nodes
 }
 

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use super::network::Wires;
 use super::three_nodes::{Start, address, disks};
+use super::waits::until;
 use super::{Expect, message, queue, send, up_to};
 
 const LIMIT: usize = 8 << 10;
@@ -42,16 +43,6 @@ async fn cluster(wires: &Wires, disks: &[Arc<SimDisk>], limit: usize) -> Vec<Arc
     }
     until("ready", || nodes.iter().all(|node| node.is_ready())).await;
     nodes
-}
-
-async fn until(what: &str, done: impl Fn() -> bool) {
-    for _ in 0..600 {
-        if done() {
-            return;
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
-    panic!("not within a minute: {what}");
 }
 
 fn sized(bytes: usize) -> Vec<Outgoing> {

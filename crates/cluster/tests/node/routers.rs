@@ -12,6 +12,7 @@ use hikyaku_raft::{Identity, Net, Peers, RaftConfig};
 
 use super::network::Wires;
 use super::three_nodes::{address, cluster, disks};
+use super::waits::until;
 use super::{Expect, bodies, message, queue, send, settings, up_to, waiting};
 
 /// The id of the router.
@@ -27,9 +28,7 @@ pub async fn router(wires: &Wires) -> Arc<Node> {
 
 pub async fn router_over(net: Arc<dyn Net>, message_bytes_max: usize) -> Arc<Node> {
     let router = start_router(net, message_bytes_max).await;
-    while !router.is_ready() {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    until("the router is ready", || router.is_ready()).await;
     router
 }
 

@@ -271,7 +271,9 @@ async fn a_waiting_receive_notices_new_partitions() {
     let queue = set_width(&node, &queue, 2).await;
     // With so many sends, some go to the new partition.
     let mut at_new = 0;
+    let mut sends = 0..1_000;
     while at_new == 0 {
+        assert!(sends.next().is_some(), "no send reaches the new partition");
         let _ = node.receive(&queue, up_to(10)).await;
         send(&node, &queue, vec![message(1)]).await;
         let new = queue.descriptor.spread[1];

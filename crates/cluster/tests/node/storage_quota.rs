@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use super::network::Wires;
 use super::three_nodes::{cluster, disks};
+use super::waits::within_deadline;
 use super::{Expect, message, queue, send, start, up_to};
 
 const LIMIT: u64 = 1_000;
@@ -32,9 +33,12 @@ async fn is_accepted(node: &Node, bytes: u64) -> bool {
 /// Waits until a message of this size is accepted. It does not fit before that, so no attempt changes the
 /// sum.
 async fn until_accepted(node: &Node, bytes: u64) {
-    while !is_accepted(node, bytes).await {
-        sleep(LONGER_THAN_A_SUM_IS_USED).await;
-    }
+    within_deadline("the tenant has room", async {
+        while !is_accepted(node, bytes).await {
+            sleep(LONGER_THAN_A_SUM_IS_USED).await;
+        }
+    })
+    .await;
 }
 
 async fn receive_and_delete(node: &Node, queue: &QueueRecord) {
@@ -88,9 +92,12 @@ async fn all_nodes_know_of_what_is_stored() {
     send(&nodes[0], &queue, vec![sized(1, 1_000)]).await;
     for node in &nodes {
         sleep(LONGER_THAN_A_SUM_IS_USED).await;
-        while is_accepted(node, 1).await {
-            sleep(LONGER_THAN_A_SUM_IS_USED).await;
-        }
+        within_deadline("the tenant is full", async {
+            while is_accepted(node, 1).await {
+                sleep(LONGER_THAN_A_SUM_IS_USED).await;
+            }
+        })
+        .await;
     }
     receive_and_delete(&nodes[0], &queue).await;
     for node in &nodes {

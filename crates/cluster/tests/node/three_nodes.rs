@@ -13,6 +13,7 @@ use hikyaku_raft::{FoundingCalls, Identity, Peers, RaftConfig, RaftNode};
 use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
 
 use super::network::Wires;
+use super::waits::until;
 use super::{Expect, bodies, message, queue, send, settings, try_send, up_to, waiting};
 
 pub fn address(node: u64) -> String {
@@ -109,9 +110,7 @@ pub async fn cluster(wires: &Wires, disks: &[Arc<SimDisk>]) -> Vec<Arc<Node>> {
         nodes.push(start(wires, node, disk).await);
     }
     for node in &nodes {
-        while !node.is_ready() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        until("the node is ready", || node.is_ready()).await;
     }
     nodes
 }
@@ -250,17 +249,6 @@ async fn a_leader_without_a_majority_is_not_ready() {
     back.stop().await;
 }
 
-/// Waits for a condition, a minute at most.
-async fn until(what: &str, came: impl Fn() -> bool) {
-    let waits = async {
-        while !came() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    let waited = tokio::time::timeout(Duration::from_secs(60), waits);
-    assert!(waited.await.is_ok(), "{what}");
-}
-
 #[tokio::test(start_paused = true)]
 async fn the_others_go_on_when_a_leader_goes() {
     let wires = Wires::default();
@@ -302,15 +290,11 @@ async fn the_others_go_on_when_a_leader_goes() {
         .partition(home)
         .expect("hosted")
         .applied_index();
-    while back
-        .router()
-        .partition(home)
-        .expect("hosted")
-        .applied_index()
-        < caught_up
-    {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    until("the restarted node has caught up", || {
+        let partition = back.router().partition(home).expect("hosted");
+        partition.applied_index() >= caught_up
+    })
+    .await;
     let counts = back.counts(&orders).await.expect("counted");
     assert_eq!((counts.visible, counts.in_flight), (0, 2));
 }

@@ -139,7 +139,9 @@ async fn a_wrong_wall_clock_at_the_first_start_is_soon_forgotten() {
     machine.set_wall_clock(0);
     send(&node, &orders, vec![message(2)]).await;
     // The metadata use the wall clock for dates only when all members are known to understand it.
+    let mut seconds = 0..600;
     while !node.catalogue().formats().supports(Feature::WallClockTime) {
+        assert!(seconds.next().is_some(), "the format level does not rise");
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     let late = queue(&node, "late", false).await;

@@ -143,7 +143,9 @@ impl TestServer {
             observer: None,
         };
         let node = Node::start(settings, parts).await.unwrap();
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         while !node.is_ready() {
+            assert!(tokio::time::Instant::now() < deadline, "never ready");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         let shown = Arc::clone(&node);

@@ -228,6 +228,7 @@ async fn another_account_can_use_what_the_policy_allows_and_no_more() {
         });
         let output = act(&mut client, ALICE, "ReceiveMessage", members).await;
         let messages = output["Messages"].as_array().unwrap();
+        assert!(!messages.is_empty(), "only {senders:?} arrived");
         senders.extend(
             messages
                 .iter()

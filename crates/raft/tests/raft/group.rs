@@ -184,6 +184,7 @@ async fn a_long_log_is_checkpointed_purged_and_reclaimed() {
     let sent = AtomicU64::new(0);
     let mut total = 0;
     while one.log.stats().segments_freed == 0 {
+        assert!(total < 200_000, "no segment is freed");
         for _ in 0..50 {
             total += 2;
             let body = vec![Bytes::from(vec![0; 4_096])];

@@ -242,10 +242,9 @@ async fn restarts_and_power_cuts_under_load_make_no_replica_old() {
             members[leader].groups[0].leadership().serving
         })
         .await;
-        while add(&members[leader_of(&members, 0).await].groups[0], 0)
-            .await
-            .is_err()
-        {
+        let mut attempts = 0..600;
+        while let Err(error) = add(&members[leader_of(&members, 0).await].groups[0], 0).await {
+            assert!(attempts.next().is_some(), "no entry is accepted: {error:?}");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         sum = members.iter().map(total).max().unwrap_or(sum);

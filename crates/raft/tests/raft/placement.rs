@@ -96,6 +96,7 @@ async fn a_dropped_replica_s_node_comes_back_as_another_replica_with_a_snapshot(
     };
     let (mut number, mut sum) = (0, 0);
     while !purged(&members) || number < 400 {
+        assert!(number < 100_000, "the log is not purged");
         for _ in 0..50 {
             number += 1;
             let body = Bytes::from(vec![number as u8; 4_096]);

@@ -308,7 +308,9 @@ async fn a_leader_with_a_wrong_clock_is_better_than_none() {
     let mut members = setup.found(&disks()).await;
     members[2].wall.0.store(6_000, Ordering::Relaxed);
     tokio::time::sleep(Duration::from_secs(5)).await;
+    let mut attempts = 0..600;
     while leader_of(&members, 0).await != 1 {
+        assert!(attempts.next().is_some(), "the leadership does not move");
         let leads = &members[leader_of(&members, 0).await].groups[0];
         leads.transfer_leader(2).await.expect("asked");
         tokio::time::sleep(Duration::from_secs(1)).await;

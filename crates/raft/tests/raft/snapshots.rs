@@ -57,6 +57,7 @@ impl Behind {
         };
         let mut number = 0;
         while !purged(&members) || number < 1_000 {
+            assert!(number < 100_000, "the log is not purged");
             for _ in 0..50 {
                 // Every other body stays needed.
                 number += 1;
