@@ -340,7 +340,7 @@ async fn without_the_token_nothing_is_told() -> anyhow::Result<()> {
     let status = ["cluster", "status"];
     let refused = operate(&nodes, &status).await?;
     let mistaken = operate(&nodes, &[&status[..], &["--token-file", &wrong]].concat()).await?;
-    let expected = ["wants the operator's token", "rejected the admin token"];
+    let expected = ["requires the admin token", "rejected the admin token"];
     for (answer, expected) in [refused, mistaken].iter().zip(expected) {
         assert_eq!(
             (answer.code, &answer.shown),

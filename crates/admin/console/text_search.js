@@ -1,4 +1,4 @@
-// The rules of a text search in messages. `crates/gateway/src/operator/text_search.rs` has the same rules and test cases.
+// The rules of a text search in messages. `crates/admin-api/src/text_search.rs` has the same rules and test cases.
 
 /** The shortest prefix that matches a generated id. Shorter strings occur in ids by chance. */
 const ID_PREFIX_MIN = 8;

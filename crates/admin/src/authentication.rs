@@ -1,5 +1,6 @@
 //! Authentication of operators by a bearer token.
 
+use hikyaku_admin_api::{Permission, Role};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
@@ -13,53 +14,72 @@ const SCHEME: &str = "Bearer ";
 /// The header in which browsers name the web page that sends a request.
 const ORIGIN: &str = "origin";
 
-/// Checks the head of a request before its message is read.
+/// Finds the caller's role from the headers of a request, before its body is read.
 #[derive(Clone)]
 pub struct Authenticator {
     token: Option<Token>,
+    metrics_token: Option<Token>,
 }
 
 impl Authenticator {
-    /// Accepts requests with this token; `None` accepts all requests.
+    /// The holder of `token` is an admin. With `None`, every caller is.
     pub fn new(token: Option<Token>) -> Self {
-        Self { token }
+        Self {
+            token,
+            metrics_token: None,
+        }
     }
 
-    /// Whether a token is wanted at all.
+    /// Also accepts a token for [`Role::Metrics`].
+    pub(crate) fn with_metrics_token(mut self, token: Option<Token>) -> Self {
+        self.metrics_token = token;
+        self
+    }
+
+    /// Whether a token is required.
     pub(crate) fn has_token(&self) -> bool {
         self.token.is_some()
     }
 
-    /// Whether the value of a request's `authorization` header is accepted.
-    pub(crate) fn accepts(&self, head: Option<&str>) -> bool {
-        let Some(token) = &self.token else {
-            return true;
+    /// The role for the value of an `authorization` header, if it grants `permission`.
+    pub(crate) fn admit(&self, header: Option<&str>, permission: Permission) -> Option<Role> {
+        let presented = header.and_then(|header| header.strip_prefix(SCHEME));
+        let is_presented = |token: &Token| presented.is_some_and(|it| token.is(it));
+        let role = if self.token.as_ref().is_none_or(is_presented) {
+            Role::Admin
+        } else if self.metrics_token.as_ref().is_some_and(is_presented) {
+            Role::Metrics
+        } else {
+            return None;
         };
-        let presented = head.and_then(|head| head.strip_prefix(SCHEME));
-        presented.is_some_and(|presented| token.is(presented))
+        role.grants(permission).then_some(role)
     }
 }
 
 impl Interceptor for Authenticator {
-    fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         // Only browsers send this header, and no web page uses this service. One whose host name was made to lead to
         // loopback could, on a port without a token.
         if !self.has_token() && request.metadata().contains_key(ORIGIN) {
-            tracing::warn!("a request of a web page was refused");
+            tracing::warn!("rejected an admin request from a web page");
             return Err(Status::permission_denied(
                 "web pages may not use this service",
             ));
         }
-        let head = request.metadata().get(HEADER);
-        // A value that is not ASCII text is no token.
-        if self.accepts(head.and_then(|head| head.to_str().ok())) {
-            mark_authenticated(request.extensions());
-            return Ok(request);
-        }
-        tracing::warn!("a request without the operator's token was refused");
-        Err(Status::unauthenticated(
-            "this node wants the operator's token",
-        ))
+        // A value that is not ASCII is not a token.
+        let header = request
+            .metadata()
+            .get(HEADER)
+            .and_then(|it| it.to_str().ok());
+        let Some(role) = self.admit(header, Permission::View) else {
+            tracing::warn!("rejected an admin request without a valid token");
+            return Err(Status::unauthenticated(
+                "this node requires the admin token",
+            ));
+        };
+        mark_authenticated(request.extensions());
+        request.extensions_mut().insert(role);
+        Ok(request)
     }
 }
 
@@ -74,7 +94,8 @@ mod tests {
     fn only_the_token_is_accepted() {
         let token = Token::new(Zeroizing::new(TEXT.to_owned())).expect("long enough");
         let authenticator = Authenticator::new(Some(token));
-        assert!(authenticator.accepts(Some(&format!("Bearer {TEXT}"))));
+        let admit = |header: Option<&str>| authenticator.admit(header, Permission::View);
+        assert_eq!(admit(Some(&format!("Bearer {TEXT}"))), Some(Role::Admin));
         let others = [
             "",
             TEXT,
@@ -83,14 +104,25 @@ mod tests {
             "Bearer ",
         ];
         for head in others {
-            assert!(!authenticator.accepts(Some(head)), "{head:?}");
+            assert_eq!(admit(Some(head)), None, "{head:?}");
         }
-        assert!(!authenticator.accepts(None));
+        assert_eq!(admit(None), None);
+    }
+
+    #[test]
+    fn the_metrics_token_reads_only_metrics() {
+        let token = |text: String| Token::new(Zeroizing::new(text)).ok();
+        let authenticator = Authenticator::new(token(TEXT.to_owned()));
+        let authenticator = authenticator.with_metrics_token(token(format!("m{TEXT}")));
+        let admit = |permission| authenticator.admit(Some(&format!("Bearer m{TEXT}")), permission);
+        assert_eq!(admit(Permission::ReadMetrics), Some(Role::Metrics));
+        assert_eq!(admit(Permission::View), None);
     }
 
     #[test]
     fn without_a_token_all_requests_are_accepted() {
-        assert!(Authenticator::new(None).accepts(None));
+        let role = Authenticator::new(None).admit(None, Permission::ManageCluster);
+        assert_eq!(role, Some(Role::Admin));
     }
 
     #[test]

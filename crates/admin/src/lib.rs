@@ -14,22 +14,23 @@
 //!
 //! The commands that operators type are in the crate `cli`. This crate has no state.
 
+mod audit;
 mod authentication;
 mod connection_slots;
 mod console;
 mod metrics_endpoint;
 mod metrics_pages;
+mod operations;
 mod port;
 mod responses;
 mod service;
 pub mod status;
 mod stop;
-mod tenant_actions;
-mod tenants;
 mod token;
 
+pub use operations::Operation;
+pub use operations::tenant_actions::{ActionError, TenantActions};
 pub use port::{AdminPort, serve};
 pub use service::{AdminService, StartupState};
 pub use stop::{STOP_LIMIT_MAX, StopOrder, StopReport};
-pub use tenant_actions::{ActionError, TenantActions};
 pub use token::{InvalidToken, TOKEN_MIN_BYTES, Token};

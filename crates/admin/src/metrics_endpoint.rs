@@ -5,6 +5,7 @@ use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use hikyaku_admin_api::Permission;
 use hikyaku_cluster::Node;
 use tokio::sync::watch;
 use tonic::body::Body;
@@ -31,10 +32,7 @@ pub(crate) type ProcessMetrics = Arc<dyn Fn(&Node) -> String + Send + Sync>;
 pub(crate) struct MetricsEndpoint {
     pub(crate) process_metrics: ProcessMetrics,
     pub(crate) startup_state: watch::Receiver<StartupState>,
-    /// Accepts the operators' token.
     pub(crate) authenticator: Authenticator,
-    /// Accepts the token for metrics alone, if there is one.
-    pub(crate) metrics_authenticator: Option<Authenticator>,
 }
 
 impl MetricsEndpoint {
@@ -61,8 +59,11 @@ impl MetricsEndpoint {
         };
         let token = head.headers.get(AUTHORIZATION);
         let token = token.and_then(|token| token.to_str().ok());
-        let for_metrics = self.metrics_authenticator.as_ref();
-        if !self.authenticator.accepts(token) && !for_metrics.is_some_and(|it| it.accepts(token)) {
+        if self
+            .authenticator
+            .admit(token, Permission::ReadMetrics)
+            .is_none()
+        {
             return (
                 StatusCode::UNAUTHORIZED,
                 "a valid bearer token is required\n".to_owned(),
@@ -123,7 +124,6 @@ mod tests {
             process_metrics: Arc::new(|_| String::new()),
             startup_state,
             authenticator: Authenticator::new(None),
-            metrics_authenticator: None,
         };
         let status = |host: &str| {
             let request = Request::builder()

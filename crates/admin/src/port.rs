@@ -22,8 +22,8 @@ use crate::authentication::Authenticator;
 use crate::connection_slots::{ConnectionSlots, PROBATION_MAX, Slot};
 use crate::console::Console;
 use crate::metrics_endpoint::{MetricsEndpoint, ProcessMetrics};
+use crate::operations::tenant_actions::REQUEST_BYTES_MAX;
 use crate::service::AdminService;
-use crate::tenant_actions::REQUEST_BYTES_MAX;
 use crate::token::Token;
 use hikyaku_proto::admin::admin_server::AdminServer;
 
@@ -100,14 +100,11 @@ async fn serve_until(port: AdminPort, service: AdminService, stop: BoxFuture<'st
         // An error means that the port is closed already.
         stopping.send(()).ok();
     };
-    let authenticator = Authenticator::new(port.token);
+    let authenticator = Authenticator::new(port.token).with_metrics_token(port.metrics_token);
     let web = MetricsEndpoint {
         process_metrics: port.process_metrics,
         startup_state: service.startup_state(),
         authenticator: authenticator.clone(),
-        metrics_authenticator: port
-            .metrics_token
-            .map(|token| Authenticator::new(Some(token))),
     };
     let service = Arc::new(service);
     let console = Console::new(Arc::clone(&service), authenticator.clone());
@@ -129,7 +126,7 @@ async fn serve_until(port: AdminPort, service: AdminService, stop: BoxFuture<'st
     };
     tokio::select! {
         served = serving => if let Err(error) = served {
-            tracing::error!(%error, "operators are no longer answered");
+            tracing::error!(%error, "the admin port failed and no longer serves requests");
         },
         // Dropping `serving` closes the remaining connections.
         () = out_of_time => {}
@@ -160,7 +157,7 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
         match listener.accept().await {
             Ok(accepted) => return accepted,
             Err(error) => {
-                tracing::warn!(%error, "an operator's connection was not accepted");
+                tracing::warn!(%error, "failed to accept a connection on the admin port");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -187,11 +184,11 @@ async fn handshake(tls: Option<TlsAcceptor>, stream: TcpStream) -> Option<Box<dy
         Some(tls) => match tokio::time::timeout(HANDSHAKE_LIMIT, tls.accept(stream)).await {
             Ok(Ok(stream)) => Box::new(stream),
             Ok(Err(error)) => {
-                tracing::debug!(%error, "no TLS handshake of an operator");
+                tracing::debug!(%error, "TLS handshake failed on the admin port");
                 return None;
             }
             Err(_) => {
-                tracing::debug!("an operator's TLS handshake took too long");
+                tracing::debug!("TLS handshake timed out on the admin port");
                 return None;
             }
         },

@@ -43,7 +43,7 @@ impl StopOrder {
         let limit = Duration::from_millis(request.timeout_ms);
         if limit > STOP_LIMIT_MAX {
             let most = STOP_LIMIT_MAX.as_secs();
-            let text = format!("a stop takes {most} s at the most");
+            let text = format!("the shutdown timeout must not exceed {most} s");
             return Err(Status::invalid_argument(text));
         }
         Ok(Self {

@@ -18,7 +18,7 @@ pub struct Token(Zeroizing<String>);
 /// A text is not valid as a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a token has {TOKEN_MIN_BYTES} to {TOKEN_MAX_BYTES} visible ASCII characters, and random ones"
+    "a token must be {TOKEN_MIN_BYTES} to {TOKEN_MAX_BYTES} random, printable ASCII characters without spaces"
 )]
 pub struct InvalidToken;
 

@@ -28,5 +28,4 @@ pub use auth::authenticate::Access;
 pub use config::{GatewayConfig, GatewayLimits, ShownQueue};
 pub use gateway::Gateway;
 pub use metrics::{MetricsSource, write_family};
-pub use operator::text_search::message_matches;
 pub use startup_gate::StartupGate;

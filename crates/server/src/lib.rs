@@ -28,7 +28,6 @@ pub use credentials::operator_token::TokenError;
 pub use credentials::sealing_keys::SealingError;
 pub use credentials::tls::{PairFiles, PeerFiles, TlsError};
 pub use error::RunError;
-pub use hikyaku_gateway::message_matches;
 pub use hikyaku_metadata::TenantId;
 pub use serve::{OnHangup, ServeError, serve, serve_with};
 pub use startup::{LocalTenant, Setup, StartupHook};

@@ -1,43 +1,49 @@
-//! The JSON API of the console. It asks the gRPC service, in this process, so both do and refuse the same.
+//! The JSON API of the console. It runs the same operations as the gRPC service.
 
 use std::future::poll_fn;
 use std::pin::pin;
 
+use hikyaku_admin_api::Role;
 use hikyaku_proto::admin as wire;
-use hikyaku_proto::admin::admin_server::Admin;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::{Value, json};
 use tonic::codegen::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{Method, StatusCode};
 use tonic::codegen::{Body as HttpBody, Bytes, StdError};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 use super::answer::{Answer, JSON};
+use crate::operations::tenant_actions::REQUEST_BYTES_MAX;
 use crate::service::AdminService;
 use crate::status;
-use crate::tenant_actions::REQUEST_BYTES_MAX;
 
 /// Answers a request whose sender was checked. `path` is what follows `/console/api/`.
-pub(super) async fn answer<B>(service: &AdminService, path: &str, head: &Parts, body: B) -> Answer
+pub(super) async fn answer<B>(
+    service: &AdminService,
+    role: Role,
+    path: &str,
+    head: &Parts,
+    body: B,
+) -> Answer
 where
     B: HttpBody<Data = Bytes>,
     B::Error: Into<StdError>,
 {
     let parts: Vec<&str> = path.split('/').collect();
     let result = match (&*parts, &head.method) {
-        (["cluster"], &Method::GET) => cluster(service).await,
-        (["tenants"], &Method::GET) => tenants(service).await,
+        (["cluster"], &Method::GET) => cluster(service, role).await,
+        (["tenants"], &Method::GET) => tenants(service, role).await,
         (["sqs", tenant, action], &Method::POST) => match read_json(head, body).await {
-            Ok(input) => return sqs(service, tenant, action, input).await,
+            Ok(input) => return sqs(service, role, tenant, action, input).await,
             Err(refused) => return refused,
         },
         (["cluster" | "tenants"] | ["sqs", _, _], _) => {
-            let text = "cluster and tenants are read with GET, and actions are run with POST";
+            let text = "use GET for cluster and tenants, and POST for actions";
             return Answer::error(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", text);
         }
         _ => {
-            let text = "the API has cluster, tenants and sqs/TENANT/ACTION";
+            let text = "unknown path; expected cluster, tenants or sqs/TENANT/ACTION";
             return Answer::error(StatusCode::NOT_FOUND, "NotFound", text);
         }
     };
@@ -68,9 +74,8 @@ fn failed(status: &Status) -> Answer {
 }
 
 /// The cluster in short with its problems, its nodes, and its groups.
-async fn cluster(service: &AdminService) -> Result<Value, Status> {
-    let survey = service.survey(Request::new(wire::SurveyRequest {})).await?;
-    let survey = survey.into_inner();
+async fn cluster(service: &AdminService, role: Role) -> Result<Value, Status> {
+    let survey = service.run(role, wire::SurveyRequest {}).await?;
     let problems = status::problems(&survey);
     let nodes = survey.nodes.iter().map(|node| {
         let mut shown = status::json::node(node);
@@ -92,9 +97,11 @@ async fn cluster(service: &AdminService) -> Result<Value, Status> {
 }
 
 /// All tenants, with the bytes that they have stored.
-async fn tenants(service: &AdminService) -> Result<Value, Status> {
-    let tenants = service.list_tenants(Request::new(wire::ListTenantsRequest {}));
-    let tenants = tenants.await?.into_inner().tenants;
+async fn tenants(service: &AdminService, role: Role) -> Result<Value, Status> {
+    let tenants = service
+        .run(role, wire::ListTenantsRequest {})
+        .await?
+        .tenants;
     let stored = service.stored_bytes().await?;
     let tenants = tenants.iter().map(|tenant| {
         let mut shown = status::json::tenant(tenant);
@@ -104,14 +111,20 @@ async fn tenants(service: &AdminService) -> Result<Value, Status> {
     Ok(json!({ "tenants": tenants.collect::<Vec<_>>() }))
 }
 
-async fn sqs(service: &AdminService, tenant: &str, action: &str, input: Vec<u8>) -> Answer {
+async fn sqs(
+    service: &AdminService,
+    role: Role,
+    tenant: &str,
+    action: &str,
+    input: Vec<u8>,
+) -> Answer {
     let request = wire::SqsRequest {
         tenant: tenant.to_owned(),
         action: action.to_owned(),
         input: input.into(),
     };
-    let result = match service.sqs(Request::new(request)).await {
-        Ok(response) => response.into_inner().result,
+    let result = match service.run(role, request).await {
+        Ok(response) => response.result,
         Err(status) => return failed(&status),
     };
     match result {
@@ -138,7 +151,7 @@ where
         .unwrap_or_default();
     let content_type = content_type.split(';').next().unwrap_or_default().trim();
     if !content_type.eq_ignore_ascii_case(JSON) {
-        let text = format!("the content type is {content_type:?} and not {JSON:?}");
+        let text = format!("the content type must be {JSON:?}, not {content_type:?}");
         return Err(Answer::error(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "NotJson",
@@ -164,7 +177,7 @@ where
     let mut read = Vec::new();
     while let Some(frame) = poll_fn(|context| body.as_mut().poll_frame(context)).await {
         let frame = frame.map_err(|error| {
-            let text = format!("the request did not arrive: {}", error.into());
+            let text = format!("failed to read the request body: {}", error.into());
             Answer::error(StatusCode::BAD_REQUEST, "Incomplete", &text)
         })?;
         if let Ok(data) = frame.into_data() {

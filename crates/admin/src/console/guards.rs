@@ -7,6 +7,7 @@
 //! - on a port without a token, only names and addresses of the loopback interface as `Host`;
 //! - requests that the console's own page sent, or a program that is no browser.
 
+use hikyaku_admin_api::{Permission, Role};
 use tonic::codegen::http::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::uri::Authority;
@@ -22,15 +23,15 @@ const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refused {
     #[error(
-        "this port has no token, so it answers to localhost and loopback addresses only, not to {0:?}: set \
+        "without a token, the admin port accepts only localhost and loopback addresses as Host, not {0:?}: set \
          admin.token_file, or forward the port to localhost"
     )]
     ForeignHost(String),
-    #[error("requests of other web pages are refused")]
+    #[error("cross-origin requests are rejected")]
     ForeignPage,
-    #[error("the operator's token is wanted, as `authorization: Bearer TOKEN`")]
+    #[error("the admin token is required, as `authorization: Bearer TOKEN`")]
     NoToken,
-    #[error("this is not the operator's token")]
+    #[error("invalid admin token")]
     WrongToken,
 }
 
@@ -62,8 +63,8 @@ pub(crate) fn check_host(head: &Parts, has_token: bool) -> Result<(), Refused> {
     }
 }
 
-/// Checks who sent a request to the API.
-pub(super) fn check_caller(head: &Parts, authenticator: &Authenticator) -> Result<(), Refused> {
+/// Authenticates a request to the API.
+pub(super) fn check_caller(head: &Parts, authenticator: &Authenticator) -> Result<Role, Refused> {
     let headers = &head.headers;
     let is_own_page = match headers.get(ORIGIN).map(|origin| origin.to_str()) {
         None => true,
@@ -77,16 +78,19 @@ pub(super) fn check_caller(head: &Parts, authenticator: &Authenticator) -> Resul
     let site = headers.get(FETCH_SITE).map(|site| site.as_bytes());
     let is_same_site = site.is_none_or(|site| site == b"same-origin" || site == b"none");
     if !is_own_page || !is_same_site {
-        tracing::warn!("a request of another web page to the console was refused");
+        tracing::warn!("rejected a cross-origin request to the console");
         return Err(Refused::ForeignPage);
     }
     let token = text(headers, &AUTHORIZATION);
-    match (authenticator.accepts(token), headers.get(AUTHORIZATION)) {
-        (true, _) => Ok(()),
+    match (
+        authenticator.admit(token, Permission::View),
+        headers.get(AUTHORIZATION),
+    ) {
+        (Some(role), _) => Ok(role),
         // The page asks without a token first, to find out whether one is wanted.
-        (false, None) => Err(Refused::NoToken),
-        (false, Some(_)) => {
-            tracing::warn!("a request to the console with a wrong token was refused");
+        (None, None) => Err(Refused::NoToken),
+        (None, Some(_)) => {
+            tracing::warn!("rejected a console request with an invalid token");
             Err(Refused::WrongToken)
         }
     }
@@ -177,8 +181,11 @@ mod tests {
             ]);
             check_caller(&head, &anyone)
         };
-        assert_eq!(check("http://localhost:9326", "same-origin"), Ok(()));
-        assert_eq!(check("https://localhost:9326", "none"), Ok(()));
+        assert_eq!(
+            check("http://localhost:9326", "same-origin"),
+            Ok(Role::Admin)
+        );
+        assert_eq!(check("https://localhost:9326", "none"), Ok(Role::Admin));
         for origin in [
             "null",
             "",
@@ -197,7 +204,7 @@ mod tests {
             assert_eq!(check("http://localhost:9326", site), refused, "{site:?}");
         }
         let program = head(&[("host", "localhost:9326")]);
-        assert_eq!(check_caller(&program, &anyone), Ok(()));
+        assert_eq!(check_caller(&program, &anyone), Ok(Role::Admin));
     }
 
     #[test]
@@ -212,7 +219,7 @@ mod tests {
             Err(Refused::WrongToken)
         );
         let right = format!("Bearer {TOKEN}");
-        assert_eq!(check(&[("authorization", &right)]), Ok(()));
+        assert_eq!(check(&[("authorization", &right)]), Ok(Role::Admin));
         let foreign = [
             ("authorization", &*right),
             ("origin", "http://other.example"),

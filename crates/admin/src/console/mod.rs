@@ -102,20 +102,21 @@ impl Console {
             return refused.into();
         }
         if let Some(path) = head.uri.path().strip_prefix(API) {
-            if let Err(refused) = guards::check_caller(&head, &self.authenticator) {
-                return refused.into();
-            }
+            let role = match guards::check_caller(&head, &self.authenticator) {
+                Ok(role) => role,
+                Err(refused) => return refused.into(),
+            };
             mark_authenticated(&head.extensions);
-            return api::answer(&self.service, path, &head, body).await;
+            return api::answer(&self.service, role, path, &head, body).await;
         }
         if !matches!(head.method, Method::GET | Method::HEAD) {
-            let text = "the console's files can only be read";
+            let text = "the console's files support only GET and HEAD";
             return Answer::text(StatusCode::METHOD_NOT_ALLOWED, text);
         }
         match head.uri.path() {
             "/" | "/console" => {
-                let text = "the operators' port of Hikyaku: browsers find the console at /console/, and \
-                            `hikyaku queue list` shows the queues in a shell";
+                let text = "This is Hikyaku's admin port. Open /console/ in a browser, or run \
+                            `hikyaku queue list` in a shell.";
                 Answer::text(StatusCode::TEMPORARY_REDIRECT, text)
             }
             path => assets::answer(path.strip_prefix(PAGE).unwrap_or(path)),

@@ -7,12 +7,14 @@ use super::endpoint::is_missing_queue;
 use super::message_view::state;
 use super::output::confirm;
 use super::queue::arn;
-use super::search::{Filter, Found, Page, take_list};
+use super::search::{Filter, Found, Page};
 use super::sqs::TenantQueues;
 use super::table::Table;
 use super::{TenantArgs, block_on, note};
 use anyhow::ensure;
 use clap::{ArgGroup, Args, Subcommand};
+use hikyaku_admin_api::operations::{MoveMessages, RemoveMessages};
+use hikyaku_admin_api::{self as api, ScanProgress, SkippedMessage};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -89,9 +91,9 @@ struct Selected {
 #[derive(Default)]
 struct Outcome {
     /// The ids of moved or deleted messages.
-    done: Vec<Value>,
-    /// The `MessageId` and `Reason` of messages that were not moved.
-    left: Vec<Value>,
+    done: Vec<String>,
+    /// The messages that were not moved.
+    left: Vec<SkippedMessage>,
 }
 
 impl Message {
@@ -119,15 +121,21 @@ async fn delete(args: &TenantArgs, selection: &Selection, yes: bool) -> anyhow::
     }
     let mut outcome = Outcome::default();
     let result = if selection.dry_run {
-        outcome.done.extend(messages(&found).map(|it| json!(it.id)));
+        outcome
+            .done
+            .extend(messages(&found).map(|it| it.id.clone()));
         Ok(())
     } else {
         let what = format!("permanently delete {count} messages of queue {queue:?}");
         confirm(&what, yes || count == 0)?;
-        let request = ("RemoveMessages", json!({ "QueueUrl": queue }));
-        selection
-            .apply(&mut queues, request, &found, &mut outcome)
-            .await
+        let remove = async |selection| {
+            let response = queues.operate(&RemoveMessages(selection)).await?;
+            Ok((
+                outcome.record(response.removed, Vec::new()),
+                response.progress,
+            ))
+        };
+        selection.apply(&found, remove).await
     };
     selection.print(args, &outcome, json!({ "Removed": outcome.done }))?;
     result?;
@@ -140,18 +148,25 @@ async fn move_messages(
     to: Option<String>,
 ) -> anyhow::Result<()> {
     let (mut queues, found) = selection.search(args).await?;
-    let mut input = json!({ "QueueUrl": selection.queue });
     if let Some(to) = &to {
         check_destination(&mut queues, &selection.queue, to).await?;
-        input["DestinationQueueUrl"] = json!(to);
     }
     let mut outcome = Outcome::default();
     let result = if selection.dry_run {
         predict_move(&mut queues, to.is_some(), &found, &mut outcome).await
     } else {
-        selection
-            .apply(&mut queues, ("MoveMessages", input), &found, &mut outcome)
-            .await
+        let send = async |selection| {
+            let request = MoveMessages {
+                selection,
+                destination_queue_url: to.clone(),
+            };
+            let response = queues.operate(&request).await?;
+            Ok((
+                outcome.record(response.moved, response.left),
+                response.progress,
+            ))
+        };
+        selection.apply(&found, send).await
     };
     selection.print(
         args,
@@ -199,13 +214,12 @@ async fn predict_move(
                 format!("its source queue {source} no longer exists")
             }
             (None, _) => {
-                outcome.done.push(json!(message.id));
+                outcome.done.push(message.id.clone());
                 continue;
             }
         };
-        outcome
-            .left
-            .push(json!({ "MessageId": message.id, "Reason": reason }));
+        let message_id = message.id.clone();
+        outcome.left.push(SkippedMessage { message_id, reason });
     }
     Ok(())
 }
@@ -215,29 +229,25 @@ fn messages(found: &Found<Selected>) -> impl Iterator<Item = &Selected> {
 }
 
 impl Selected {
-    fn new(message: Value) -> Self {
-        let source = message["Attributes"]["DeadLetterQueueSourceArn"].as_str();
+    fn new(message: api::Message) -> Self {
+        let source = message.attribute("DeadLetterQueueSourceArn");
         Self {
-            id: message["MessageId"].as_str().unwrap_or_default().to_owned(),
-            in_flight: (message["WaitsFor"] == "Deletion").then(|| state(&message)),
+            in_flight: message.is_in_flight().then(|| state(&message)),
             source: source
                 .and_then(|arn| arn.rsplit(':').next())
                 .map(str::to_owned),
+            id: message.message_id,
         }
     }
 }
 
 impl Outcome {
-    /// Adds a response of `RemoveMessages` or `MoveMessages`, and returns the ids in it.
-    fn record(&mut self, mut response: Value) -> Vec<Value> {
-        let mut ids = ["Removed", "Moved"]
-            .map(|name| take_list(&mut response, name))
-            .concat();
-        self.done.extend_from_slice(&ids);
-        let left = take_list(&mut response, "Left");
-        ids.extend(left.iter().map(|it| it["MessageId"].clone()));
+    /// Adds the results of one request, and returns all ids in them.
+    fn record(&mut self, mut done: Vec<String>, left: Vec<SkippedMessage>) -> Vec<String> {
+        self.done.extend_from_slice(&done);
+        done.extend(left.iter().map(|it| it.message_id.clone()));
         self.left.extend(left);
-        ids
+        done
     }
 }
 
@@ -254,21 +264,18 @@ impl Selection {
         Ok((queues, found))
     }
 
+    /// Runs an operation on the found messages; see [`Filter::apply`].
     async fn apply(
         &self,
-        queues: &mut TenantQueues,
-        request: (&str, Value),
         found: &Found<Selected>,
-        outcome: &mut Outcome,
+        mut run: impl AsyncFnMut(api::Selection) -> anyhow::Result<(Vec<String>, ScanProgress)>,
     ) -> anyhow::Result<()> {
         for page in &found.pages {
             let ids = Page {
                 start: page.start.clone(),
-                messages: page.messages.iter().map(|it| &*it.id).collect(),
+                messages: page.messages.iter().map(|it| it.id.clone()).collect(),
             };
-            self.filter
-                .apply(queues, request.clone(), ids, |it| outcome.record(it))
-                .await?;
+            self.filter.apply(&self.queue, ids, &mut run).await?;
         }
         Ok(())
     }
@@ -276,16 +283,15 @@ impl Selection {
     fn print(&self, args: &TenantArgs, outcome: &Outcome, mut json: Value) -> anyhow::Result<()> {
         let mut table = Table::new(&["MESSAGE"]);
         for id in &outcome.done {
-            table.row([id.as_str().unwrap_or_default()]);
+            table.row([id.as_str()]);
         }
         if self.dry_run {
             json["DryRun"] = true.into();
             note("dry run: nothing was changed");
         }
         args.connection.output.print(&table, || json)?;
-        for message in &outcome.left {
-            let text = |name: &str| message[name].as_str().unwrap_or_default();
-            note(&format!("{} stays: {}", text("MessageId"), text("Reason")));
+        for SkippedMessage { message_id, reason } in &outcome.left {
+            note(&format!("{message_id} stays: {reason}"));
         }
         Ok(())
     }
@@ -293,11 +299,8 @@ impl Selection {
     /// Fails if a message could not be moved, or if a given id was not found.
     fn check_complete(&self, found: &Found<Selected>, outcome: &Outcome) -> anyhow::Result<()> {
         found.progress.note_if_unfinished();
-        let left = outcome.left.iter().map(|it| &it["MessageId"]);
-        let reported: BTreeSet<&str> = left
-            .chain(&outcome.done)
-            .filter_map(Value::as_str)
-            .collect();
+        let left = outcome.left.iter().map(|it| &it.message_id);
+        let reported: BTreeSet<&str> = left.chain(&outcome.done).map(String::as_str).collect();
         let ids = self.ids.iter().map(String::as_str);
         let missing: Vec<&str> = ids.filter(|id| !reported.contains(id)).collect();
         ensure!(missing.is_empty(), "not found: {}", missing.join(", "));

@@ -3,10 +3,12 @@
 use super::channel::{AdminEndpoint, Client};
 use super::context::Context as Chosen;
 use super::failover::{Failover, Failure};
-use super::retry::RequestKind::{self, Change, Once, Repeatable};
 use super::retry::Transient;
 use super::{ConnectionArgs, DEFAULT_ADDRESS, names};
 use anyhow::{Context, Error, anyhow, bail, ensure};
+use hikyaku_admin::Operation;
+use hikyaku_admin_api::RequestKind::{self, Once, Repeatable};
+use hikyaku_admin_api::operations::QueueOperation;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::Value;
@@ -101,13 +103,13 @@ impl Connection {
         }
     }
 
-    /// Sends a request with retries and failover.
-    async fn call<R: Clone, T>(
+    /// Sends a request, with the retries and failover that its declaration allows.
+    pub async fn call<R: Operation + Clone>(
         &mut self,
-        kind: RequestKind,
-        method: impl AsyncFn(&mut Client, R) -> Result<Response<T>, Status>,
+        method: impl AsyncFn(&mut Client, R) -> Result<Response<R::Response>, Status>,
         request: R,
-    ) -> anyhow::Result<T> {
+    ) -> anyhow::Result<R::Response> {
+        let kind = request.declaration().kind;
         let send = async |mut client| method(&mut client, request.clone()).await;
         let result = self.nodes.call(kind, send, |_| None).await;
         self.explain(kind, result).await
@@ -163,8 +165,7 @@ impl Connection {
 
     /// The status of the cluster.
     pub async fn survey(&mut self) -> anyhow::Result<wire::Survey> {
-        self.call(Repeatable, Client::survey, wire::SurveyRequest {})
-            .await
+        self.call(Client::survey, wire::SurveyRequest {}).await
     }
 
     /// The status of the cluster, and the time of the node that answers as the header `Date` has it. Not retried.
@@ -185,23 +186,18 @@ impl Connection {
     ) -> anyhow::Result<wire::NodeState> {
         let state = state.into();
         let request = wire::SetNodeStateRequest { node, state };
-        Ok(self
-            .call(Change, Client::set_node_state, request)
-            .await?
-            .state())
+        Ok(self.call(Client::set_node_state, request).await?.state())
     }
 
     /// Stops the node within a limit in ms; 0 for the limit of its configuration.
     pub async fn stop(&mut self, timeout_ms: u64) -> anyhow::Result<wire::StopReport> {
         let request = wire::StopRequest { timeout_ms };
-        self.call(Once, Client::stop, request).await
+        self.call(Client::stop, request).await
     }
 
     /// Founds a cluster of this node alone, and gives its id.
     pub async fn found(&mut self) -> anyhow::Result<String> {
-        let answer = self
-            .call(Once, Client::found, wire::FoundRequest {})
-            .await?;
+        let answer = self.call(Client::found, wire::FoundRequest {}).await?;
         Ok(names::cluster_id(&answer.cluster_id))
     }
 
@@ -210,21 +206,19 @@ impl Connection {
         &mut self,
         request: wire::RecoverRequest,
     ) -> anyhow::Result<Vec<wire::RecoveredGroup>> {
-        Ok(self.call(Once, Client::recover, request).await?.groups)
+        Ok(self.call(Client::recover, request).await?.groups)
     }
 
     /// Finalizes an upgrade, or only checks whether that is possible.
     pub async fn finalize(&mut self, dry_run: bool) -> anyhow::Result<wire::FinalizeResponse> {
         let request = wire::FinalizeRequest { dry_run };
-        self.call(Once, Client::finalize, request).await
+        self.call(Client::finalize, request).await
     }
 
     /// Sets the number of replicas of each group.
     pub async fn set_replication(&mut self, replication: u32) -> anyhow::Result<()> {
         let request = wire::SetReplicationRequest { replication };
-        self.call(Change, Client::set_replication, request)
-            .await
-            .map(drop)
+        self.call(Client::set_replication, request).await.map(drop)
     }
 
     /// Runs an action of the SQS API for a tenant, given by its id or name. Gives its output, `null` if it has none.
@@ -239,7 +233,7 @@ impl Connection {
             action: action.to_owned(),
             input: input.to_string().into(),
         };
-        let kind = RequestKind::of_action(action);
+        let kind = request.declaration().kind;
         let send = async |mut client: Client| client.sqs(request.clone()).await;
         let transient = |response: &wire::SqsResponse| match &response.result {
             Some(SqsResult::Error(error)) => Transient::of_code(&error.code),
@@ -260,23 +254,30 @@ impl Connection {
         }
     }
 
+    /// Runs an admin operation on the queues of a tenant, given by its id or name.
+    pub async fn operate<O: QueueOperation>(
+        &mut self,
+        tenant: &str,
+        request: &O,
+    ) -> anyhow::Result<O::Response> {
+        let (name, input) = (O::DECLARATION.name, serde_json::to_value(request)?);
+        let output = self.sqs(tenant, name, &input).await?;
+        serde_json::from_value(output).with_context(|| format!("invalid response to {name}"))
+    }
+
     /// Creates a tenant; `true` if there was one with this name.
     pub async fn create_tenant(
         &mut self,
         request: wire::CreateTenantRequest,
     ) -> anyhow::Result<(wire::Tenant, bool)> {
-        let answer = self.call(Change, Client::create_tenant, request).await?;
+        let answer = self.call(Client::create_tenant, request).await?;
         Ok((answer.tenant.context(INCOMPLETE_ANSWER)?, answer.existed))
     }
 
     /// The tenants, deleted ones included.
     pub async fn tenants(&mut self) -> anyhow::Result<Vec<wire::Tenant>> {
         Ok(self
-            .call(
-                Repeatable,
-                Client::list_tenants,
-                wire::ListTenantsRequest {},
-            )
+            .call(Client::list_tenants, wire::ListTenantsRequest {})
             .await?
             .tenants)
     }
@@ -289,7 +290,7 @@ impl Connection {
     ) -> anyhow::Result<wire::Tenant> {
         let state = state.into();
         let request = wire::SetTenantStateRequest { tenant, state };
-        self.call(Change, Client::set_tenant_state, request)
+        self.call(Client::set_tenant_state, request)
             .await?
             .tenant
             .context(INCOMPLETE_ANSWER)
@@ -300,19 +301,14 @@ impl Connection {
         &mut self,
         request: wire::CreateAccessKeyRequest,
     ) -> anyhow::Result<(wire::AccessKey, String)> {
-        let answer = self
-            .call(Change, Client::create_access_key, request)
-            .await?;
+        let answer = self.call(Client::create_access_key, request).await?;
         Ok((answer.key.context(INCOMPLETE_ANSWER)?, answer.secret))
     }
 
     /// The access keys of a tenant, or of all when it is empty.
     pub async fn access_keys(&mut self, tenant: String) -> anyhow::Result<Vec<wire::AccessKey>> {
         let request = wire::ListAccessKeysRequest { tenant };
-        Ok(self
-            .call(Repeatable, Client::list_access_keys, request)
-            .await?
-            .keys)
+        Ok(self.call(Client::list_access_keys, request).await?.keys)
     }
 
     /// Enables, disables or deletes an access key.
@@ -323,7 +319,7 @@ impl Connection {
     ) -> anyhow::Result<()> {
         let change = change.into();
         let request = wire::ChangeAccessKeyRequest { key, change };
-        self.call(Change, Client::change_access_key, request)
+        self.call(Client::change_access_key, request)
             .await
             .map(drop)
     }

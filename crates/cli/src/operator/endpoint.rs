@@ -5,8 +5,10 @@ use super::context::Context as Chosen;
 use super::port::connection_fault;
 use super::profile::credentials;
 use super::progress::Progress;
-use super::retry::{Backoff, RequestKind, Transient};
+use super::retry::{Backoff, Transient};
 use anyhow::{Error, anyhow, ensure};
+use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
+use hikyaku_admin_api::{Declaration, QueueStats};
 use hikyaku_bench::{CallError, SqsClient};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -58,14 +60,7 @@ impl EndpointQueues {
 
     /// Runs an action. `QueueUrl` may be a queue's name.
     pub async fn run(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
-        if action == "ListQueueNumbers" {
-            let prefix = input["QueueNamePrefix"].as_str().unwrap_or_default();
-            return self.numbers(prefix, input.get("NextToken")).await;
-        }
-        ensure!(
-            SqsClient::knows(action),
-            "{action} is not part of the SQS API: use --admin to connect to a node's admin port"
-        );
+        ensure!(SqsClient::knows(action), "unknown SQS action {action}");
         let mut input = input.clone();
         if let Some(name) = input["QueueUrl"].as_str() {
             input["QueueUrl"] = self.queue_url(name).await?;
@@ -81,7 +76,7 @@ impl EndpointQueues {
             let renewed = Self::open(&self.url, &self.chosen)?;
             (self.client, self.expires_at) = (renewed.client, renewed.expires_at);
         }
-        let mut backoff = Backoff::new(RequestKind::of_action(action));
+        let mut backoff = Backoff::new(Declaration::of_action(action).kind);
         loop {
             let began = Instant::now();
             let error = match self.client.call(action, input).await {
@@ -110,14 +105,14 @@ impl EndpointQueues {
         Ok(url)
     }
 
-    /// What `ListQueueNumbers` gives at the operators' port, without the numbers that SQS does not tell.
-    async fn numbers(&mut self, prefix: &str, token: Option<&Value>) -> anyhow::Result<Value> {
+    /// Emulates `ListQueueNumbers`, without the statistics that SQS does not report.
+    pub async fn list(&mut self, request: &ListQueueNumbers) -> anyhow::Result<QueuePage> {
         let mut input = json!({ "MaxResults": QUEUES_MAX });
-        if !prefix.is_empty() {
-            input["QueueNamePrefix"] = prefix.into();
+        if !request.queue_name_prefix.is_empty() {
+            input["QueueNamePrefix"] = json!(request.queue_name_prefix);
         }
-        if let Some(token) = token {
-            input["NextToken"] = token.clone();
+        if let Some(token) = &request.next_token {
+            input["NextToken"] = json!(token);
         }
         let listed = self.call("ListQueues", &input).await?;
         // Other ports answer with nothing.
@@ -137,9 +132,14 @@ impl EndpointQueues {
                 Err(error) => return Err(error),
             }
         }
-        queues.sort_by(|one, other| one["Name"].as_str().cmp(&other["Name"].as_str()));
+        queues.sort_by(|one, other| one.name.cmp(&other.name));
         let token = listed["NextToken"].as_str().filter(|it| !it.is_empty());
-        Ok(json!({ "Queues": queues, "Truncated": token.is_some(), "NextToken": token }))
+        Ok(QueuePage {
+            queues,
+            truncated: token.is_some(),
+            next_token: token.map(str::to_owned),
+            complete: true,
+        })
     }
 
     fn explain(&self, error: CallError) -> Error {
@@ -191,8 +191,8 @@ pub fn is_missing_queue(error: &Error) -> bool {
     refused.is_some_and(|refused| refused.code == NO_QUEUE.1)
 }
 
-/// A queue as `ListQueueNumbers` has it.
-fn queue(url: &Value, attributes: &Value) -> Value {
+/// The statistics in the attributes of a queue.
+fn queue(url: &Value, attributes: &Value) -> QueueStats {
     let name = url.as_str().and_then(|url| url.rsplit('/').next());
     let name = name.unwrap_or_default();
     let count = |attribute: &str| {
@@ -204,14 +204,17 @@ fn queue(url: &Value, attributes: &Value) -> Value {
     let policy = attributes["RedrivePolicy"].as_str().unwrap_or_default();
     let policy: Value = serde_json::from_str(policy).unwrap_or_default();
     let target = policy["deadLetterTargetArn"].as_str();
-    json!({
-        "Name": name,
-        "Fifo": name.ends_with(".fifo"),
-        "Visible": count("ApproximateNumberOfMessages"),
-        "InFlight": count("ApproximateNumberOfMessagesNotVisible"),
-        "Delayed": count("ApproximateNumberOfMessagesDelayed"),
-        "DeadLetterQueue": target.and_then(|arn| arn.rsplit(':').next()),
-    })
+    QueueStats {
+        name: name.to_owned(),
+        fifo: name.ends_with(".fifo"),
+        visible: count("ApproximateNumberOfMessages"),
+        in_flight: count("ApproximateNumberOfMessagesNotVisible"),
+        delayed: count("ApproximateNumberOfMessagesDelayed"),
+        dead_letter_queue: target
+            .and_then(|arn| arn.rsplit(':').next())
+            .map(str::to_owned),
+        ..QueueStats::default()
+    }
 }
 
 /// The host and, if it is there, the port of a URL.
@@ -270,6 +273,7 @@ mod tests {
             "Delayed": 0,
             "DeadLetterQueue": "failed",
         });
-        assert_eq!(queue(&json!("http://a/1/orders"), &attributes), expected);
+        let stats = queue(&json!("http://a/1/orders"), &attributes);
+        assert_eq!(json!(stats), expected);
     }
 }

@@ -8,7 +8,8 @@ use super::channel::{
 };
 use super::note;
 use super::port::connection_fault;
-use super::retry::{Backoff, RequestKind, Transient};
+use super::retry::{Backoff, Transient};
+use hikyaku_admin_api::RequestKind;
 use std::future::pending;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};

@@ -2,15 +2,16 @@
 
 use super::output::note;
 use super::sqs::TenantQueues;
-use anyhow::{Context, ensure};
-use serde_json::{Value, json};
+use anyhow::ensure;
+use hikyaku_admin_api::QueueStats;
+use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
 use std::collections::BTreeSet;
 
 /// The merged pages of `ListQueueNumbers`.
 #[derive(Debug, Default)]
 pub struct Listing {
     /// Sorted by name.
-    pub queues: Vec<Value>,
+    pub queues: Vec<QueueStats>,
     /// Queues are missing, because the node is of a release without paging.
     pub is_truncated: bool,
     /// Counts may be too low, because a partition leader did not respond.
@@ -20,46 +21,43 @@ pub struct Listing {
 impl Listing {
     /// Lists the queues whose names start with `prefix`.
     pub async fn read(tenant: &mut TenantQueues, prefix: &str) -> anyhow::Result<Self> {
-        Self::read_with(prefix, async |action, input| {
-            tenant.run(action, input).await
-        })
-        .await
+        Self::read_with(prefix, async |request| tenant.list(request).await).await
     }
 
-    /// The same, with a function that runs an action.
+    /// The same, with a function that requests a page.
     pub async fn read_with(
         prefix: &str,
-        mut run: impl AsyncFnMut(&str, &Value) -> anyhow::Result<Value>,
+        mut list: impl AsyncFnMut(&ListQueueNumbers) -> anyhow::Result<QueuePage>,
     ) -> anyhow::Result<Self> {
-        let mut input = json!({ "QueueNamePrefix": prefix });
+        let mut request = ListQueueNumbers {
+            queue_name_prefix: prefix.to_owned(),
+            ..ListQueueNumbers::default()
+        };
         let (mut listing, mut tokens) = (Self::default(), BTreeSet::new());
         loop {
-            let mut page = run("ListQueueNumbers", &input).await?;
-            let queues = page["Queues"].as_array_mut();
-            listing
-                .queues
-                .append(queues.context("the response has no queue list")?);
-            listing.has_partial_counts |= page["Complete"] == false;
-            listing.is_truncated = page["Truncated"] == true;
-            let Some(token) = page["NextToken"].as_str() else {
+            let page = list(&request).await?;
+            listing.queues.extend(page.queues);
+            listing.has_partial_counts |= !page.complete;
+            listing.is_truncated = page.truncated;
+            let Some(token) = page.next_token else {
                 break;
             };
             ensure!(
-                tokens.insert(token.to_owned()),
+                tokens.insert(token.clone()),
                 "the server returned the same page of queues twice"
             );
-            input["NextToken"] = token.into();
+            request.next_token = Some(token);
         }
         listing
             .queues
-            .sort_by(|one, other| one["Name"].as_str().cmp(&other["Name"].as_str()));
+            .sort_by(|one, other| one.name.cmp(&other.name));
         Ok(listing)
     }
 
     /// Warns on standard error if queues or counts are missing.
     pub fn warn_if_incomplete(&self) {
         if self.has_partial_counts {
-            note("a partition has no leader that answers: there may be more messages");
+            note("warning: a partition leader is unavailable, so message counts may be too low");
         }
         if self.is_truncated {
             let count = self.queues.len();
@@ -76,9 +74,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_without_paging_gives_a_truncated_listing() {
-        let page = json!({ "Queues": [{ "Name": "a" }], "Truncated": true });
-        let listing = Listing::read_with("", async |_, input| {
-            assert_eq!(input.get("NextToken"), None, "it rejects unknown fields");
+        let page = QueuePage {
+            truncated: true,
+            ..QueuePage::default()
+        };
+        let listing = Listing::read_with("", async |request| {
+            assert_eq!(request.next_token, None, "it rejects unknown fields");
             Ok(page.clone())
         });
         assert!(listing.await.unwrap().is_truncated);
@@ -86,8 +87,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_repeated_token_is_an_error() {
-        let page = json!({ "Queues": [], "NextToken": "a" });
-        let listing = Listing::read_with("", async |_, _| Ok(page.clone())).await;
+        let page = QueuePage {
+            next_token: Some("a".to_owned()),
+            ..QueuePage::default()
+        };
+        let listing = Listing::read_with("", async |_| Ok(page.clone())).await;
         assert!(listing.unwrap_err().to_string().contains("twice"));
     }
 }

@@ -133,8 +133,8 @@ impl Peek {
             .filter
             .search(&mut queues, wanted, |message| message)
             .await?;
-        let messages: Vec<Value> = found.pages.into_iter().flat_map(|it| it.messages).collect();
-        self.body.print(output, &messages)?;
+        let messages: Vec<_> = found.pages.into_iter().flat_map(|it| it.messages).collect();
+        self.body.print(output, &messages, || json!(messages))?;
         found.progress.note_if_unfinished();
         Ok(())
     }

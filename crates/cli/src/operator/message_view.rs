@@ -5,6 +5,7 @@ use super::output::{OutputArgs, write};
 use super::table::{Cell, Table};
 use anyhow::ensure;
 use clap::Args;
+use hikyaku_admin_api::{Consumer, Message, WaitsFor};
 use serde_json::Value;
 use std::io::{IsTerminal, stdout};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -29,20 +30,23 @@ impl BodyArgs {
         output.render(&full_table(&[]), Value::default).map(drop)
     }
 
-    /// Prints messages. A table shows only the start of long bodies.
-    pub fn print(&self, output: &OutputArgs, messages: &[Value]) -> anyhow::Result<()> {
+    /// Prints messages, or `json` for them. A table shows only the start of long bodies.
+    pub fn print(
+        &self,
+        output: &OutputArgs,
+        messages: &[Message],
+        json: impl FnOnce() -> Value,
+    ) -> anyhow::Result<()> {
         if self.raw {
             return messages.iter().try_for_each(|it| write(&raw(it)));
         }
-        output.print(&full_table(messages).cut("BODY", SHOWN_TEXT), || {
-            messages.into()
-        })
+        output.print(&full_table(messages).cut("BODY", SHOWN_TEXT), json)
     }
 }
 
 /// The body of a message and a newline.
-pub fn raw(message: &Value) -> String {
-    let body = format!("{}\n", message["Body"].as_str().unwrap_or_default());
+pub fn raw(message: &Message) -> String {
+    let body = format!("{}\n", message.body);
     if stdout().is_terminal() {
         escape::multiline(&body)
     } else {
@@ -51,53 +55,50 @@ pub fn raw(message: &Value) -> String {
 }
 
 /// A table with complete bodies.
-pub fn full_table(messages: &[Value]) -> Table {
+pub fn full_table(messages: &[Message]) -> Table {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     table(messages, now.map_or(0, |now| now.as_millis()))
 }
 
-fn table(messages: &[Value], now_ms: u128) -> Table {
+fn table(messages: &[Message], now_ms: u128) -> Table {
     let columns = ["MESSAGE", "AGE", "RECEIVED", "GROUP", "STATE", "BODY"];
     let mut table = Table::new(&columns);
     for message in messages {
-        let attribute = |name: &str| message["Attributes"][name].as_str().unwrap_or_default();
+        let attribute = |name: &str| message.attribute(name).unwrap_or_default();
         let sent_ms = attribute("SentTimestamp").parse().unwrap_or(now_ms);
         let age = now_ms.saturating_sub(sent_ms) as f64 / 1_000.0;
-        let text = |name: &str| message[name].as_str().unwrap_or_default();
         table.row([
-            text("MessageId").into(),
+            message.message_id.as_str().into(),
             Cell::Seconds(age),
             attribute("ApproximateReceiveCount").into(),
             attribute("MessageGroupId").into(),
             state(message).into(),
-            text("Body").into(),
+            message.body.as_str().into(),
         ]);
     }
     table
 }
 
 /// Why a message is not visible, or that it is.
-pub fn state(message: &Value) -> String {
-    let seconds = &message["VisibleInSeconds"];
-    match message["WaitsFor"].as_str() {
-        Some("Receive") => "visible".to_owned(),
-        Some("Deletion") => match consumer(&message["Consumer"]) {
+pub fn state(message: &Message) -> String {
+    let seconds = message.visible_in_seconds;
+    match message.waits_for {
+        Some(WaitsFor::Receive) => "visible".to_owned(),
+        Some(WaitsFor::Deletion) => match message.consumer.as_ref().map(consumer) {
             Some(consumer) => format!("in flight at {consumer}, visible in {seconds}s"),
             None => format!("in flight, visible in {seconds}s"),
         },
-        Some("Resume") => "paused".to_owned(),
-        Some("Delay") => format!("delayed, visible in {seconds}s"),
-        Some("Group") => "waits for its group".to_owned(),
-        // It was received just now.
-        Some(_) | None => "received".to_owned(),
+        Some(WaitsFor::Resume) => "paused".to_owned(),
+        Some(WaitsFor::Delay) => format!("delayed, visible in {seconds}s"),
+        Some(WaitsFor::Group) => "waits for its group".to_owned(),
+        None => "received".to_owned(),
     }
 }
 
-/// The client that has a message: its address and access key.
-fn consumer(consumer: &Value) -> Option<String> {
-    let address = consumer["Address"].as_str()?;
-    let key = consumer["AccessKeyId"].as_str().unwrap_or_default();
-    Some(format!("{address} {key}").trim_end().to_owned())
+/// The address and access key of a consumer.
+pub fn consumer(consumer: &Consumer) -> String {
+    let text = format!("{} {}", consumer.address, consumer.access_key_id);
+    text.trim_end().to_owned()
 }
 
 #[cfg(test)]
@@ -115,6 +116,7 @@ mod tests {
             "WaitsFor": "Deletion",
             "VisibleInSeconds": 7,
         });
+        let message = serde_json::from_value(message).unwrap();
         let lines = "\
 MESSAGE  AGE  RECEIVED  GROUP  STATE                     BODY
 id       1m   2                in flight, visible in 7s  one\\ntwo \\u{1b}[31mred

@@ -1,38 +1,47 @@
-//! `hikyaku queue pause` and `resume`: receives get nothing until the queue is resumed.
+//! `hikyaku queue pause` and `resume`.
 
 use super::sqs::TenantQueues;
 use super::{TenantArgs, block_on};
 use clap::Args;
-use serde_json::{Value, json};
+use hikyaku_admin_api::QueueStats;
+use hikyaku_admin_api::operations::{PauseTarget, QueueOperation};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
 pub struct Pause {
     /// The name of the queue.
     queue: String,
 
-    /// Only this message group, of a FIFO queue.
+    /// Apply to this message group of a FIFO queue instead of the whole queue.
     #[arg(long, value_name = "ID")]
     group: Option<String>,
 }
 
 impl Pause {
-    /// `action` is `PauseQueue` or `ResumeQueue`.
-    pub fn run(self, args: &TenantArgs, action: &str) -> anyhow::Result<()> {
-        let mut input = json!({ "QueueUrl": self.queue });
-        if let Some(group) = self.group {
-            input["MessageGroupId"] = group.into();
-        }
+    /// `operation` is `PauseQueue` or `ResumeQueue`.
+    pub fn run<O: QueueOperation>(
+        self,
+        args: &TenantArgs,
+        operation: fn(PauseTarget) -> O,
+    ) -> anyhow::Result<()> {
+        let request = operation(PauseTarget {
+            queue_url: self.queue,
+            message_group_id: self.group,
+        });
         block_on(async {
             let mut queues = TenantQueues::open(args).await?;
-            queues.run(action, &input).await.map(drop)
+            queues.operate(&request).await.map(drop)
         })
     }
 }
 
-/// What is paused of a queue, as `ListQueueNumbers` shows it; empty for nothing.
-pub fn paused(queue: &Value) -> String {
-    let groups = queue["PausedMessageGroups"].as_array().map_or(0, Vec::len);
-    match (queue["Paused"] == true, groups) {
+/// The `PAUSED` column of a queue; empty if nothing is paused.
+pub fn paused(queue: &QueueStats) -> String {
+    let groups = queue
+        .paused_message_groups
+        .as_ref()
+        .map_or(0, BTreeSet::len);
+    match (queue.paused == Some(true), groups) {
         (true, _) => "yes".to_owned(),
         (false, 0) => String::new(),
         (false, 1) => "1 group".to_owned(),

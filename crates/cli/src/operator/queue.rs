@@ -8,6 +8,8 @@ use super::table::{Cell, Table};
 use super::{TenantArgs, block_on, note};
 use anyhow::bail;
 use clap::{Args, Subcommand, ValueEnum};
+use hikyaku_admin_api::QueueStats;
+use hikyaku_admin_api::operations::{PauseQueue, ResumeQueue};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
@@ -118,8 +120,8 @@ impl Queue {
             Command::Show(one) => block_on(show_one(args, &one.queue)),
             Command::Create { one, attributes } => block_on(create(args, &one.queue, attributes)),
             Command::Set { one, attributes } => block_on(set(args, &one.queue, attributes)),
-            Command::Pause(pause) => pause.run(args, "PauseQueue"),
-            Command::Resume(pause) => pause.run(args, "ResumeQueue"),
+            Command::Pause(pause) => pause.run(args, PauseQueue),
+            Command::Resume(pause) => pause.run(args, ResumeQueue),
             Command::Purge(sure) => block_on(end(args, sure, "PurgeQueue")),
             Command::Delete(sure) => block_on(end(args, sure, "DeleteQueue")),
             Command::Redrive { one, to, rate } => block_on(redrive(args, &one.queue, to, rate)),
@@ -134,23 +136,18 @@ async fn list(args: &TenantArgs, prefix: &str, sort: Sort) -> anyhow::Result<()>
     let mut queues = listing.queues;
     match sort {
         Sort::Name => {}
-        Sort::Messages => queues.sort_by_key(|queue| std::cmp::Reverse(messages(queue))),
+        Sort::Messages => queues.sort_by_key(|queue| std::cmp::Reverse(queue.messages())),
         Sort::Age => queues.sort_by(|one, other| {
-            let age = |queue: &Value| queue["OldestSeconds"].as_f64().unwrap_or_default();
+            let age = |queue: &QueueStats| queue.oldest_seconds.unwrap_or_default();
             age(other).total_cmp(&age(one))
         }),
     }
     args.connection
         .output
-        .print(&table(&queues), || queues.into())
+        .print(&table(&queues), || json!(queues))
 }
 
-fn messages(queue: &Value) -> u64 {
-    let count = |name: &str| queue[name].as_u64().unwrap_or_default();
-    count("Visible") + count("InFlight") + count("Delayed")
-}
-
-fn table(queues: &[Value]) -> Table {
+fn table(queues: &[QueueStats]) -> Table {
     let mut table = Table::new(&[
         "QUEUE",
         "VISIBLE",
@@ -163,27 +160,23 @@ fn table(queues: &[Value]) -> Table {
     ])
     .csv_name("DEAD-LETTER QUEUE", "dead_letters_to");
     for queue in queues {
-        let text = |name: &str| Cell::from(queue[name].as_str().unwrap_or_default());
-        // SQS endpoints do not tell all numbers.
-        let count = |name: &str| {
-            Cell::from(
-                queue[name]
-                    .as_u64()
-                    .map_or_else(String::new, |it| it.to_string()),
-            )
-        };
-        let oldest = queue["OldestSeconds"]
-            .as_f64()
-            .filter(|_| messages(queue) > 0);
+        let oldest = queue.oldest_seconds.filter(|_| queue.messages() > 0);
         table.row([
-            text("Name"),
-            count("Visible"),
-            count("InFlight"),
-            count("Delayed"),
+            queue.name.as_str().into(),
+            queue.visible.to_string().into(),
+            queue.in_flight.to_string().into(),
+            queue.delayed.to_string().into(),
             oldest.map_or_else(|| Cell::from(""), Cell::Seconds),
-            count("Bytes"),
+            queue
+                .bytes
+                .map_or_else(String::new, |it| it.to_string())
+                .into(),
             paused(queue).into(),
-            text("DeadLetterQueue"),
+            queue
+                .dead_letter_queue
+                .as_deref()
+                .unwrap_or_default()
+                .into(),
         ]);
     }
     table
@@ -204,20 +197,19 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
     for (name, value) in tags.as_object().into_iter().flatten() {
         table.row([&*format!("tag {name}"), value.as_str().unwrap_or_default()]);
     }
-    let numbers = queues.numbers(queue).await?;
-    if numbers["Paused"] == true {
+    let stats = queues.stats(queue).await?.unwrap_or_default();
+    if stats.paused == Some(true) {
         table.row(["paused", "yes"]);
     }
-    let groups = numbers["PausedMessageGroups"].as_array();
-    for group in groups.into_iter().flatten() {
-        table.row(["paused group", group.as_str().unwrap_or_default()]);
+    for group in stats.paused_message_groups.iter().flatten() {
+        table.row(["paused group", group.as_str()]);
     }
     let json = || {
         json!({
             "Attributes": attributes,
             "Tags": tags,
-            "Paused": numbers["Paused"],
-            "PausedMessageGroups": numbers["PausedMessageGroups"],
+            "Paused": stats.paused,
+            "PausedMessageGroups": stats.paused_message_groups,
         })
     };
     args.connection.output.print(&table, json)

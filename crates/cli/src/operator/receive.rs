@@ -6,6 +6,8 @@ use super::sqs::TenantQueues;
 use super::{TenantArgs, block_on, escape, note};
 use anyhow::{Context, Error};
 use clap::Args;
+use hikyaku_admin_api::Message;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -85,7 +87,10 @@ impl Receive {
         self.body.check(output)?;
         let mut queues = TenantQueues::open(&self.args).await?;
         if !self.delete && !self.follow {
-            return self.body.print(output, &self.request(&mut queues).await?);
+            let messages = self.request(&mut queues).await?;
+            return self
+                .body
+                .print(output, &parse(&messages)?, || messages.into());
         }
         let mut consumer = Consumer {
             command: &self,
@@ -118,7 +123,7 @@ impl Receive {
     fn records(&self, messages: &[Value], is_first: bool) -> anyhow::Result<Vec<Record>> {
         let output = &self.args.connection.output;
         if self.body.raw {
-            return Ok(messages
+            return Ok(parse(messages)?
                 .iter()
                 .map(|it| (message_view::raw(it), 1))
                 .collect());
@@ -127,7 +132,9 @@ impl Receive {
             let line = |message| (escape::json(&format!("{message}\n")), 1);
             return Ok(messages.iter().map(line).collect());
         }
-        let text = output.render(&message_view::full_table(messages), || messages.into())?;
+        let text = output.render(&message_view::full_table(&parse(messages)?), || {
+            messages.into()
+        })?;
         if output.is_json() {
             // A truncated array cannot be parsed, so it delivers no message.
             return Ok(vec![(text, messages.len())]);
@@ -138,6 +145,12 @@ impl Receive {
         let rows = rows.iter().map(|row| ((*row).to_owned(), 1));
         Ok(header.into_iter().chain(rows).collect())
     }
+}
+
+/// The parts of received messages that tables show. JSON output keeps the endpoint's response as it is.
+fn parse(messages: &[Value]) -> anyhow::Result<Vec<Message>> {
+    let parsed: Result<_, _> = messages.iter().map(Message::deserialize).collect();
+    parsed.context("invalid response to ReceiveMessage")
 }
 
 impl Consumer<'_> {

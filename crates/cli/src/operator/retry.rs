@@ -1,5 +1,6 @@
 //! Decides whether a failed request is sent again, and when. Both the admin port and SQS endpoints use it.
 
+use hikyaku_admin_api::RequestKind;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -14,31 +15,6 @@ const ATTEMPTS_LIMIT: Duration = Duration::from_secs(15);
 
 /// A 503 that takes longer is a timeout inside the server, after which a change may still be applied.
 const REJECTION_LIMIT: Duration = Duration::from_secs(2);
-
-/// How safe it is to send a request again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RequestKind {
-    /// Running it twice does no harm.
-    Repeatable,
-    /// Retried only if it was rejected. Even an idempotent change is not resent after a lost response, because a frozen node
-    /// applies its copy when it resumes, possibly after later changes.
-    Change,
-    /// Never retried.
-    Once,
-}
-
-impl RequestKind {
-    /// The kind of an SQS action, or of one of the admin port's additions.
-    pub fn of_action(action: &str) -> Self {
-        // The messages of a lost receive become visible again, and a receipt handle deletes only its own message.
-        let repeatable = ["Get", "List", "Peek", "ReceiveMessage", "DeleteMessage"];
-        if repeatable.iter().any(|prefix| action.starts_with(prefix)) {
-            Self::Repeatable
-        } else {
-            Self::Change
-        }
-    }
-}
 
 /// A failure that may be temporary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,10 +92,11 @@ impl Backoff {
 #[cfg(test)]
 mod tests {
     use super::Transient::{NoResponse, Throttled, Unavailable};
-    use super::{Backoff, Duration, RequestKind, Transient};
+    use super::{Backoff, Duration, Transient};
+    use hikyaku_admin_api::Declaration;
 
     fn pauses_ms(action: &str, failure: Transient, seconds: u64) -> Vec<u128> {
-        let mut backoff = Backoff::new(RequestKind::of_action(action));
+        let mut backoff = Backoff::new(Declaration::of_action(action).kind);
         let pauses =
             std::iter::from_fn(|| backoff.next_pause(failure, Duration::from_secs(seconds)));
         pauses.map(|it| it.as_millis()).collect()

@@ -1,28 +1,27 @@
-//! Which messages of a queue a command means. The server looks for them, some thousands at a time.
+//! Selects the messages of a command. The server scans for them, a few thousand per request.
 
 use super::output::note;
 use super::sqs::TenantQueues;
 use clap::Args;
-use hikyaku_server::message_matches;
-use serde_json::{Value, json};
+use hikyaku_admin_api::operations::PeekMessages;
+use hikyaku_admin_api::{Message, ScanProgress, Selection};
 use std::collections::BTreeSet;
-use std::mem::take;
 
 /// The most messages of one request.
 const PAGE_MAX: usize = 1_000;
 
 #[derive(Debug, Args)]
 pub struct Filter {
-    /// Messages with this text in their body, group or attributes (case-sensitive). An id matches whole or by a
+    /// Select messages with this text in their body, group or attributes (case-sensitive). An id matches whole or by a
     /// prefix of at least 8 characters.
     #[arg(long, value_name = "TEXT")]
     find: Option<String>,
 
-    /// Those of this message group.
+    /// Select only messages of this message group.
     #[arg(long, value_name = "ID")]
     group: Option<String>,
 
-    /// Look at no more than so many messages of the queue for them.
+    /// The maximum number of messages to scan for matches.
     #[arg(
         long = "scan-limit",
         visible_alias = "look-at",
@@ -31,7 +30,7 @@ pub struct Filter {
     )]
     look_at: usize,
 
-    /// Go on where an earlier command ended.
+    /// Resume the scan at the position that an earlier command printed.
     #[arg(long, value_name = "POSITION")]
     from: Option<String>,
 }
@@ -73,38 +72,36 @@ impl Filter {
         &self,
         queues: &mut TenantQueues,
         (queue, ids, max): (&str, &[String], usize),
-        keep: impl Fn(Value) -> T,
+        keep: impl Fn(Message) -> T,
     ) -> anyhow::Result<Found<T>> {
-        let ids: BTreeSet<&String> = ids.iter().collect();
+        let ids: BTreeSet<String> = ids.iter().cloned().collect();
         let max = if ids.is_empty() {
             max
         } else {
             max.min(ids.len())
         };
-        let mut input = json!({ "QueueUrl": queue, "Text": self.find, "MessageIds": ids });
         let mut progress = SearchProgress {
             scanned: 0,
             position: self.from.clone(),
         };
         let (mut pages, mut seen) = (Vec::new(), BTreeSet::new());
         loop {
-            let (start, wanted) = (progress.position.clone(), (max - seen.len()).min(PAGE_MAX));
-            input["MaxNumberOfMessages"] = wanted.into();
-            if self.is_given() || !ids.is_empty() {
-                input["LookAt"] = (self.look_at - progress.scanned).into();
-            }
-            let mut response = self
-                .next_page(queues, "PeekMessages", &mut input, &mut progress)
-                .await?;
-            let mut messages = take_list(&mut response, "Messages");
-            // Older servers also match parts of ids.
-            messages.retain(|it| {
-                self.find
-                    .as_ref()
-                    .is_none_or(|text| message_matches(it, text))
+            let start = progress.position.clone();
+            let is_filtered = self.is_given() || !ids.is_empty();
+            let request = PeekMessages(Selection {
+                max_number_of_messages: (max - seen.len()).min(PAGE_MAX),
+                message_ids: ids.clone(),
+                text: self.find.clone(),
+                look_at: is_filtered.then(|| self.look_at - progress.scanned),
+                ..self.selection(queue, &progress)
             });
+            let response = queues.operate(&request).await?;
+            progress.advance(response.progress);
+            let mut messages = response.messages;
+            // Older servers also match parts of ids.
+            messages.retain(|it| self.find.as_ref().is_none_or(|text| it.matches(text)));
             // A FIFO group is listed again if its oldest message is deleted during the search.
-            messages.retain(|it| seen.insert(it["MessageId"].to_string()));
+            messages.retain(|it| seen.insert(it.message_id.clone()));
             if !messages.is_empty() {
                 let messages = messages.into_iter().map(&keep).collect();
                 pages.push(Page { start, messages });
@@ -118,29 +115,30 @@ impl Filter {
         }
     }
 
-    /// Runs an action on the messages of a page, by their ids. `record` gets each response and returns the ids that it
-    /// reports.
+    /// Selects the messages of a page by their ids, until `run` has reported all of them or the scan ends. `run` sends
+    /// one request, and returns the ids in its response.
     pub async fn apply(
         &self,
-        queues: &mut TenantQueues,
-        (action, mut input): (&str, Value),
-        page: Page<&str>,
-        mut record: impl FnMut(Value) -> Vec<Value>,
+        queue: &str,
+        page: Page<String>,
+        mut run: impl AsyncFnMut(Selection) -> anyhow::Result<(Vec<String>, ScanProgress)>,
     ) -> anyhow::Result<()> {
         let mut progress = SearchProgress {
             scanned: 0,
             position: page.start,
         };
-        let mut ids: BTreeSet<&str> = page.messages.into_iter().collect();
+        let mut ids: BTreeSet<String> = page.messages.into_iter().collect();
         // An empty list of ids would select every message.
         while !ids.is_empty() {
-            input["MessageIds"] = json!(ids);
-            input["MaxNumberOfMessages"] = ids.len().into();
-            let response = self
-                .next_page(queues, action, &mut input, &mut progress)
-                .await?;
-            for id in record(response) {
-                ids.retain(|it| id != *it);
+            let selection = Selection {
+                max_number_of_messages: ids.len(),
+                message_ids: ids.clone(),
+                ..self.selection(queue, &progress)
+            };
+            let (reported, scanned) = run(selection).await?;
+            progress.advance(scanned);
+            for id in &reported {
+                ids.remove(id);
             }
             if self.is_exhausted(&progress) {
                 break;
@@ -149,19 +147,12 @@ impl Filter {
         Ok(())
     }
 
-    async fn next_page(
-        &self,
-        queues: &mut TenantQueues,
-        action: &str,
-        input: &mut Value,
-        progress: &mut SearchProgress,
-    ) -> anyhow::Result<Value> {
-        input["MessageGroupId"] = json!(self.group);
-        input["Position"] = json!(progress.position);
-        let response = queues.run(action, input).await?;
-        progress.scanned += usize::try_from(response["LookedAt"].as_u64().unwrap_or(0))?;
-        progress.position = response["Position"].as_str().map(str::to_owned);
-        Ok(response)
+    fn selection(&self, queue: &str, progress: &SearchProgress) -> Selection {
+        Selection {
+            message_group_id: self.group.clone(),
+            position: progress.position.clone(),
+            ..Selection::new(queue)
+        }
     }
 
     fn is_exhausted(&self, progress: &SearchProgress) -> bool {
@@ -170,18 +161,18 @@ impl Filter {
 }
 
 impl SearchProgress {
+    fn advance(&mut self, page: ScanProgress) {
+        self.scanned += page.looked_at;
+        self.position = page.position;
+    }
+
     /// Says on standard error how to continue, unless the search is complete.
     pub fn note_if_unfinished(&self) {
         if let Some(position) = &self.position {
             let scanned = self.scanned;
             note(&format!(
-                "looked at {scanned} messages; --from {position} goes on"
+                "scanned {scanned} messages; continue with --from {position}"
             ));
         }
     }
-}
-
-/// Takes a list out of a response.
-pub fn take_list(response: &mut Value, name: &str) -> Vec<Value> {
-    response[name].as_array_mut().map(take).unwrap_or_default()
 }

@@ -1,10 +1,12 @@
-//! Actions of the SQS API for one tenant: at the operators' port, or with access keys at any SQS endpoint.
+//! Actions of the SQS API for one tenant: on the admin port, or with access keys at any SQS endpoint.
 
 use super::connection::Connection;
 use super::endpoint::EndpointQueues;
 use super::{DEFAULT_TENANT, TenantArgs};
-use anyhow::ensure;
-use serde_json::{Value, json};
+use anyhow::{bail, ensure};
+use hikyaku_admin_api::QueueStats;
+use hikyaku_admin_api::operations::{ListQueueNumbers, QueueOperation, QueuePage};
+use serde_json::Value;
 
 /// Runs actions for a tenant.
 pub enum TenantQueues {
@@ -26,7 +28,7 @@ impl TenantQueues {
         if let Some(url) = &chosen.endpoint_url {
             ensure!(
                 args.tenant.is_none(),
-                "an SQS endpoint knows the tenant by the access key: leave out --tenant"
+                "--tenant cannot be used with an SQS endpoint, where the access key determines the tenant"
             );
             let queues = EndpointQueues::open(url, &chosen)?;
             return Ok(Self::Endpoint(Box::new(queues)));
@@ -37,17 +39,36 @@ impl TenantQueues {
         })
     }
 
-    /// What is in a queue and whether it is paused, as `ListQueueNumbers` has it; `null` if that does not list it.
-    pub async fn numbers(&mut self, queue: &str) -> anyhow::Result<Value> {
-        let input = json!({ "QueueNamePrefix": queue });
-        let listed = self.run("ListQueueNumbers", &input).await?["Queues"].take();
-        let mut queues = listed.as_array().into_iter().flatten();
-        let queue = queues.find(|it| it["Name"] == queue);
-        Ok(queue.cloned().unwrap_or_default())
+    /// Runs an admin operation. `QueueUrl` may be a queue's name.
+    pub async fn operate<O: QueueOperation>(&mut self, request: &O) -> anyhow::Result<O::Response> {
+        match self {
+            Self::Operator { connection, tenant } => connection.operate(tenant, request).await,
+            Self::Endpoint(_) => bail!(
+                "{} is not part of the SQS API: use --admin to connect to a node's admin port",
+                O::DECLARATION.name
+            ),
+        }
     }
 
-    /// Runs an action: one of SQS, `ListQueueNumbers`, or another one that only the operators' port has. `QueueUrl` may be a
-    /// queue's name. Gives the output, `null` if it has none.
+    /// One page of queues with their statistics.
+    pub async fn list(&mut self, request: &ListQueueNumbers) -> anyhow::Result<QueuePage> {
+        match self {
+            Self::Operator { .. } => self.operate(request).await,
+            Self::Endpoint(queues) => queues.list(request).await,
+        }
+    }
+
+    /// The statistics of one queue; `None` if it is not listed.
+    pub async fn stats(&mut self, queue: &str) -> anyhow::Result<Option<QueueStats>> {
+        let request = ListQueueNumbers {
+            queue_name_prefix: queue.to_owned(),
+            ..ListQueueNumbers::default()
+        };
+        let mut queues = self.list(&request).await?.queues.into_iter();
+        Ok(queues.find(|it| it.name == queue))
+    }
+
+    /// Runs an SQS action. `QueueUrl` may be a queue's name. Returns the output, `null` if it has none.
     pub async fn run(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
         match self {
             Self::Operator { connection, tenant } => connection.sqs(tenant, action, input).await,

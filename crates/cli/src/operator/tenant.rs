@@ -7,9 +7,9 @@ use super::{ConnectionArgs, block_on, names, note};
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use hikyaku_admin::status::json;
+use hikyaku_admin_api::QueueStats;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::TenantState;
-use serde_json::Value;
 
 #[derive(Debug, Args)]
 pub struct Tenant {
@@ -104,8 +104,8 @@ async fn show(args: &ConnectionArgs, meant: &str) -> anyhow::Result<()> {
     let usage = match tenant.state() {
         TenantState::Deleting | TenantState::Deleted => None,
         _ => {
-            let listing = Listing::read_with("", async |action, input| {
-                connection.sqs(&tenant.tenant, action, input).await
+            let listing = Listing::read_with("", async |request| {
+                connection.operate(&tenant.tenant, request).await
             });
             let listing = listing.await?;
             listing.warn_if_incomplete();
@@ -134,14 +134,13 @@ struct Usage {
 }
 
 impl Usage {
-    fn of(queues: &[Value]) -> Self {
+    fn of(queues: &[QueueStats]) -> Self {
         let mut usage = Self::default();
         for queue in queues {
-            let count = |name: &str| queue[name].as_u64().unwrap_or_default();
-            usage.messages += count("Visible") + count("InFlight") + count("Delayed");
-            usage.in_flight += count("InFlight");
-            usage.bytes += count("Bytes");
-            let oldest = queue["OldestSeconds"].as_f64().unwrap_or_default();
+            usage.messages += queue.messages();
+            usage.in_flight += queue.in_flight;
+            usage.bytes += queue.bytes.unwrap_or_default();
+            let oldest = queue.oldest_seconds.unwrap_or_default();
             usage.oldest_seconds = usage.oldest_seconds.max(oldest);
         }
         usage

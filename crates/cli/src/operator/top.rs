@@ -7,7 +7,8 @@ use super::sqs::TenantQueues;
 use super::table::{Cell, Table};
 use super::{TenantArgs, block_on, note};
 use clap::{Args, value_parser};
-use serde_json::Value;
+use hikyaku_admin_api::QueueStats;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, stdin, stdout};
 use std::time::Duration;
@@ -34,7 +35,7 @@ pub struct Top {
 /// What is in a queue, and how fast that changes.
 #[derive(Debug)]
 struct Moving {
-    queue: Value,
+    queue: QueueStats,
     /// Messages a second; below zero where they become fewer.
     growth: f64,
 }
@@ -90,20 +91,20 @@ impl Top {
     }
 }
 
-fn by_name(listing: Listing) -> BTreeMap<String, Value> {
-    let named = |queue: Value| Some((queue["Name"].as_str()?.to_owned(), queue));
-    listing.queues.into_iter().filter_map(named).collect()
+fn by_name(listing: Listing) -> BTreeMap<String, QueueStats> {
+    let named = |queue: QueueStats| (queue.name.clone(), queue);
+    listing.queues.into_iter().map(named).collect()
 }
 
 /// The queues that changed or have consumers at work; those that grow fastest first.
 fn moving(
-    before: &BTreeMap<String, Value>,
-    now: &BTreeMap<String, Value>,
+    before: &BTreeMap<String, QueueStats>,
+    now: &BTreeMap<String, QueueStats>,
     seconds: f64,
 ) -> Vec<Moving> {
     let moving = now.iter().filter_map(|(name, queue)| {
-        let earlier = before.get(name).map_or(0, messages);
-        let growth = (messages(queue) as f64 - earlier as f64) / seconds;
+        let earlier = before.get(name).map_or(0, QueueStats::messages);
+        let growth = (queue.messages() as f64 - earlier as f64) / seconds;
         let moves = growth != 0.0 || before.get(name).is_some_and(|it| is_used(it, queue));
         moves.then(|| Moving {
             queue: queue.clone(),
@@ -115,16 +116,10 @@ fn moving(
     moving
 }
 
-fn messages(queue: &Value) -> u64 {
-    let count = |name: &str| queue[name].as_u64().unwrap_or_default();
-    count("Visible") + count("InFlight") + count("Delayed")
-}
-
-/// Whether messages came and went, with as many as before.
-fn is_used(before: &Value, now: &Value) -> bool {
-    let mut counts = ["Visible", "InFlight", "Delayed"].into_iter();
-    let is_sent_to = now["SentPerSecond"].as_f64().is_some_and(|rate| rate > 0.0);
-    is_sent_to || counts.any(|name| before[name] != now[name])
+/// Whether messages came and went, although the total is unchanged.
+fn is_used(before: &QueueStats, now: &QueueStats) -> bool {
+    let counts = |it: &QueueStats| (it.visible, it.in_flight, it.delayed);
+    now.sent_per_second.is_some_and(|rate| rate > 0.0) || counts(before) != counts(now)
 }
 
 fn table(moving: &[Moving]) -> Table {
@@ -140,29 +135,26 @@ fn table(moving: &[Moving]) -> Table {
     ];
     let mut table = Table::new(&columns);
     for Moving { queue, growth } in moving {
-        let count = |name: &str| Cell::from(queue[name].as_u64().unwrap_or_default().to_string());
-        // SQS endpoints and older nodes do not tell them.
-        let rate = |name: &str| {
-            let rate = queue[name].as_f64();
-            Cell::from(rate.map_or_else(String::new, |rate| format!("{rate:.1}")))
-        };
-        let oldest = queue["OldestSeconds"].as_f64();
+        // SQS endpoints do not report rates.
+        let rate = |rate: Option<f64>| rate.map_or_else(String::new, |rate| format!("{rate:.1}"));
         table.row([
-            queue["Name"].as_str().unwrap_or_default().into(),
+            queue.name.as_str().into(),
             format!("{growth:+.1}").into(),
-            rate("SentPerSecond"),
-            rate("DeletedPerSecond"),
-            count("Visible"),
-            count("InFlight"),
-            count("Delayed"),
-            oldest.map_or_else(|| "".into(), Cell::Seconds),
+            rate(queue.sent_per_second).into(),
+            rate(queue.deleted_per_second).into(),
+            queue.visible.to_string().into(),
+            queue.in_flight.to_string().into(),
+            queue.delayed.to_string().into(),
+            queue
+                .oldest_seconds
+                .map_or_else(|| "".into(), Cell::Seconds),
         ]);
     }
     table
 }
 
 fn json_of(moving: &Moving) -> Value {
-    let mut json = moving.queue.clone();
+    let mut json = json!(moving.queue);
     json["GrowthPerSecond"] = moving.growth.into();
     json
 }
@@ -170,16 +162,21 @@ fn json_of(moving: &Moving) -> Value {
 #[cfg(test)]
 mod tests {
     use super::moving;
-    use serde_json::{Value, json};
+    use hikyaku_admin_api::QueueStats;
     use std::collections::BTreeMap;
 
     #[test]
     fn queues_that_grow_come_first_and_those_that_rest_are_left_out() {
-        let queues = |numbers: [(u64, u64); 4]| -> BTreeMap<String, Value> {
+        let queues = |numbers: [(u64, u64); 4]| -> BTreeMap<String, QueueStats> {
             let names = ["drained", "growing", "resting", "used"];
             let queues = names.into_iter().zip(numbers);
             let queue = |(name, (visible, in_flight)): (&str, (u64, u64))| {
-                let queue = json!({ "Name": name, "Visible": visible, "InFlight": in_flight });
+                let queue = QueueStats {
+                    name: name.to_owned(),
+                    visible,
+                    in_flight,
+                    ..QueueStats::default()
+                };
                 (name.to_owned(), queue)
             };
             queues.map(queue).collect()
@@ -187,10 +184,8 @@ mod tests {
         let before = queues([(10, 0), (1, 0), (5, 0), (3, 1)]);
         let now = queues([(0, 0), (5, 0), (5, 0), (2, 2)]);
         let moving = moving(&before, &now, 2.0);
-        let shown = moving
-            .iter()
-            .map(|it| (it.queue["Name"].as_str(), it.growth));
+        let shown = moving.iter().map(|it| (it.queue.name.as_str(), it.growth));
         let expected = [("growing", 2.0), ("used", 0.0), ("drained", -5.0)];
-        assert!(shown.eq(expected.map(|(name, growth)| (Some(name), growth))));
+        assert!(shown.eq(expected));
     }
 }

@@ -3,9 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Mutex;
 
+use hikyaku_admin_api::operations::QueueRequest;
 use hikyaku_metadata::TenantId;
 use hikyaku_sqs::action::Action;
-use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::reply::Dialect;
 use hikyaku_sqs::request::{Envelope, Request};
 use tokio::sync::watch;
@@ -16,9 +17,7 @@ use crate::auth::authorise::authorise;
 use crate::auth::tenant::Tenant;
 use crate::call::Call;
 use crate::http::client::RequestSource;
-use crate::operator::{
-    list_queue_numbers, move_messages, pause_queue, peek_messages, remove_messages,
-};
+use crate::operator;
 
 impl Gateway {
     /// Runs an action as the root of a tenant: one of SQS, or one of those in `operator`. Input and output
@@ -59,20 +58,10 @@ impl Gateway {
             stop,
             permits: Mutex::default(),
         };
-        match action {
-            "ListQueueNumbers" => return list_queue_numbers::run(json, &call).await,
-            "PauseQueue" => return pause_queue::run(json, true, &call).await,
-            "ResumeQueue" => return pause_queue::run(json, false, &call).await,
-            // They write messages as `ReceiveMessage` does.
-            "PeekMessages" | "RemoveMessages" | "MoveMessages" => {
-                call.action = Action::ReceiveMessage;
-                return match action {
-                    "PeekMessages" => peek_messages::run(json, &call).await,
-                    "RemoveMessages" => remove_messages::run(json, &call).await,
-                    _ => move_messages::run(json, &call).await,
-                };
-            }
-            _ => {}
+        if let Some(request) = QueueRequest::parse(action, json) {
+            let request = request
+                .map_err(|error| SqsError::new(ErrorCode::Serialization, error.to_string()))?;
+            return operator::run(request, &call).await;
         }
         let action = Action::from_name(action).ok_or_else(|| super::unknown_target(action))?;
         let envelope = Envelope {

@@ -1,97 +1,93 @@
-//! `MoveMessages`: moves chosen messages to another queue, or each dead letter to the queue that it came from.
+//! `MoveMessages`.
 //!
-//! They move as a redrive moves them: with body, attributes and message group, under a new id, and each within one
-//! step, so that none is lost or doubled. Messages in flight stay.
+//! Messages move as in a redrive: with body, attributes and message group, under a new id, and each within one log entry,
+//! so that none is lost or duplicated. In-flight messages stay.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hikyaku_cluster::Peeked;
+use hikyaku_admin_api::operations::{MoveMessages, MovedMessages};
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::WaitsFor;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_url::QueueRef;
-use serde_json::{Value, json};
 
-use super::selection::Selection;
-use super::{by_partition, input, of_operation, output};
+use super::selection::{Match, batches, select};
+use super::{Handler, of_operation};
 use crate::call::Call;
 
-/// Why the partition did not move a message.
-const STAYED: &str =
-    "a consumer has it or deleted it, or its partition moves too many messages already: try again";
-
-pub(crate) async fn run(json: &[u8], call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
-    let mut given: Value = input(json)?;
-    let destination = given.as_object_mut();
-    let destination = destination.and_then(|members| members.remove("DestinationQueueUrl"));
-    let selection: Selection = input(given.to_string().as_bytes())?;
-    let destination = match &destination {
-        Some(name) => Some(find(name.as_str().unwrap_or_default(), call).await?),
-        None => None,
-    };
-    let mut selected = selection.find(call).await?;
-    let mut by_source: BTreeMap<String, Vec<(Peeked, Value)>> = BTreeMap::new();
-    for (message, shown) in std::mem::take(&mut selected.messages) {
-        let source = match &destination {
-            Some(queue) => queue.name.clone(),
-            None => message.dead_letter_source.clone().unwrap_or_default(),
+impl Handler for MoveMessages {
+    async fn handle(self, call: &Call<'_>) -> Result<MovedMessages, SqsError> {
+        let destination = match &self.destination_queue_url {
+            Some(name) => Some(find(name, call).await?),
+            None => None,
         };
-        by_source.entry(source).or_default().push((message, shown));
-    }
-    let (mut moved, mut left) = (Vec::new(), Vec::new());
-    for (name, messages) in by_source {
-        let target = match &destination {
-            Some(queue) => Ok(Arc::clone(queue)),
-            None if name.is_empty() => Err(SqsError::no_dead_letter_queue()),
-            None => find(&name, call).await,
-        };
-        let target = target.and_then(|target| checked(&selected.queue, target));
-        let target = match target {
-            Ok(target) => target,
-            Err(error) if destination.is_some() => return Err(error),
-            Err(_) => {
-                let reason = match name.is_empty() {
-                    true => "it is no dead letter: name a queue".to_owned(),
-                    false => format!("its queue {name} is gone, or takes no such messages"),
-                };
-                left.extend(
-                    messages
-                        .iter()
-                        .map(|(_, shown)| entry(&shown["MessageId"], &reason)),
-                );
-                continue;
-            }
-        };
-        for (partition, ids, chosen) in by_partition(&messages) {
-            let (queue, target) = (&selected.queue, target.descriptor.id);
-            let answer = call.node.move_messages(queue, partition, chosen, target);
-            let answer = answer.await.map_err(of_operation)?;
-            for (id, is_moved) in ids.into_iter().zip(answer) {
-                match is_moved {
-                    true => moved.push(id),
-                    false => left.push(entry(&id, &why_not_moved(&id, &messages))),
+        let selected = select(&self.selection, call).await?;
+        let mut by_target: BTreeMap<String, Vec<Match>> = BTreeMap::new();
+        for message in selected.messages {
+            let target = match &destination {
+                Some(queue) => queue.name.clone(),
+                None => message
+                    .peeked
+                    .dead_letter_source
+                    .clone()
+                    .unwrap_or_default(),
+            };
+            by_target.entry(target).or_default().push(message);
+        }
+        let (mut moved, mut left) = (Vec::new(), Vec::new());
+        for (name, messages) in by_target {
+            let target = match &destination {
+                Some(queue) => Ok(Arc::clone(queue)),
+                None if name.is_empty() => Err(SqsError::no_dead_letter_queue()),
+                None => find(&name, call).await,
+            };
+            let target = match target.and_then(|target| checked(&selected.queue, target)) {
+                Ok(target) => target.descriptor.id,
+                Err(error) if destination.is_some() => return Err(error),
+                Err(_) => {
+                    left.extend(messages.iter().map(|it| it.skipped(no_source(&name))));
+                    continue;
+                }
+            };
+            for (partition, batch) in batches(&messages) {
+                let chosen = batch.iter().map(|it| it.chosen()).collect();
+                let results = call
+                    .node
+                    .move_messages(&selected.queue, partition, chosen, target);
+                for (message, is_moved) in batch.iter().zip(results.await.map_err(of_operation)?) {
+                    match is_moved {
+                        true => moved.push(message.id()),
+                        false => left.push(message.skipped(not_moved(message))),
+                    }
                 }
             }
         }
-    }
-    let mut answer = json!({ "Moved": moved, "Left": left });
-    selected.tell_position(&mut answer);
-    output(&answer)
-}
-
-fn why_not_moved(id: &Value, messages: &[(Peeked, Value)]) -> String {
-    match messages.iter().find(|(_, shown)| shown["MessageId"] == *id) {
-        Some((message, shown)) if message.waits_for == WaitsFor::Deletion => format!(
-            "it is in flight for another {}s; pause the queue or its FIFO group and move it after that, or delete it",
-            shown["VisibleInSeconds"]
-        ),
-        Some(_) | None => STAYED.to_owned(),
+        Ok(MovedMessages {
+            moved,
+            left,
+            progress: selected.progress,
+        })
     }
 }
 
-fn entry(id: &Value, reason: &str) -> Value {
-    json!({ "MessageId": id, "Reason": reason })
+/// Why a message cannot return to the source queue `name`, which is empty if it has none.
+fn no_source(name: &str) -> String {
+    match name {
+        "" => "it is not a dead letter: specify a destination queue".to_owned(),
+        _ => format!("its source queue {name} no longer exists, or is of another type"),
+    }
+}
+
+/// Why the partition did not move a message.
+fn not_moved(Match { message, .. }: &Match) -> String {
+    if message.is_in_flight() {
+        let seconds = message.visible_in_seconds;
+        return format!(
+            "it is in flight for another {seconds}s; pause the queue or its FIFO group and move it after that, or delete it"
+        );
+    }
+    "a consumer received or deleted it, or its partition has too many moves in progress: try again"
+        .to_owned()
 }
 
 async fn find(name: &str, call: &Call<'_>) -> Result<Arc<QueueRecord>, SqsError> {

@@ -1,30 +1,32 @@
-//! `PauseQueue` and `ResumeQueue`: receives get nothing from a queue, or from one message group, until it is resumed.
-//!
-//! Sends go on, and messages in flight can be deleted or given another visibility timeout.
+//! `PauseQueue` and `ResumeQueue`.
 
-use hikyaku_metadata::PauseQueue;
+use hikyaku_admin_api::operations::{PauseQueue, PauseTarget, ResumeQueue};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_url::QueueRef;
-use serde::Deserialize;
 
-use super::{input, of_operation};
-use crate::call::{Call, NO_OUTPUT};
+use super::{Handler, of_operation};
+use crate::call::Call;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase", deny_unknown_fields)]
-struct Input {
-    queue_url: String,
-    message_group_id: Option<String>,
+impl Handler for PauseQueue {
+    async fn handle(self, call: &Call<'_>) -> Result<(), SqsError> {
+        set_paused(self.0, true, call).await
+    }
 }
 
-pub(crate) async fn run(json: &[u8], paused: bool, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
-    let input: Input = input(json)?;
-    let queue = call.read_queue(&QueueRef::parse(&input.queue_url)?).await?;
-    let change = PauseQueue {
+impl Handler for ResumeQueue {
+    async fn handle(self, call: &Call<'_>) -> Result<(), SqsError> {
+        set_paused(self.0, false, call).await
+    }
+}
+
+async fn set_paused(target: PauseTarget, paused: bool, call: &Call<'_>) -> Result<(), SqsError> {
+    let queue = call
+        .read_queue(&QueueRef::parse(&target.queue_url)?)
+        .await?;
+    let change = hikyaku_metadata::PauseQueue {
         queue: queue.descriptor.id,
-        message_group: input.message_group_id,
+        message_group: target.message_group_id,
         paused,
     };
-    let changed = call.node.pause_queue(change).await;
-    changed.map(|()| NO_OUTPUT).map_err(of_operation)
+    call.node.pause_queue(change).await.map_err(of_operation)
 }

@@ -1,28 +1,31 @@
-//! `RemoveMessages`: deletes single messages by their ids, whether they are visible, delayed or in flight.
+//! `RemoveMessages`.
 
+use hikyaku_admin_api::operations::{RemoveMessages, RemovedMessages};
 use hikyaku_sqs::error::SqsError;
-use serde_json::{Value, json};
 
-use super::selection::Selection;
-use super::{by_partition, input, of_operation, output};
+use super::selection::{batches, select};
+use super::{Handler, of_operation};
 use crate::call::Call;
 
-pub(crate) async fn run(json: &[u8], call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
-    let selection: Selection = input(json)?;
-    if selection.message_ids.is_empty() {
-        return Err(SqsError::missing_parameter("MessageIds"));
+impl Handler for RemoveMessages {
+    async fn handle(self, call: &Call<'_>) -> Result<RemovedMessages, SqsError> {
+        if self.0.message_ids.is_empty() {
+            return Err(SqsError::missing_parameter("MessageIds"));
+        }
+        let selected = select(&self.0, call).await?;
+        let mut removed = Vec::new();
+        for (partition, batch) in batches(&selected.messages) {
+            let chosen = batch.iter().map(|it| it.chosen()).collect();
+            let removal = call
+                .node
+                .remove_messages(&selected.queue, partition, chosen);
+            let results = batch.into_iter().zip(removal.await.map_err(of_operation)?);
+            let found = results.filter(|(_, was_found)| *was_found);
+            removed.extend(found.map(|(it, _)| it.id()));
+        }
+        Ok(RemovedMessages {
+            removed,
+            progress: selected.progress,
+        })
     }
-    let selected = selection.find(call).await?;
-    let mut removed: Vec<Value> = Vec::new();
-    for (partition, ids, messages) in by_partition(&selected.messages) {
-        let answer = call
-            .node
-            .remove_messages(&selected.queue, partition, messages);
-        let found = answer.await.map_err(of_operation)?;
-        let found = ids.into_iter().zip(found).filter(|(_, found)| *found);
-        removed.extend(found.map(|(id, _)| id));
-    }
-    let mut answer = json!({ "Removed": removed });
-    selected.tell_position(&mut answer);
-    output(&answer)
 }

@@ -148,6 +148,19 @@ pub struct ReceivedMessage<'a> {
 }
 
 impl CheckedReceive<'_> {
+    /// A receive that requests every system attribute and message attribute.
+    #[must_use]
+    pub fn with_all_attributes() -> Self {
+        Self {
+            max_number_of_messages: MaxNumberOfMessages::default(),
+            visibility_timeout: None,
+            wait_time: None,
+            attempt_id: None,
+            system_attributes: SystemAttributes::parse(std::iter::once("All")),
+            filter: AttributeFilter::All,
+        }
+    }
+
     /// The message as this receive asked for it.
     #[must_use]
     pub fn present<'m>(&self, delivery: Delivery<'m>) -> ReceivedMessage<'m> {

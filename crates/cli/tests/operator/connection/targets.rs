@@ -41,7 +41,7 @@ fn a_token_goes_only_to_the_addresses_of_its_context() {
         &[
             "HIKYAKU_ADMIN_ADDRESS overrides",
             other,
-            "wants the operator's token",
+            "requires the admin token",
         ],
     );
     assert_eq!(output.notes.matches("warning").count(), 1);
@@ -52,7 +52,7 @@ fn a_token_goes_only_to_the_addresses_of_its_context() {
     assert_exit(
         &output,
         1,
-        &["--admin overrides", "wants the operator's token"],
+        &["--admin overrides", "requires the admin token"],
     );
     assert_exit(
         &run("queue list", &variables),

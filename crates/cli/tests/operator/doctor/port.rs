@@ -173,7 +173,7 @@ fn a_token_that_is_missing_or_wrong() {
     assert_problem(
         &found,
         "operator's port: ",
-        "wants the operator's token; pass the token with --token-file",
+        "requires the admin token; pass the token with --token-file",
     );
 
     let with_token = [&arguments[..], &["--token-file", &token]].concat();

@@ -1,4 +1,4 @@
-//! Requests about tenants and access keys.
+//! Operations on tenants and access keys.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hikyaku_cluster::{ControlError, ControlUnavailable, Entropy, Node};
 use hikyaku_metadata::{
     AccessKeyRecord, AccessKeyState, ChangeAccessKey, ChangeAccessKeyError, CreateAccessKey,
-    CreateAccessKeyError, CreateTenant, CreateTenantError, DEFAULT_TENANT_NAME, SealingKeys,
-    SetTenantState, SetTenantStateError, TenantId, TenantRecord, TenantState,
+    CreateAccessKeyError, CreateTenant, CreateTenantError, DEFAULT_TENANT_NAME, SetTenantState,
+    SetTenantStateError, TenantId, TenantRecord, TenantState,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::AccessKeyChange;
@@ -17,6 +17,7 @@ use tonic::Status;
 use zeroize::Zeroizing;
 
 use crate::responses;
+use crate::service::Call;
 
 /// Random bytes in a secret: 240 bits in 40 characters, the length of AWS's secrets.
 const SECRET_BYTES: usize = 30;
@@ -47,14 +48,17 @@ fn shown(node: &Node, tenant: TenantId) -> Option<wire::Tenant> {
 
 fn shown_now(node: &Node, tenant: TenantId) -> Result<wire::Tenant, Status> {
     // A command returns after this node's copy has its effect.
-    shown(node, tenant).ok_or_else(|| Status::internal("the tenant is not shown yet"))
+    shown(node, tenant)
+        .ok_or_else(|| Status::internal("the tenant is not in this node's catalogue yet"))
 }
 
 /// Creates a tenant, or finds one with the same name.
-pub async fn create_tenant(
-    node: &Node,
+pub(super) async fn create(
+    call: &mut Call<'_>,
     request: wire::CreateTenantRequest,
 ) -> Result<wire::CreateTenantResponse, Status> {
+    call.audit.record("name", &request.name);
+    let node = &call.service.node()?;
     let given = if request.tenant.is_empty() {
         None
     } else {
@@ -64,7 +68,7 @@ pub async fn create_tenant(
         tenant: given.unwrap_or_else(|| draw_tenant(node.entropy())),
         name: request.name,
     };
-    let (mut tenant, name) = (create.tenant, create.name.clone());
+    let mut tenant = create.tenant;
     let existed = match node.create_tenant(create).await {
         Ok(existed) => existed,
         Err(ControlError::Refused(CreateTenantError::NameTaken(owner))) if given.is_none() => {
@@ -74,9 +78,8 @@ pub async fn create_tenant(
         Err(ControlError::Refused(refused)) => return Err(tenant_refused(&refused)),
         Err(ControlError::Unavailable(error)) => return Err(unavailable(error)),
     };
-    if !existed {
-        tracing::info!(%tenant, name, "an operator created a tenant");
-    }
+    call.audit.record("tenant", tenant);
+    call.audit.record("existed", existed);
     Ok(wire::CreateTenantResponse {
         tenant: Some(shown_now(node, tenant)?),
         existed,
@@ -84,7 +87,11 @@ pub async fn create_tenant(
 }
 
 /// Lists all tenants, the default one first.
-pub async fn list_tenants(node: &Node) -> Result<wire::ListTenantsResponse, Status> {
+pub(super) async fn list(
+    call: &Call<'_>,
+    _: wire::ListTenantsRequest,
+) -> Result<wire::ListTenantsResponse, Status> {
+    let node = &call.service.node()?;
     let tenants = node.read_tenants().await.map_err(unavailable)?;
     let default = shown(node, TenantId::DEFAULT);
     let others = tenants
@@ -97,39 +104,43 @@ pub async fn list_tenants(node: &Node) -> Result<wire::ListTenantsResponse, Stat
 }
 
 /// Suspends, resumes or deletes a tenant.
-pub async fn set_tenant_state(
-    node: &Node,
+pub(super) async fn set_state(
+    call: &mut Call<'_>,
     request: wire::SetTenantStateRequest,
 ) -> Result<wire::SetTenantStateResponse, Status> {
+    let node = &call.service.node()?;
     let state = responses::tenant_state_of(request.state);
-    let state = state.ok_or_else(|| Status::invalid_argument("there is no such state"))?;
+    let state = state.ok_or_else(|| Status::invalid_argument("unknown tenant state"))?;
     let tenant = find(node, &request.tenant).await?;
+    call.audit.record("tenant", tenant);
+    call.audit.record("state", state);
     let set = node.set_tenant_state(SetTenantState { tenant, state });
-    let now = match set.await {
-        Ok(now) => now,
+    match set.await {
+        Ok(_) => {}
         Err(ControlError::Refused(refused)) => return Err(state_refused(&refused)),
         Err(ControlError::Unavailable(error)) => return Err(unavailable(error)),
-    };
-    tracing::info!(%tenant, wanted = %state, %now, "an operator set a tenant's state");
+    }
     Ok(wire::SetTenantStateResponse {
         tenant: Some(shown_now(node, tenant)?),
     })
 }
 
-/// Creates an access key. Its secret is in this answer and never in another one.
-pub async fn create_access_key(
-    node: &Node,
-    sealing: Option<&SealingKeys>,
+/// Creates an access key. Only this response contains its secret.
+pub(super) async fn create_key(
+    call: &mut Call<'_>,
     request: wire::CreateAccessKeyRequest,
 ) -> Result<wire::CreateAccessKeyResponse, Status> {
-    let sealing = sealing.ok_or_else(|| {
+    let node = &call.service.node()?;
+    let sealing = call.service.sealing.as_ref().ok_or_else(|| {
         Status::failed_precondition(
-            "this node has no key to seal secrets with: set auth.sealing_key_file, to the same file on \
-             every node, and start them again; `openssl rand -hex 64` makes one",
+            "this node has no sealing key to encrypt secrets with: generate one with `openssl rand -hex 64`, \
+             set auth.sealing_key_file to the same key on every node, and restart them",
         )
     })?;
     let tenant = find(node, &request.tenant).await?;
     let key = draw_key(node.entropy());
+    call.audit.record("tenant", tenant);
+    call.audit.record("key", &key);
     let secret = draw_secret(node.entropy());
     let create = CreateAccessKey {
         tenant,
@@ -142,11 +153,11 @@ pub async fn create_access_key(
         Err(ControlError::Refused(refused)) => return Err(key_refused(&refused)),
         Err(ControlError::Unavailable(error)) => return Err(unavailable(error)),
     }
-    tracing::info!(%tenant, key, "an operator created an access key");
     let owner = node.catalogue().owner_of_key(&key);
     let record = owner.as_ref().and_then(|owner| owner.keys.get(&key));
     // Another operator may have deleted it already.
-    let record = record.ok_or_else(|| Status::aborted("the access key is gone already"))?;
+    let record =
+        record.ok_or_else(|| Status::aborted("the new access key has already been deleted"))?;
     Ok(wire::CreateAccessKeyResponse {
         key: Some(responses::access_key(tenant, &key, record)),
         secret: String::clone(&secret),
@@ -154,10 +165,11 @@ pub async fn create_access_key(
 }
 
 /// Lists the access keys of one tenant or of all.
-pub async fn list_access_keys(
-    node: &Node,
+pub(super) async fn list_keys(
+    call: &Call<'_>,
     request: wire::ListAccessKeysRequest,
 ) -> Result<wire::ListAccessKeysResponse, Status> {
+    let node = &call.service.node()?;
     let only = if request.tenant.is_empty() {
         None
     } else {
@@ -180,22 +192,24 @@ pub async fn list_access_keys(
 }
 
 /// Enables, disables or deletes an access key.
-pub async fn change_access_key(
-    node: &Node,
+pub(super) async fn change_key(
+    call: &mut Call<'_>,
     request: wire::ChangeAccessKeyRequest,
 ) -> Result<wire::ChangeAccessKeyResponse, Status> {
+    let node = call.service.node()?;
     let change = request.change();
+    call.audit.record("key", &request.key);
+    call.audit.record("change", format_args!("{change:?}"));
     let state = match change {
         AccessKeyChange::Unspecified => {
-            return Err(Status::invalid_argument("there is no such change"));
+            return Err(Status::invalid_argument("unknown access key change"));
         }
         AccessKeyChange::Enable => Some(AccessKeyState::Active),
         AccessKeyChange::Disable => Some(AccessKeyState::Disabled),
         AccessKeyChange::Delete => None,
     };
-    let key = request.key;
     let changed = ChangeAccessKey {
-        key: key.clone(),
+        key: request.key,
         state,
     };
     match node.change_access_key(changed).await {
@@ -205,12 +219,11 @@ pub async fn change_access_key(
         }
         Err(ControlError::Unavailable(error)) => return Err(unavailable(error)),
     }
-    tracing::info!(key, ?change, "an operator changed an access key");
     Ok(wire::ChangeAccessKeyResponse {})
 }
 
 /// Finds a tenant by its id or its name. An id need not have a record.
-pub async fn find(node: &Node, meant: &str) -> Result<TenantId, Status> {
+pub(super) async fn find(node: &Node, meant: &str) -> Result<TenantId, Status> {
     if let Ok(tenant) = TenantId::parse(meant) {
         return Ok(tenant);
     }

@@ -1,0 +1,93 @@
+//! A message as operators see it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// A message in the format of `ReceiveMessage`, without a receipt handle, and with its state in the queue.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Message {
+    /// Its id.
+    pub message_id: String,
+    /// Its body.
+    pub body: String,
+    /// The digest of its body.
+    #[serde(rename = "MD5OfBody")]
+    pub md5_of_body: String,
+    /// System attributes by name.
+    pub attributes: BTreeMap<String, String>,
+    /// The sender's attributes by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub message_attributes: BTreeMap<String, MessageAttribute>,
+    /// The digest of the sender's attributes.
+    #[serde(rename = "MD5OfMessageAttributes")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub md5_of_message_attributes: Option<String>,
+    /// Its state; absent in a response of `ReceiveMessage`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<WaitsFor>,
+    /// The rest of its delay or visibility timeout.
+    pub visible_in_seconds: u64,
+    /// The client that received it, if it is in flight and the partition's leader remembers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumer: Option<Consumer>,
+}
+
+/// An attribute that the sender set.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct MessageAttribute {
+    /// `String`, `Number` or `Binary`, with an optional suffix.
+    pub data_type: String,
+    /// The value of a string or number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub string_value: Option<String>,
+    /// A binary value, in base64.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub binary_value: Option<String>,
+}
+
+/// The event that a message waits for next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WaitsFor {
+    /// It is visible.
+    Receive,
+    /// It is in flight.
+    Deletion,
+    /// It is delayed.
+    Delay,
+    /// An earlier message of its FIFO group comes first.
+    Group,
+    /// Its queue or group is paused.
+    Resume,
+}
+
+/// The client that received a message.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Consumer {
+    /// Its IP address.
+    pub address: String,
+    /// The access key that signed the request; empty if it was unsigned.
+    pub access_key_id: String,
+    /// Its `User-Agent` header; empty if it sent none.
+    pub user_agent: String,
+}
+
+impl Message {
+    /// The value of a system attribute.
+    pub fn attribute(&self, name: &str) -> Option<&str> {
+        self.attributes.get(name).map(String::as_str)
+    }
+
+    /// Its message group, if it has one.
+    pub fn group(&self) -> Option<&str> {
+        self.attribute("MessageGroupId")
+    }
+
+    /// Whether a consumer has received it and its visibility timeout has not expired.
+    pub fn is_in_flight(&self) -> bool {
+        self.waits_for == Some(WaitsFor::Deletion)
+    }
+}

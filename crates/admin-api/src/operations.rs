@@ -1,0 +1,219 @@
+//! The operations on a tenant's queues that the admin port offers in addition to the SQS actions.
+//!
+//! Each is one row of the table and a request type of the same name. Requests and responses are JSON in the style of SQS,
+//! and a `QueueUrl` may be a queue name. Released servers reject unknown request fields, so a field that is added later
+//! must be omitted at its default.
+
+use std::num::NonZeroUsize;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::declaration::{Declaration, Permission, RequestKind};
+use crate::message::Message;
+use crate::queue_stats::QueueStats;
+use crate::selection::{ScanProgress, Selection, SkippedMessage};
+
+/// The request of an operation on a tenant's queues.
+pub trait QueueOperation: Serialize + DeserializeOwned {
+    /// Its name, permission and retry rule.
+    const DECLARATION: Declaration<'static>;
+
+    /// Its response; `()` is sent as an empty body.
+    type Response: Serialize + DeserializeOwned;
+}
+
+/// Implements [`QueueOperation`] for each row, and declares [`QueueRequest`].
+macro_rules! operations {
+    ($($name:ident -> $response:ty, $permission:ident, $kind:ident;)+) => {
+        $(impl QueueOperation for $name {
+            const DECLARATION: Declaration<'static> = Declaration {
+                name: stringify!($name),
+                permission: Permission::$permission,
+                kind: RequestKind::$kind,
+            };
+            type Response = $response;
+        })+
+
+        /// A parsed request of any of these operations.
+        #[derive(Debug)]
+        pub enum QueueRequest {
+            $(#[doc = concat!("See [`", stringify!($name), "`].")] $name($name),)+
+        }
+
+        impl QueueRequest {
+            /// The declarations of all operations.
+            pub const DECLARATIONS: &[Declaration<'static>] = &[$($name::DECLARATION),+];
+
+            /// Parses the request of the operation `name`; `None` if there is no such operation.
+            pub fn parse(name: &str, json: &[u8]) -> Option<serde_json::Result<Self>> {
+                match name {
+                    $(stringify!($name) => Some(serde_json::from_slice(json).map(Self::$name)),)+
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+operations! {
+    ListQueueNumbers -> QueuePage, View, Repeatable;
+    PauseQueue -> (), ManageQueues, Change;
+    ResumeQueue -> (), ManageQueues, Change;
+    PeekMessages -> PeekedMessages, ReadMessages, Repeatable;
+    RemoveMessages -> RemovedMessages, ManageQueues, Change;
+    MoveMessages -> MovedMessages, ManageQueues, Change;
+}
+
+/// Lists a tenant's queues with their statistics.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct ListQueueNumbers {
+    /// Only queues whose names start with this.
+    #[serde(default)]
+    pub queue_name_prefix: String,
+    /// The token of the previous page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+    /// The page size, up to the server's maximum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_results: Option<NonZeroUsize>,
+}
+
+/// The response to [`ListQueueNumbers`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct QueuePage {
+    /// Sorted by name.
+    pub queues: Vec<QueueStats>,
+    /// Whether more queues follow. Releases before 0.3.0 set it without a token.
+    pub truncated: bool,
+    /// Requests the next page, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_token: Option<String>,
+    /// Whether the leader of every partition responded. Otherwise the counts may be too low.
+    pub complete: bool,
+}
+
+/// Pauses delivery. Sends are still accepted, and in-flight messages can still be deleted or extended.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PauseQueue(pub PauseTarget);
+
+/// Resumes delivery.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ResumeQueue(pub PauseTarget);
+
+/// A queue, or one of its message groups.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct PauseTarget {
+    /// The queue.
+    pub queue_url: String,
+    /// A message group of a FIFO queue; `None` means the whole queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_group_id: Option<String>,
+}
+
+/// Reads messages without receiving them: receive counts, order and visibility do not change.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PeekMessages(pub Selection);
+
+/// The response to [`PeekMessages`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct PeekedMessages {
+    /// Oldest first.
+    pub messages: Vec<Message>,
+    /// How far the scan got.
+    #[serde(flatten)]
+    pub progress: ScanProgress,
+}
+
+/// Deletes messages by id, whether they are visible, delayed or in flight.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RemoveMessages(pub Selection);
+
+/// The response to [`RemoveMessages`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RemovedMessages {
+    /// The ids of the deleted messages.
+    pub removed: Vec<String>,
+    /// How far the scan got.
+    #[serde(flatten)]
+    pub progress: ScanProgress,
+}
+
+/// Moves messages to another queue, or dead letters to their source queues.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct MoveMessages {
+    /// The messages.
+    #[serde(flatten)]
+    pub selection: Selection,
+    /// If absent, each dead letter returns to its source queue.
+    #[serde(default, deserialize_with = "not_null")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub destination_queue_url: Option<String>,
+}
+
+/// The response to [`MoveMessages`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct MovedMessages {
+    /// The ids that the moved messages had in the source queue.
+    pub moved: Vec<String>,
+    /// The selected messages that were not moved.
+    pub left: Vec<SkippedMessage>,
+    /// How far the scan got.
+    #[serde(flatten)]
+    pub progress: ScanProgress,
+}
+
+/// Rejects `null`, where a script's unset variable must not mean the same as an absent field.
+fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    String::deserialize(deserializer).map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn parse(name: &str, request: &Value) -> serde_json::Result<QueueRequest> {
+        QueueRequest::parse(name, request.to_string().as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn every_operation_rejects_a_mistyped_field() {
+        for Declaration { name, .. } in QueueRequest::DECLARATIONS {
+            let request = json!({ "MessageIDs": ["a"], "QueueUrl": "orders" });
+            let error = parse(name, &request).unwrap_err().to_string();
+            assert!(error.contains("field `MessageIDs`"), "{name}: {error}");
+        }
+    }
+
+    #[test]
+    fn an_sqs_action_is_not_an_operation() {
+        assert!(QueueRequest::parse("ListQueues", b"{}").is_none());
+    }
+
+    #[test]
+    fn a_null_destination_is_rejected() {
+        let request = json!({ "QueueUrl": "failed", "DestinationQueueUrl": null });
+        assert!(parse("MoveMessages", &request).is_err());
+    }
+
+    #[test]
+    fn requests_omit_fields_that_older_servers_reject() {
+        let list = serde_json::to_value(ListQueueNumbers::default()).unwrap();
+        assert_eq!(list, json!({ "QueueNamePrefix": "" }));
+        let request =
+            json!({ "QueueUrl": "failed", "MaxNumberOfMessages": 1, "MessageIds": ["a"] });
+        let QueueRequest::MoveMessages(parsed) = parse("MoveMessages", &request).unwrap() else {
+            panic!("the name selects the operation");
+        };
+        assert_eq!(serde_json::to_value(parsed).unwrap(), request);
+    }
+}

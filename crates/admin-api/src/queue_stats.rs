@@ -1,0 +1,54 @@
+//! The statistics of one queue.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+/// A queue with its message counts.
+///
+/// The CLI also builds it from the attributes of any SQS endpoint. Fields that SQS or older releases do not report are
+/// optional, and omitted from the JSON.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct QueueStats {
+    /// The queue's name.
+    pub name: String,
+    /// Whether it is a FIFO queue.
+    pub fifo: bool,
+    /// Messages that can be received.
+    pub visible: u64,
+    /// Messages that were received and not yet deleted.
+    pub in_flight: u64,
+    /// Messages whose delay has not expired.
+    pub delayed: u64,
+    /// The age of the oldest message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_seconds: Option<f64>,
+    /// Stored bytes of bodies and attributes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
+    /// The send rate, averaged over a few seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sent_per_second: Option<f64>,
+    /// The delete rate, averaged over a few seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted_per_second: Option<f64>,
+    /// The name of its dead-letter queue; `null` if it has none.
+    pub dead_letter_queue: Option<String>,
+    /// Whether delivery from the whole queue is paused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused: Option<bool>,
+    /// The message groups whose delivery is paused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused_message_groups: Option<BTreeSet<String>>,
+    /// The number of partitions that it uses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partitions: Option<usize>,
+}
+
+impl QueueStats {
+    /// The number of messages in any state.
+    pub fn messages(&self) -> u64 {
+        self.visible + self.in_flight + self.delayed
+    }
+}

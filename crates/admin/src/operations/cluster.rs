@@ -1,0 +1,189 @@
+//! Operations on the cluster and its nodes.
+
+use hikyaku_cluster::{ControlUnavailable, FinalizeError, RecoveryError, RecoveryOrder};
+use hikyaku_metadata::{
+    Command, Reply, SetNodeState, SetNodeStateError, SetReplication, SetReplicationError,
+};
+use hikyaku_proto::admin as wire;
+use tokio::sync::oneshot;
+use tonic::Status;
+
+use crate::responses;
+use crate::service::{Call, StartupState};
+use crate::stop::StopOrder;
+
+pub(super) async fn status(
+    call: &Call<'_>,
+    _: wire::SurveyRequest,
+) -> Result<wire::Survey, Status> {
+    let node = call.service.node()?;
+    let status = node.cluster_status().await;
+    let status =
+        status.ok_or_else(|| Status::unavailable("this node has no cluster metadata yet"))?;
+    Ok(responses::survey(node.id(), &status))
+}
+
+pub(super) async fn set_node_state(
+    call: &mut Call<'_>,
+    wire::SetNodeStateRequest { node, state }: wire::SetNodeStateRequest,
+) -> Result<wire::SetNodeStateResponse, Status> {
+    let state = responses::state_of(state);
+    let state = state.ok_or_else(|| Status::invalid_argument("unknown node state"))?;
+    call.audit.record("node", format_args!("{node:016x}"));
+    call.audit.record("state", state);
+    let command = Command::SetNodeState(SetNodeState { node, state });
+    let Reply::NodeStateSet(set) = execute(call, command).await? else {
+        return Err(unexpected_reply());
+    };
+    let now = set.map_err(|error| state_refused(&error))?;
+    Ok(wire::SetNodeStateResponse {
+        state: responses::state(now).into(),
+    })
+}
+
+pub(super) async fn set_replication(
+    call: &mut Call<'_>,
+    wire::SetReplicationRequest { replication }: wire::SetReplicationRequest,
+) -> Result<wire::SetReplicationResponse, Status> {
+    call.audit.record("replication", replication);
+    let too_high =
+        |_| Status::invalid_argument(format!("replication factor {replication} is too high"));
+    let replication = u8::try_from(replication).map_err(too_high)?;
+    let command = Command::SetReplication(SetReplication { replication });
+    let Reply::ReplicationSet(set) = execute(call, command).await? else {
+        return Err(unexpected_reply());
+    };
+    set.map_err(|error| replication_refused(&error))?;
+    Ok(wire::SetReplicationResponse {})
+}
+
+pub(super) async fn finalize(
+    call: &mut Call<'_>,
+    request: wire::FinalizeRequest,
+) -> Result<wire::FinalizeResponse, Status> {
+    call.audit.record("dry_run", request.dry_run);
+    let result = call.service.node()?.finalize(request.dry_run).await;
+    let result = result.map_err(|error| match error {
+        FinalizeError::Unavailable(_) | FinalizeError::Unconfirmed => {
+            Status::unavailable(error.to_string())
+        }
+        FinalizeError::OutdatedRouter(_) => Status::failed_precondition(error.to_string()),
+    })?;
+    Ok(responses::finalization(result))
+}
+
+pub(super) async fn bootstrap(
+    call: &Call<'_>,
+    _: wire::FoundRequest,
+) -> Result<wire::FoundResponse, Status> {
+    let startup_state = call.service.startup_state().borrow().clone();
+    let founding = match startup_state {
+        StartupState::Waiting(founding) => founding,
+        StartupState::Starting => return Err(Status::unavailable("this node is starting")),
+        StartupState::Member(_) => {
+            return Err(Status::failed_precondition(
+                "this node is already a cluster member",
+            ));
+        }
+    };
+    // Blocks on a small file; this node has no other work yet.
+    let founded = founding.found_alone();
+    let founded = founded.map_err(|error| Status::internal(error.to_string()))?;
+    let cluster = founded.map_err(|error| Status::failed_precondition(error.to_string()))?;
+    let id = cluster.cluster_id;
+    tracing::warn!(
+        cluster = format_args!("{id:032x}"),
+        "bootstrapped a new cluster on an operator's request"
+    );
+    Ok(wire::FoundResponse {
+        cluster_id: id.to_be_bytes().to_vec().into(),
+    })
+}
+
+pub(super) async fn recover(
+    call: &mut Call<'_>,
+    request: wire::RecoverRequest,
+) -> Result<wire::RecoverResponse, Status> {
+    call.audit.record("dry_run", request.plan_only);
+    let node = call.service.node()?;
+    let order = RecoveryOrder {
+        lost: request.lost.into_iter().collect(),
+        start_empty: request.start_empty,
+        plan_only: request.plan_only,
+    };
+    if !order.plan_only {
+        tracing::warn!(?order, "starting a forced recovery");
+    }
+    let recovered = node.recover(&order).await;
+    let recovered = recovered.map_err(|error| recovery_failed(&error))?;
+    Ok(wire::RecoverResponse {
+        groups: recovered.into_iter().map(responses::recovered).collect(),
+    })
+}
+
+pub(super) async fn stop(
+    call: &Call<'_>,
+    request: wire::StopRequest,
+) -> Result<wire::StopReport, Status> {
+    let (report, reported) = oneshot::channel();
+    let order = StopOrder::new(request, report)?;
+    tracing::info!("graceful shutdown requested on the admin port");
+    let stopping = || Status::failed_precondition("this node is already shutting down");
+    call.service
+        .orders
+        .try_send(order)
+        .map_err(|_| stopping())?;
+    // The order is dropped if the node was stopped for another reason at the same time.
+    let report = reported.await.map_err(|_| stopping())?;
+    Ok(report.into())
+}
+
+/// Runs a command on the metadata leader.
+async fn execute(call: &Call<'_>, command: Command) -> Result<Reply, Status> {
+    match call.service.node()?.control().execute(command).await {
+        Ok(executed) => Ok(executed.reply),
+        // The command may have taken effect. All of these commands are idempotent.
+        Err(error @ ControlUnavailable) => Err(Status::unavailable(error.to_string())),
+    }
+}
+
+fn recovery_failed(error: &RecoveryError) -> Status {
+    let text = error.to_string();
+    match error {
+        RecoveryError::NoSuchNode(_) => Status::not_found(text),
+        RecoveryError::Unfounded | RecoveryError::Opening | RecoveryError::Metadata => {
+            Status::unavailable(text)
+        }
+        RecoveryError::NotLost(_)
+        | RecoveryError::Silent(_)
+        | RecoveryError::MetadataLost
+        | RecoveryError::NothingLeft(_)
+        | RecoveryError::NoPlace(_)
+        | RecoveryError::Replica { .. }
+        | RecoveryError::Refused { .. }
+        | RecoveryError::Node(_) => Status::failed_precondition(text),
+    }
+}
+
+fn state_refused(error: &SetNodeStateError) -> Status {
+    let text = error.to_string();
+    match error {
+        SetNodeStateError::NoSuchNode(_) => Status::not_found(text),
+        SetNodeStateError::Decommissioned(_) | SetNodeStateError::TooFewNodes { .. } => {
+            Status::failed_precondition(text)
+        }
+    }
+}
+
+fn replication_refused(error: &SetReplicationError) -> Status {
+    let text = error.to_string();
+    match error {
+        SetReplicationError::NotFounded => Status::unavailable(text),
+        SetReplicationError::OutOfRange(_) => Status::invalid_argument(text),
+    }
+}
+
+/// A bug, which is reported to the operator instead of a panic.
+fn unexpected_reply() -> Status {
+    Status::internal("the metadata leader returned the reply of another command")
+}

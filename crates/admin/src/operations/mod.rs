@@ -1,0 +1,104 @@
+//! The operations of the admin service, each declared once.
+//!
+//! A row of the table names the RPC of `admin.proto`, its permission, its retry rule and its handler. The gRPC service is
+//! generated from the table, and the console calls the same operations, so both go through [`AdminService::run`].
+
+mod cluster;
+pub(crate) mod tenant_actions;
+mod tenants;
+#[cfg(test)]
+mod tests;
+
+use hikyaku_admin_api::{Declaration, Permission, RequestKind, Role};
+use hikyaku_proto::admin as wire;
+use hikyaku_proto::admin::admin_server::Admin;
+use tonic::{Request, Response, Status};
+
+use crate::service::{AdminService, Call};
+
+/// The request of an admin operation.
+pub trait Operation {
+    /// Its response.
+    type Response;
+
+    /// Its name, permission and retry rule.
+    fn declaration(&self) -> Declaration<'_>;
+}
+
+/// The implementation of an operation.
+pub(crate) trait Handler: Operation {
+    fn handle(
+        self,
+        call: &mut Call<'_>,
+    ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
+}
+
+/// Implements [`Operation`] and [`Handler`] for each row, and the gRPC service for all of them.
+macro_rules! operations {
+    ($($rpc:ident($request:ident) -> $response:ident, $permission:ident, $kind:ident, $handler:path;)+) => {
+        $(
+            impl Operation for wire::$request {
+                type Response = wire::$response;
+
+                fn declaration(&self) -> Declaration<'_> {
+                    Declaration {
+                        name: stringify!($request).trim_end_matches("Request"),
+                        permission: Permission::$permission,
+                        kind: RequestKind::$kind,
+                    }
+                }
+            }
+
+            impl Handler for wire::$request {
+                async fn handle(self, call: &mut Call<'_>) -> Result<wire::$response, Status> {
+                    $handler(call, self).await
+                }
+            }
+        )+
+
+        #[tonic::async_trait]
+        impl Admin for AdminService {
+            $(async fn $rpc(
+                &self,
+                request: Request<wire::$request>,
+            ) -> Result<Response<wire::$response>, Status> {
+                serve(self, request).await
+            })+
+
+            // It carries many operations, each with its own declaration.
+            async fn sqs(
+                &self,
+                request: Request<wire::SqsRequest>,
+            ) -> Result<Response<wire::SqsResponse>, Status> {
+                serve(self, request).await
+            }
+        }
+    };
+}
+
+operations! {
+    survey(SurveyRequest) -> Survey, View, Repeatable, cluster::status;
+    set_node_state(SetNodeStateRequest) -> SetNodeStateResponse, ManageCluster, Change, cluster::set_node_state;
+    set_replication(SetReplicationRequest) -> SetReplicationResponse, ManageCluster, Change, cluster::set_replication;
+    finalize(FinalizeRequest) -> FinalizeResponse, ManageCluster, Once, cluster::finalize;
+    found(FoundRequest) -> FoundResponse, ManageCluster, Once, cluster::bootstrap;
+    recover(RecoverRequest) -> RecoverResponse, ManageCluster, Once, cluster::recover;
+    stop(StopRequest) -> StopReport, ManageCluster, Once, cluster::stop;
+    create_tenant(CreateTenantRequest) -> CreateTenantResponse, ManageTenants, Change, tenants::create;
+    list_tenants(ListTenantsRequest) -> ListTenantsResponse, View, Repeatable, tenants::list;
+    set_tenant_state(SetTenantStateRequest) -> SetTenantStateResponse, ManageTenants, Change, tenants::set_state;
+    create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse, ManageTenants, Change, tenants::create_key;
+    list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse, View, Repeatable, tenants::list_keys;
+    change_access_key(ChangeAccessKeyRequest) -> ChangeAccessKeyResponse, ManageTenants, Change, tenants::change_key;
+}
+
+/// Runs a gRPC request with the role that the authenticator attached to it.
+async fn serve<O: Handler>(
+    service: &AdminService,
+    request: Request<O>,
+) -> Result<Response<O::Response>, Status> {
+    let role = request.extensions().get::<Role>().copied();
+    let role = role.ok_or_else(|| Status::unauthenticated("the request was not authenticated"))?;
+    let response = service.run(role, request.into_inner()).await;
+    response.map(Response::new)
+}

@@ -1,0 +1,91 @@
+//! Authorisation and audit events, on a node that is not a cluster member yet.
+
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use futures_util::FutureExt;
+use hikyaku_admin_api::Role;
+use hikyaku_admin_api::operations::QueueRequest;
+use hikyaku_proto::admin as wire;
+use hikyaku_proto::admin::admin_server::Admin;
+use tokio::sync::{mpsc, watch};
+use tonic::{Code, Request};
+
+use crate::service::{AdminService, StartupState};
+use crate::stop::StopOrder;
+
+fn service() -> (AdminService, mpsc::Receiver<StopOrder>) {
+    let (_, startup_state) = watch::channel(StartupState::Starting);
+    let (_, status) = watch::channel(String::new());
+    let (orders, received) = mpsc::channel(1);
+    (AdminService::new(startup_state, status, orders), received)
+}
+
+fn action(name: &str) -> wire::SqsRequest {
+    wire::SqsRequest {
+        action: name.to_owned(),
+        ..wire::SqsRequest::default()
+    }
+}
+
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Vec<u8>>>);
+
+impl io::Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().unwrap().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+// One test, because tracing caches per process whether a call site is enabled.
+#[tokio::test]
+async fn operations_are_authorised_and_audited() {
+    let log = Log::default();
+    let writer = log.clone();
+    let subscriber = tracing_subscriber::fmt().with_ansi(false);
+    let subscriber = subscriber.with_writer(move || writer.clone()).finish();
+    let _guard = tracing::subscriber::set_default(subscriber);
+    let logged = || String::from_utf8(std::mem::take(&mut log.0.lock().unwrap())).unwrap();
+    let (service, mut orders) = service();
+
+    let names = QueueRequest::DECLARATIONS.iter().map(|it| it.name);
+    for name in names.chain(["ListQueues", "DeleteQueue"]) {
+        let denied = service.run(Role::Metrics, action(name)).await.unwrap_err();
+        assert_eq!(denied.code(), Code::PermissionDenied, "{name}");
+        let allowed = service.run(Role::Admin, action(name)).await.unwrap_err();
+        assert_eq!(allowed.code(), Code::Unavailable, "{name}");
+    }
+    let events = logged();
+    let peeks = events.lines().filter(|it| it.contains("\"PeekMessages\""));
+    assert_eq!(peeks.count(), 2, "{events}");
+    assert!(!events.contains("ListQueue"), "{events}");
+
+    let stop = wire::StopRequest::default();
+    assert!(service.run(Role::Metrics, stop).await.is_err());
+    assert!(orders.try_recv().is_err());
+    assert!(logged().contains("outcome=\"PermissionDenied\""));
+
+    assert!(service.run(Role::Admin, stop).now_or_never().is_none());
+    assert!(orders.try_recv().is_ok());
+    let event = logged();
+    assert!(event.contains("operation=\"Stop\""), "{event}");
+    assert!(event.contains("outcome=\"Interrupted\""), "{event}");
+
+    let create = wire::CreateTenantRequest {
+        name: "a\nb".to_owned(),
+        tenant: String::new(),
+    };
+    assert!(service.run(Role::Admin, create).await.is_err());
+    assert_eq!(logged().lines().count(), 1);
+}
+
+#[tokio::test]
+async fn a_request_that_bypassed_the_authenticator_is_rejected() {
+    let (service, _orders) = service();
+    let rejected = service.survey(Request::new(wire::SurveyRequest {})).await;
+    assert_eq!(rejected.unwrap_err().code(), Code::Unauthenticated);
+}
