@@ -355,7 +355,7 @@ impl Incarnation {
         let target = target.unwrap_or_default().to_owned();
         let reply = match request.into_body().collect().await {
             Ok(body) => self.act(&target, &body.to_bytes()).await,
-            Err(_) => hikyaku_sqs::reply::Reply::unknown_operation("request"),
+            Err(_) => hikyaku_aws::protocol::Reply::unknown_operation("request"),
         };
         let mut response = Response::builder().status(reply.status);
         for (name, value) in reply.headers {

@@ -3,14 +3,15 @@
 use std::future::Future;
 use std::sync::{Arc, Mutex};
 
+use hikyaku_aws::arn::{AccountId, Regions};
+use hikyaku_aws::protocol::{Answer, Protocol};
 use hikyaku_cluster::{BodyPermit, Node};
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_sqs::action::Action;
-use hikyaku_sqs::arn::{QueueArn, Regions};
+use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::queue_name::{AccountId, QueueName};
+use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::{QueueRef, QueueUrl};
-use hikyaku_sqs::reply::{Answer, Dialect};
 use tokio::sync::watch;
 
 use crate::auth::authenticate::Access;
@@ -27,8 +28,8 @@ pub(crate) struct Call<'a> {
     pub(crate) node: &'a Node,
     /// The action.
     pub(crate) action: Action,
-    /// The dialect of the answer.
-    pub(crate) dialect: Dialect,
+    /// The protocol of the answer.
+    pub(crate) protocol: Protocol,
     /// The caller.
     pub(crate) tenant: &'a Tenant,
     /// All users and access keys, for policies that name a user.
@@ -142,9 +143,9 @@ impl Call<'_> {
         kept.extend(permits);
     }
 
-    /// Writes the output of the action in the dialect of the request.
+    /// Writes the output of the action in the protocol of the request.
     pub(crate) fn answer(&self, answer: &impl Answer) -> Vec<u8> {
-        self.dialect.answer(self.action, answer)
+        self.protocol.answer(self.action, answer)
     }
 
     /// The URL of a queue of the caller's tenant.

@@ -3,8 +3,8 @@
 use std::num::{NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
+use hikyaku_aws::network::Network;
 use hikyaku_metadata::TenantId;
-use hikyaku_sqs::network::Network;
 
 /// The configuration of the gateway.
 #[derive(Clone, Debug)]

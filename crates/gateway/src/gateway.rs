@@ -9,15 +9,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 use bytes::Bytes;
+use hikyaku_aws::arn::Regions;
+use hikyaku_aws::error::AwsError;
+use hikyaku_aws::policy::Principal;
+use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
+use hikyaku_aws::protocol::query::Form;
+use hikyaku_aws::protocol::{self, Protocol, Reply};
+use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_cluster::{BodyMemory, BodyPermit, Entropy, Node, SystemEntropy};
 use hikyaku_sqs::action::Action;
-use hikyaku_sqs::arn::Regions;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::policy::Principal;
-use hikyaku_sqs::query::Form;
-use hikyaku_sqs::reply::{self, Dialect, JSON_CONTENT_TYPE, Reply};
 use hikyaku_sqs::request::{Envelope, Request};
-use hikyaku_sqs::sigv4::refusal::Refusal;
 use hikyaku_sqs::sts;
 use http::header::{CONNECTION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue, USER_AGENT};
 use http::request::Parts;
@@ -221,12 +223,12 @@ impl Gateway {
                 self.readiness(*stop.borrow())
             }
             Route::Json(action) => {
-                let target = (Dialect::Json, Some(action));
+                let target = (Protocol::Json, Some(action));
                 self.answer_action(target, request, body, client, stop)
                     .await
             }
-            Route::Query(dialect) => {
-                let target = (dialect, None);
+            Route::Query(protocol) => {
+                let target = (protocol, None);
                 self.answer_action(target, request, body, client, stop)
                     .await
             }
@@ -236,7 +238,7 @@ impl Gateway {
                     Ok(_) => unknown_target(&target),
                     Err(error) => error,
                 };
-                self.finish(Dialect::Json, None, begun, Err(error))
+                self.finish(Protocol::Json, None, begun, Err(error))
             }
             Route::Unknown => {
                 self.metrics.count(None, Some(ErrorCode::UnknownOperation));
@@ -286,11 +288,11 @@ impl Gateway {
         self.metrics.page(node, is_ready, connections, &sources)
     }
 
-    /// Answers a request for an action, in a span of its own if it is traced. In the Query dialect the action is
+    /// Answers a request for an action, in a span of its own if it is traced. In the Query protocol the action is
     /// `None` here: the body names it.
     async fn answer_action(
         &self,
-        (mut dialect, mut action): (Dialect, Option<Action>),
+        (mut protocol, mut action): (Protocol, Option<Action>),
         request: &Parts,
         body: RequestBody,
         client: Client<'_>,
@@ -299,7 +301,7 @@ impl Gateway {
         let begun = Instant::now();
         let traced = self.config.traced_ratio;
         let span = traced.and_then(|ratio| trace::begin(&request.headers, ratio, self.entropy()));
-        let target = (&mut dialect, &mut action);
+        let target = (&mut protocol, &mut action);
         let running = self.run(target, request, body, client, stop);
         let outcome = match &span {
             None => running.await,
@@ -307,7 +309,7 @@ impl Gateway {
             Some(span) => Box::pin(running.with_context(span.clone())).await,
         };
         let refusal = outcome.as_ref().err().map(|error| error.code);
-        let response = self.finish(dialect, action, begun, outcome);
+        let response = self.finish(protocol, action, begun, outcome);
         if let Some(span) = span {
             trace::finish(&span, action, refusal, &response);
         }
@@ -363,7 +365,7 @@ impl Gateway {
 
     async fn run(
         &self,
-        (dialect, action): (&mut Dialect, &mut Option<Action>),
+        (protocol, action): (&mut Protocol, &mut Option<Action>),
         request: &Parts,
         body: RequestBody,
         client: Client<'_>,
@@ -377,9 +379,9 @@ impl Gateway {
         self.startup_gate.wait().await?;
         let node = self.node.get().ok_or_else(SqsError::service_unavailable)?;
         if action.is_some()
-            && let Some(query) = Route::dialect_of_form(request, &body)
+            && let Some(query) = Route::protocol_of_form(request, &body)
         {
-            (*dialect, *action) = (query, None);
+            (*protocol, *action) = (query, None);
         }
         let regions = Regions {
             configured: &self.config.region,
@@ -399,10 +401,10 @@ impl Gateway {
             }
             None => {
                 form = Form::parse(request.uri.query().unwrap_or_default(), &body)?;
-                if form.names_action(sts::GET_CALLER_IDENTITY) {
+                if form.action_name() == Some(sts::GET_CALLER_IDENTITY) {
                     let tenant = caller.tenant_at(Service::Sts)?;
                     if !caller.is_known() {
-                        return Err(Refusal::NoCredentials.to_error());
+                        return Err(Refusal::NoCredentials.to_error().into());
                     }
                     return Ok(Success::Caller(tenant.principal.clone()));
                 }
@@ -421,7 +423,7 @@ impl Gateway {
             node,
             access: &access,
             action,
-            dialect: *dialect,
+            protocol: *protocol,
             tenant,
             granted: None,
             source: client.source,
@@ -447,7 +449,7 @@ impl Gateway {
     /// Counts and logs the outcome of a request, and makes the answer.
     fn finish(
         &self,
-        dialect: Dialect,
+        protocol: Protocol,
         action: Option<Action>,
         begun: Instant,
         outcome: Result<Success, SqsError>,
@@ -473,24 +475,24 @@ impl Gateway {
         }
         match outcome {
             Ok(Success::Caller(caller)) => response_of(sts::caller_identity(&request_id, &caller)),
-            Ok(Success::Action(output)) if dialect == Dialect::Json => {
+            Ok(Success::Action(output)) if protocol == Protocol::Json => {
                 success(&request_id, output.into_bytes(&self.bodies))
             }
             Ok(Success::Action(ActionOutput { body, permits })) => {
                 let action = action.expect("an action that succeeded is known");
-                let mut reply = Reply::success(dialect, &request_id, action, body);
+                let mut reply = Reply::success(protocol, &request_id, action, body);
                 let body = std::mem::take(&mut reply.body);
                 let output = ActionOutput { body, permits };
                 let mut response = response_of(reply);
                 *response.body_mut() = Full::new(output.into_bytes(&self.bodies));
                 response
             }
-            Err(error) => response_of(Reply::error(dialect, &request_id, &error)),
+            Err(error) => response_of(Reply::error(protocol, &request_id, &error)),
         }
     }
 
     fn request_id(&self) -> String {
-        reply::request_id(draw_uuid(self.entropy()))
+        protocol::request_id(draw_uuid(self.entropy()))
     }
 
     fn entropy(&self) -> &dyn Entropy {
@@ -542,7 +544,7 @@ fn cross_site_request() -> SqsError {
 
 fn body_error(error: BodyError) -> SqsError {
     match error {
-        BodyError::TooLong { limit_bytes } => SqsError::request_too_large(limit_bytes),
+        BodyError::TooLong { limit_bytes } => AwsError::request_too_large(limit_bytes).into(),
         BodyError::OutOfPreAuthMemory => SqsError::throttled(),
         // The connection is closed, so no client reads this answer.
         BodyError::Broken => SqsError::new(ErrorCode::Serialization, "the request ended early"),

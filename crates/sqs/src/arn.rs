@@ -2,7 +2,11 @@
 
 use std::fmt;
 
-use crate::queue_name::{AccountId, QueueName};
+use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::arn::{AccountId, Arn, is_region};
+
+use crate::action::Action;
+use crate::queue_name::QueueName;
 
 /// The ARN of a queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -15,23 +19,6 @@ pub struct QueueArn {
     pub name: QueueName,
 }
 
-/// The regions that the ARNs in a request may have. A queue is the same queue in both.
-#[derive(Clone, Copy, Debug)]
-pub struct Regions<'a> {
-    /// The region in the server's configuration.
-    pub configured: &'a str,
-    /// The region that the request is signed for.
-    pub signed: Option<&'a str>,
-}
-
-impl Regions<'_> {
-    /// Whether the ARN is in one of these regions.
-    #[must_use]
-    pub fn contains(&self, arn: &QueueArn) -> bool {
-        arn.region == self.configured || self.signed == Some(&arn.region)
-    }
-}
-
 impl QueueArn {
     /// Whether both name the same queue. The region is not part of a queue's identity.
     #[must_use]
@@ -42,37 +29,24 @@ impl QueueArn {
     /// The ARN, if the text is one of a queue.
     #[must_use]
     pub fn try_parse(text: &str) -> Option<Self> {
-        let (region, rest) = text.strip_prefix("arn:aws:sqs:")?.split_once(':')?;
-        let (account, name) = rest.split_once(':')?;
+        let arn = Arn::parse(text).filter(|arn| arn.service == Action::SERVICE)?;
         Some(Self {
-            region: is_region(region).then(|| region.to_owned())?,
-            account: AccountId::try_new(account)?,
-            name: QueueName::try_new(name)?,
+            region: is_region(arn.region).then(|| arn.region.to_owned())?,
+            account: AccountId::try_new(arn.account)?,
+            name: QueueName::try_new(arn.resource)?,
         })
     }
 }
 
-/// Whether a text may be the name of a region: letters, digits, hyphens and underscores, as in the scope
-/// of a signature. An ARN is repeated inside JSON, so that anything else could end the text around it.
-#[must_use]
-pub fn is_region(text: &str) -> bool {
-    let word = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-    !text.is_empty() && text.bytes().all(word)
-}
-
-/// Replaces the region of a queue's ARN, or of a pattern for ARNs, with a wildcard.
-pub(crate) fn in_any_region(pattern: &str) -> Option<String> {
-    let (_, rest) = pattern.strip_prefix("arn:aws:sqs:")?.split_once(':')?;
-    Some(format!("arn:aws:sqs:*:{rest}"))
-}
-
 impl fmt::Display for QueueArn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "arn:aws:sqs:{}:{}:{}",
-            self.region, self.account, self.name
-        )
+        let arn = Arn {
+            service: Action::SERVICE,
+            region: &self.region,
+            account: self.account.as_str(),
+            resource: self.name.as_str(),
+        };
+        arn.fmt(f)
     }
 }
 

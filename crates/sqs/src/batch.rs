@@ -4,10 +4,11 @@
 //! malformed or repeated. What is wrong with one entry fails that entry alone, and the answer is still
 //! a success.
 
+use hikyaku_aws::error::Fault;
+use hikyaku_aws::protocol::members::Text;
 use serde::Serialize;
 
-use crate::error::{ErrorCode, Fault, SqsError};
-use crate::wire::Text;
+use crate::error::{ErrorCode, SqsError};
 
 /// The most entries of a batch.
 pub const MAX_ENTRIES: usize = 10;
@@ -146,9 +147,10 @@ impl<'a, S: Serialize> BatchResponse<'a, S> {
 
 #[cfg(test)]
 mod tests {
+    use hikyaku_aws::protocol::Answer;
+
     use super::{BatchResponse, BatchSuccess, SqsError, Text, check_ids};
     use crate::error::ErrorCode;
-    use crate::reply::Answer;
 
     fn refusal(ids: &[&str]) -> SqsError {
         let texts: Vec<_> = ids.iter().map(|id| Text((*id).into())).collect();

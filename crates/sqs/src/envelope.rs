@@ -1,6 +1,6 @@
 //! The parts of a request besides its body that actions need.
 
-use crate::arn::Regions;
+use hikyaku_aws::arn::Regions;
 
 /// The parts of a request besides its body that actions need.
 #[derive(Clone, Copy, Debug, Default)]

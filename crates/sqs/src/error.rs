@@ -9,7 +9,12 @@ mod code;
 use std::borrow::Cow;
 use std::fmt;
 
-pub use code::{ErrorCode, ErrorShape, Fault};
+use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::error::{AwsError, ErrorShape, ServiceError};
+use hikyaku_aws::protocol::Protocol;
+
+use crate::action::Action;
+pub use code::ErrorCode;
 
 /// A refusal: its kind and the text the client reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +35,33 @@ impl fmt::Display for SqsError {
 
 impl std::error::Error for SqsError {}
 
+impl From<AwsError> for SqsError {
+    fn from(error: AwsError) -> Self {
+        Self::new(error.code.into(), error.message)
+    }
+}
+
+impl ServiceError for SqsError {
+    const XML_NAMESPACE: &'static str = Action::XML_NAMESPACE;
+
+    fn shape(&self) -> ErrorShape {
+        self.code.shape()
+    }
+
+    /// The message for a missing queue is longer in the Query protocol than in JSON.
+    fn message(&self, protocol: Protocol) -> Cow<'_, str> {
+        let is_longer = protocol != Protocol::Json && self.code == ErrorCode::QueueDoesNotExist;
+        match self.message.strip_suffix('.') {
+            Some(text) if is_longer => format!("{text} for this wsdl version.").into(),
+            Some(_) | None => Cow::Borrowed(&self.message),
+        }
+    }
+
+    fn detail(&self) -> Option<&str> {
+        self.detail.as_deref()
+    }
+}
+
 impl SqsError {
     /// A refusal with a text of the caller's.
     pub fn new(code: ErrorCode, message: impl Into<Cow<'static, str>>) -> Self {
@@ -45,6 +77,24 @@ impl SqsError {
     pub fn because(mut self, reason: impl fmt::Display) -> Self {
         self.detail = Some(reason.to_string().into());
         self
+    }
+
+    /// See [`AwsError::missing_parameter`].
+    #[must_use]
+    pub fn missing_parameter(name: &str) -> Self {
+        AwsError::missing_parameter(name).into()
+    }
+
+    /// See [`AwsError::service_unavailable`].
+    #[must_use]
+    pub fn service_unavailable() -> Self {
+        AwsError::service_unavailable().into()
+    }
+
+    /// See [`AwsError::throttled`].
+    #[must_use]
+    pub fn throttled() -> Self {
+        AwsError::throttled().into()
     }
 
     /// `CreateQueue` names an existing queue that differs in this attribute.
@@ -172,14 +222,6 @@ refusals! {
     purge_queue_in_progress(queue_name: &str) => PurgeQueueInProgress
         "Only one PurgeQueue operation on {queue_name} is allowed every 60 seconds.";
 
-    /// A required member is absent.
-    missing_parameter(name: &str) => MissingParameter
-        "The request must contain the parameter {name}.";
-
-    /// The request is longer than it may be.
-    request_too_large(limit_bytes: usize) => RequestTooLarge
-        "The request is longer than {limit_bytes} bytes.";
-
     /// A member whose value AWS does not repeat is refused for this reason.
     invalid_value_for(name: &str, reason: &str) => InvalidParameterValue
         "Value for parameter {name} is invalid. Reason: {reason}";
@@ -244,10 +286,6 @@ refusals! {
     too_many_in_flight() => OverLimit
         "Too many messages are in flight: delete received messages before receiving more.";
 
-    /// The request parsed as no operation that we know.
-    invalid_action(name: &str) => InvalidAction
-        "The action {name} is not valid for this endpoint.";
-
     /// A parameter with an ARN names no queue, or one that the caller must not know of.
     resource_does_not_exist(parameter: &str) => ResourceNotFound
         "The resource that you specified for the {parameter} parameter doesn't exist.";
@@ -293,19 +331,13 @@ refusals! {
     /// We failed, and whether the operation took effect is unknown.
     internal() => InternalError
         "The request processing has failed because of an unknown error.";
-
-    /// We cannot serve this now; nothing took effect.
-    service_unavailable() => ServiceUnavailable
-        "The request has failed due to a temporary failure of the server.";
-
-    /// The client is over its rate, or we are over our budget; nothing took effect.
-    throttled() => RequestThrottled
-        "The request was denied due to request throttling.";
 }
 
 #[cfg(test)]
 mod tests {
-    use super::SqsError;
+    use hikyaku_aws::protocol::Reply;
+
+    use super::{AwsError, SqsError};
 
     #[test]
     fn texts_are_those_clients_compare() {
@@ -343,12 +375,41 @@ mod tests {
                 "Value 43200 for parameter VisibilityTimeout is invalid. Reason: Total VisibilityTimeout for the message is beyond the limit [43200 seconds].",
             ),
             (
-                SqsError::invalid_action("FooBar"),
+                AwsError::invalid_action("FooBar").into(),
                 "The action FooBar is not valid for this endpoint.",
             ),
         ];
         for (error, text) in texts {
             assert_eq!(error.message, text);
         }
+    }
+
+    #[test]
+    fn a_modelled_error_carries_both_names() {
+        let reply = Reply::json_error("id-1", &SqsError::queue_does_not_exist());
+        assert_eq!(reply.status, 400);
+        assert_eq!(
+            String::from_utf8(reply.body).unwrap(),
+            r#"{"__type":"com.amazonaws.sqs#QueueDoesNotExist","message":"The specified queue does not exist."}"#
+        );
+        let headers = [
+            ("x-amzn-RequestId", "id-1".to_owned()),
+            ("Content-Type", "application/x-amz-json-1.0".to_owned()),
+            (
+                "x-amzn-query-error",
+                "AWS.SimpleQueueService.NonExistentQueue;Sender".to_owned(),
+            ),
+        ];
+        assert_eq!(reply.headers, headers);
+    }
+
+    #[test]
+    fn a_generic_error_has_the_frameworks_namespace() {
+        let reply = Reply::json_error("id-1", &SqsError::missing_parameter("QueueUrl"));
+        assert_eq!(
+            String::from_utf8(reply.body).unwrap(),
+            r#"{"__type":"com.amazon.coral.service#MissingRequiredParameterException","message":"The request must contain the parameter QueueUrl."}"#
+        );
+        assert_eq!(reply.headers[2].1, "MissingParameter;Sender");
     }
 }

@@ -2,14 +2,14 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use hikyaku_aws::hex::HexText;
+use hikyaku_aws::protocol::members::{Integer, Text, required};
 use serde::{Deserialize, Serialize};
 
 use crate::arn::QueueArn;
 use crate::envelope::Envelope;
 use crate::error::SqsError;
-use crate::hex::HexText;
 use crate::queue_url::QueueRef;
-use crate::wire::{Integer, Text, required};
 
 /// The most messages a second that a task may be asked for.
 const MAX_RATE: u16 = 500;
@@ -92,7 +92,7 @@ pub(crate) fn queue_here(
     envelope: Envelope<'_>,
 ) -> Result<QueueRef, SqsError> {
     match envelope.region {
-        Some(regions) if !regions.contains(&arn) => {
+        Some(regions) if !regions.contains(&arn.region) => {
             Err(SqsError::resource_does_not_exist(parameter))
         }
         Some(_) | None => Ok(QueueRef {

@@ -1,7 +1,8 @@
 //! Numbers of requests, each with its range and the text of its refusal.
 
+use hikyaku_aws::protocol::members::Integer;
+
 use crate::error::SqsError;
-use crate::wire::Integer;
 
 /// The longest delay of a message, in seconds.
 pub const MAX_DELAY_SECONDS: u32 = 900;

@@ -1,4 +1,4 @@
-//! A queue's name, and the account that owns it.
+//! A queue's name.
 
 use std::fmt;
 
@@ -9,9 +9,6 @@ const MAX_QUEUE_NAME: usize = 80;
 
 /// What the name of every FIFO queue, and of no other, ends with.
 pub const FIFO_SUFFIX: &str = ".fifo";
-
-/// How many digits an account id has.
-const ACCOUNT_DIGITS: usize = 12;
 
 /// A valid name: 1 to 80 of alphanumerics, hyphens and underscores, `.fifo` at the end allowed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -68,39 +65,9 @@ impl fmt::Display for QueueName {
     }
 }
 
-/// The twelve digits of a tenant, as URLs and ARNs carry them.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct AccountId(String);
-
-impl AccountId {
-    /// The account, if the text is twelve digits.
-    #[must_use]
-    pub fn try_new(digits: &str) -> Option<Self> {
-        let valid = digits.len() == ACCOUNT_DIGITS && digits.bytes().all(|b| b.is_ascii_digit());
-        valid.then(|| Self(digits.to_owned()))
-    }
-
-    /// What stands for an account where there is none. It is no account: nothing can belong to it.
-    pub(crate) fn none() -> Self {
-        Self("anonymous".to_owned())
-    }
-
-    /// The digits.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Display for AccountId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{AccountId, QueueName};
+    use super::QueueName;
 
     #[test]
     fn accepts_what_aws_accepts() {
@@ -134,14 +101,6 @@ mod tests {
                 "Can only include alphanumeric characters, hyphens, or underscores. 1 to 80 in length",
                 "{name}"
             );
-        }
-    }
-
-    #[test]
-    fn an_account_is_twelve_digits() {
-        assert!(AccountId::try_new("000000000000").is_some());
-        for digits in ["", "00000000000", "0000000000000", "00000000000a", "queue"] {
-            assert!(AccountId::try_new(digits).is_none(), "{digits}");
         }
     }
 }

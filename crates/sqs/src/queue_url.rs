@@ -7,9 +7,11 @@
 
 use std::fmt;
 
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::protocol::members::Text;
+
 use crate::error::SqsError;
-use crate::queue_name::{AccountId, QueueName};
-use crate::wire::Text;
+use crate::queue_name::QueueName;
 
 /// The queue that a request names.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -87,9 +89,10 @@ impl fmt::Display for QueueUrl<'_> {
 mod tests {
     use std::borrow::Cow;
 
+    use hikyaku_aws::protocol::members::Text;
+
     use super::{QueueRef, QueueUrl};
     use crate::error::ErrorCode;
-    use crate::wire::Text;
 
     #[test]
     fn only_the_last_two_segments_decide() {

@@ -3,8 +3,8 @@
 //! Terraform and the AWS CLI call it first, at the same endpoint. It exists only in the Query
 //! dialect and is signed for the service `sts`.
 
-use crate::policy::Principal;
-use crate::reply::Reply;
+use hikyaku_aws::policy::Principal;
+use hikyaku_aws::protocol::Reply;
 
 /// The name of the operation.
 pub const GET_CALLER_IDENTITY: &str = "GetCallerIdentity";
@@ -34,9 +34,10 @@ pub fn caller_identity(request_id: &str, caller: &Principal) -> Reply {
 
 #[cfg(test)]
 mod tests {
+    use hikyaku_aws::arn::AccountId;
+    use hikyaku_aws::policy::Principal;
+
     use super::caller_identity;
-    use crate::policy::Principal;
-    use crate::queue_name::AccountId;
 
     #[test]
     fn a_user_is_told_by_name() {

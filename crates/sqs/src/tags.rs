@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use hikyaku_aws::protocol::members::{Members, Text};
+
 use crate::error::{ErrorCode, SqsError};
-use crate::wire::{Members, Text};
 
 /// The most tags a queue may have.
 const MAX_TAGS: usize = 50;

@@ -1,12 +1,12 @@
 //! What a request is about, and the form of all those about one queue.
 
+use hikyaku_aws::protocol::members::Text;
 use serde::Deserialize;
 
 use crate::envelope::Envelope;
 use crate::error::SqsError;
 use crate::queue_name::QueueName;
 use crate::queue_url::QueueRef;
-use crate::wire::Text;
 
 /// The queue or queues that a request names.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +51,7 @@ pub(crate) trait HasQueueUrl<'a>: Deserialize<'a> {
 macro_rules! has_queue_url {
     ($members:ident) => {
         impl<'a> crate::target::HasQueueUrl<'a> for $members<'a> {
-            fn queue_url(&self) -> Option<&crate::wire::Text<'a>> {
+            fn queue_url(&self) -> Option<&hikyaku_aws::protocol::members::Text<'a>> {
                 self.queue_url.as_ref()
             }
         }

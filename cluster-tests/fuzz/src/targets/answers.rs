@@ -1,6 +1,6 @@
 //! Whether an answer is what its content type says, whatever of a request it repeats.
 
-use hikyaku_sqs::reply::Reply;
+use hikyaku_aws::protocol::Reply;
 
 /// # Panics
 /// If a client could not read the answer.

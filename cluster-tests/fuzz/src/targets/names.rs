@@ -1,10 +1,11 @@
 //! Texts that name queues: names, URLs, ARNs, account ids, and the policies that hold ARNs.
 
+use hikyaku_aws::arn::AccountId;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
 use hikyaku_sqs::queue_attributes::redrive::{RedriveAllowPolicy, RedrivePolicy};
-use hikyaku_sqs::queue_name::{AccountId, QueueName};
+use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::{QueueRef, QueueUrl};
 
 use crate::memory::Bound;

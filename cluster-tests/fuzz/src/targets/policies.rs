@@ -5,13 +5,13 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::policy::{
+    ConditionContext, Decision, IdentityPolicy, PolicyRequest, Principal, ResourcePolicy,
+};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::policy::permission::{Label, Permission};
-use hikyaku_sqs::policy::{
-    Decision, IdentityPolicy, PolicyRequest, Principal, QueuePolicy, RequestContext,
-};
-use hikyaku_sqs::queue_name::AccountId;
 
 use crate::memory::Bound;
 use crate::target::{Seen, Target};
@@ -64,7 +64,7 @@ fn seeds() -> Vec<Vec<u8>> {
 
 fn judged(text: &str) -> Seen {
     let account = AccountId::try_new("000000000000").expect("twelve digits");
-    match (QueuePolicy::parse(text), IdentityPolicy::parse(text)) {
+    match (ResourcePolicy::parse(text), IdentityPolicy::parse(text)) {
         (Ok(policy), key) => {
             changed(text, &policy);
             // Without statements it is a policy of either kind.
@@ -84,20 +84,20 @@ fn user(account: &AccountId) -> Principal {
 /// The actions that are allowed, as bits.
 fn decided(
     principal: &Principal,
-    queue: Option<&QueuePolicy>,
+    queue: Option<&ResourcePolicy>,
     key: Option<&IdentityPolicy>,
 ) -> u32 {
-    let around = RequestContext {
+    let around = ConditionContext {
         source: Some(IpAddr::V4(Ipv4Addr::new(10, 1, 2, 3))),
         encrypted: false,
         now_ms: 1_767_225_600_000,
         user_agent: Some("abc"),
-        ..RequestContext::default()
+        ..ConditionContext::default()
     };
     let allowed = |action: Action| {
         let asked = PolicyRequest {
             principal,
-            action,
+            action: action.in_policies(),
             owner: principal.account(),
             resource: ARN,
             context: &around,
@@ -110,7 +110,7 @@ fn decided(
     bits.fold(0, |all, bit| all << 1 | bit)
 }
 
-fn changed(text: &str, policy: &QueuePolicy) {
+fn changed(text: &str, policy: &ResourcePolicy) {
     let label = Label::parse("fuzz").expect("a label");
     let permission = Permission::parse("fuzz", ["111111111111"], ["SendMessage"]);
     let permission = permission.expect("a permission");
@@ -119,9 +119,9 @@ fn changed(text: &str, policy: &QueuePolicy) {
     let Ok(added) = permission.add_to(Some(text), &arn) else {
         return;
     };
-    let with = QueuePolicy::parse(&added).expect("a policy with a permission is one");
+    let with = ResourcePolicy::parse(&added).expect("a policy with a permission is one");
     assert_ne!(&with, policy, "a permission is a statement");
     let left = label.remove_from(Some(&added)).expect("the label is there");
     let left = left.unwrap_or_else(|| r#"{"Statement":[]}"#.to_owned());
-    assert_eq!(QueuePolicy::parse(&left).as_ref(), Ok(policy));
+    assert_eq!(ResourcePolicy::parse(&left).as_ref(), Ok(policy));
 }

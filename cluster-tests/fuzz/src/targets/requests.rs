@@ -1,10 +1,12 @@
-//! Requests of all actions in both dialects, from their bytes to what the gateway acts upon, and every
+//! Requests of all actions in both protocols, from their bytes to what the gateway acts upon, and every
 //! answer that repeats something of them.
 //!
 //! The first byte of an input is the action, the second says where the request was posted and what
-//! kind of queue it is about; the rest is the request. In the Query dialect the action is in the
+//! kind of queue it is about; the rest is the request. In the Query protocol the action is in the
 //! request, and what stands before a line feed is the URL's query, the rest the body.
 
+use hikyaku_aws::protocol::query::Form;
+use hikyaku_aws::protocol::{Answer, Protocol, Reply};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::actions::create_queue::CreateQueueResponse;
 use hikyaku_sqs::actions::list_dead_letter_source_queues::ListDeadLetterSourceQueuesResponse;
@@ -21,10 +23,8 @@ use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::message::{CheckedMessage, QueueFacts};
 use hikyaku_sqs::move_task::{MoveRate, TaskHandle};
-use hikyaku_sqs::query::Form;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_name::QueueName;
-use hikyaku_sqs::reply::{Answer, Dialect, Reply};
 use hikyaku_sqs::request::{Envelope, Request};
 
 use super::{answers, corpus};
@@ -78,7 +78,7 @@ pub const QUERY: Target = Target {
             };
             let form = match Form::parse(query, body) {
                 Ok(form) => form,
-                Err(error) => return refused(&error),
+                Err(error) => return refused(&error.into()),
             };
             match form.action(place.envelope.path) {
                 Ok(action) => {
@@ -86,7 +86,7 @@ pub const QUERY: Target = Target {
                     let kind = request.and_then(|request| act(action, &request, place.facts));
                     seen(action, kind)
                 }
-                Err(error) => refused(&error),
+                Err(error) => refused(&error.into()),
             }
         })
     },
@@ -125,10 +125,10 @@ fn seen(action: Action, kind: Result<u32, SqsError>) -> Seen {
     }
 }
 
-/// Writes the answer to a client, in every dialect.
+/// Writes the answer to a client, in every protocol.
 fn refused(error: &SqsError) -> Seen {
-    for dialect in [Dialect::Json, Dialect::Xml, Dialect::Tree] {
-        let reply = Reply::error(dialect, "id-1", error);
+    for protocol in [Protocol::Json, Protocol::Query, Protocol::QueryJson] {
+        let reply = Reply::error(protocol, "id-1", error);
         assert!((400..600).contains(&reply.status));
         answers::assert_sound(&reply);
     }
@@ -140,11 +140,11 @@ fn refused(error: &SqsError) -> Seen {
     }
 }
 
-/// Writes what a client is answered, in every dialect.
+/// Writes what a client is answered, in every protocol.
 fn answered(action: Action, answer: &impl Answer) {
-    for dialect in [Dialect::Json, Dialect::Xml, Dialect::Tree] {
-        let body = dialect.answer(action, answer);
-        let reply = Reply::success(dialect, "id-1", action, body);
+    for protocol in [Protocol::Json, Protocol::Query, Protocol::QueryJson] {
+        let body = protocol.answer(action, answer);
+        let reply = Reply::success(protocol, "id-1", action, body);
         answers::assert_sound(&reply);
     }
 }

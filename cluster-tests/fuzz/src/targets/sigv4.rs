@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use hikyaku_sqs::sigv4::key::AccessKey;
-use hikyaku_sqs::sigv4::refusal::Refusal;
-use hikyaku_sqs::sigv4::{Claim, Policy, RequestHead, SQS, STS};
+use hikyaku_aws::sigv4::key::AccessKey;
+use hikyaku_aws::sigv4::refusal::Refusal;
+use hikyaku_aws::sigv4::{Claim, Policy, RequestHead};
 use zeroize::Zeroizing;
 
 use crate::memory::Bound;
@@ -119,7 +119,7 @@ impl<'a> Request<'a> {
         let policy = Policy {
             now_ms: NOW_MS,
             region: Some("eu-north-1"),
-            services: &[SQS, STS],
+            services: &["sqs", "sts"],
         };
         let claim = Claim::read(&head, &policy)?;
         let with_token = self.header("x-amz-security-token").is_some()

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::error::AwsError;
+use hikyaku_aws::protocol;
+use hikyaku_aws::protocol::Answer;
 use hikyaku_queue::{
     ChangeVisibilityError, DeleteError, MessageId, Operation, ReceiptHandle, Reply, SendMessage,
     VisibilityChange,
@@ -18,8 +22,6 @@ use hikyaku_sqs::batch::BatchSuccess;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::QueueFacts;
 use hikyaku_sqs::message::stored::{MessageId as SqsMessageId, StoredMessage};
-use hikyaku_sqs::reply;
-use hikyaku_sqs::reply::Answer;
 use hikyaku_sqs::request::{Envelope, Request};
 use tokio::time::{Instant, sleep};
 
@@ -29,14 +31,14 @@ use super::{Incarnation, Kind, QUEUE, lock};
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Incarnation {
-    pub(super) async fn act(&self, target: &str, body: &[u8]) -> reply::Reply {
+    pub(super) async fn act(&self, target: &str, body: &[u8]) -> protocol::Reply {
         let answer = match Action::from_target(target) {
             Some(action) => self.dispatch(action, body).await,
-            None => Err(SqsError::invalid_action(target)),
+            None => Err(AwsError::invalid_action(target).into()),
         };
         match answer {
-            Ok(body) => reply::Reply::json("request", body),
-            Err(error) => reply::Reply::json_error("request", &error),
+            Ok(body) => protocol::Reply::json("request", body),
+            Err(error) => protocol::Reply::json_error("request", &error),
         }
     }
 
@@ -53,7 +55,7 @@ impl Incarnation {
             Request::DeleteMessageBatch(request) => self.delete(&request).await,
             Request::ChangeMessageVisibility(request) => self.change(&request).await,
             Request::GetQueueAttributes(_) => Ok(self.counts()),
-            _ => Err(SqsError::invalid_action(action.name())),
+            _ => Err(AwsError::invalid_action(action.name()).into()),
         }
     }
 

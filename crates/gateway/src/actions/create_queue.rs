@@ -5,15 +5,13 @@
 
 use std::sync::Arc;
 
+use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_cluster::ControlError;
 use hikyaku_metadata::{self as metadata, CreateQueueError, QueueRecord};
 use hikyaku_sqs::actions::create_queue::{CreateQueue, CreateQueueResponse};
 use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::sigv4::refusal::Refusal;
 
-use crate::actions::attributes;
-use crate::actions::dead_letter_target;
-use crate::actions::queue_policy;
+use crate::actions::{attributes, dead_letter_target, queue_policy};
 use crate::call::Call;
 use crate::errors;
 
@@ -91,7 +89,7 @@ async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> 
             CreateQueueError::Attributes(error) => Err(attributes::refusal(error)),
             CreateQueueError::NotFounded => Err(SqsError::service_unavailable()),
             // This node will soon refuse the tenant's keys as well.
-            CreateQueueError::TenantNotActive => Err(Refusal::InactiveAccessKey.to_error()),
+            CreateQueueError::TenantNotActive => Err(Refusal::InactiveAccessKey.to_error().into()),
         },
     }
 }

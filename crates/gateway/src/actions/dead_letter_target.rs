@@ -70,7 +70,7 @@ pub(crate) fn check_regions(
     let redrive = current.and_then(|it| it.redrive_policy.as_ref());
     let allow = current.and_then(|it| it.redrive_allow_policy.as_ref());
     let is_accepted = |arn: &QueueArn| {
-        regions.contains(arn)
+        regions.contains(&arn.region)
             || redrive.is_some_and(|it| it.target() == arn)
             || allow.is_some_and(|it| it.sources().contains(arn))
     };

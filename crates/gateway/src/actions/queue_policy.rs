@@ -1,9 +1,11 @@
 //! Changes of a queue's policy: the check before one is stored, and edits of its statements.
 
+use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::policy::ResourcePolicy;
 use hikyaku_cluster::ControlError;
 use hikyaku_metadata::{ClusterRecord, Feature, QueueRecord, ReplacePolicy, ReplacePolicyError};
+use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::policy::QueuePolicy;
 use hikyaku_sqs::queue_attributes::changes::{AttributeChanges, Change};
 use hikyaku_sqs::queue_url::QueueRef;
 
@@ -20,8 +22,8 @@ pub(super) fn check(call: &Call<'_>, changes: &AttributeChanges) -> Result<(), S
     let Some(Change::Set(text)) = &changes.policy else {
         return Ok(());
     };
-    let policy = QueuePolicy::parse(text).map_err(|fault| fault.to_error())?;
-    if !policy.is_first() && !is_understood(call) {
+    let policy = ResourcePolicy::parse(text)?;
+    if !policy.is_first(Action::SERVICE) && !is_understood(call) {
         let reason = "a policy that members of the release before could not read";
         return Err(SqsError::service_unavailable().because(reason));
     }

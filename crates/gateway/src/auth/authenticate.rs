@@ -10,13 +10,15 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::policy::{IdentityPolicy, Principal};
+use hikyaku_aws::sigv4::key::AccessKey;
+use hikyaku_aws::sigv4::refusal::Refusal;
+use hikyaku_aws::sigv4::{BoundClaim, Claim, Policy, RequestHead, unverified_region};
 use hikyaku_cluster::{Clock, Node};
 use hikyaku_metadata::{AccessKeyState, SealingKeys, TenantId, TenantState};
+use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::policy::{IdentityPolicy, Principal};
-use hikyaku_sqs::sigv4::key::AccessKey;
-use hikyaku_sqs::sigv4::refusal::Refusal;
-use hikyaku_sqs::sigv4::{BoundClaim, Claim, Policy, RequestHead, SQS, STS, unverified_region};
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 
@@ -75,8 +77,8 @@ pub(crate) enum Service {
 impl Service {
     fn name(self) -> &'static str {
         match self {
-            Self::Sqs => SQS,
-            Self::Sts => STS,
+            Self::Sqs => Action::SERVICE,
+            Self::Sts => "sts",
         }
     }
 }
@@ -244,7 +246,7 @@ impl Keys {
         let policy = Policy {
             now_ms: self.clock.wall_ms(),
             region: self.region.as_deref(),
-            services: &[SQS, STS],
+            services: &[Service::Sqs.name(), Service::Sts.name()],
         };
         Claim::read(&head, &policy)
     }
@@ -323,9 +325,9 @@ impl CheckedHead {
             tracing::debug!(%refusal, "not authenticated");
             // A client behind a proxy signs the host that it asked for.
             let claim = self.outer_claim.as_ref().or(self.claim.as_ref());
-            return Err(
-                claim.map_or_else(|| refusal.to_error(), |claim| claim.explain(&refusal, body))
-            );
+            return Err(claim
+                .map_or_else(|| refusal.to_error(), |claim| claim.explain(&refusal, body))
+                .into());
         }
         Ok(Caller(self))
     }
@@ -373,5 +375,5 @@ impl Caller {
 /// The answer to a refused request. It names parts of the request, and no secrets.
 fn refused(refusal: &Refusal) -> SqsError {
     tracing::debug!(%refusal, "not authenticated");
-    refusal.to_error()
+    refusal.to_error().into()
 }

@@ -4,14 +4,15 @@
 //! account that its policy does not allow is answered as if the queue did not exist, and takes as long: another
 //! account's queue is looked up in this node's copy of the metadata alone, whether it exists or not.
 
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::policy::{ConditionContext, Decision, PolicyRequest};
+use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::policy::{Decision, PolicyRequest, RequestContext};
-use hikyaku_sqs::queue_name::{AccountId, QueueName};
+use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
 use hikyaku_sqs::request::{Request, Target};
-use hikyaku_sqs::sigv4::refusal::Refusal;
 
 use crate::call::{Call, GrantedQueue, account_of};
 use crate::errors;
@@ -72,7 +73,9 @@ pub(crate) fn authorise_part(
         refused => {
             let resource = resource(call, &account, name);
             let principal = &call.tenant.principal;
-            Err(refused.refusal(principal, action, &resource))
+            Err(refused
+                .refusal(principal, action.in_policies(), &resource)
+                .into())
         }
     }
 }
@@ -180,7 +183,7 @@ fn decide(
     if policy.is_none() && call.tenant.policy.is_none() && *owner == call.tenant.account {
         return Decision::Allowed;
     }
-    let context = RequestContext {
+    let context = ConditionContext {
         source: Some(call.source.address),
         client_unknown: call.source.client_unknown,
         encrypted: call.source.encrypted,
@@ -189,11 +192,11 @@ fn decide(
         organisation: call.policies.organisation(),
         any_region: call.access.uses_signed_region(),
         request_tags: operation.tags,
-        queue_tags: record.map(|record| &record.tags),
+        resource_tags: record.map(|record| &record.tags),
     };
     let asked = PolicyRequest {
         principal: &call.tenant.principal,
-        action: operation.action,
+        action: operation.action.in_policies(),
         owner,
         resource: &resource(call, owner, name),
         context: &context,
@@ -208,5 +211,7 @@ fn resource(call: &Call<'_>, owner: &AccountId, name: &str) -> String {
 
 fn refusal(call: &Call<'_>, name: &str, decision: Decision) -> SqsError {
     let resource = resource(call, &call.tenant.account, name);
-    decision.refusal(&call.tenant.principal, call.action, &resource)
+    decision
+        .refusal(&call.tenant.principal, call.action.in_policies(), &resource)
+        .into()
 }

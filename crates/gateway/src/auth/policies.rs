@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use hikyaku_aws::policy::ResourcePolicy;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::QueueId;
-use hikyaku_sqs::policy::QueuePolicy;
 
 /// The number of policies in the cache; the largest take some 20 KiB each.
 const CACHED_MAX: usize = 1_000;
@@ -19,7 +19,7 @@ pub(crate) struct PolicyCache {
 /// A parsed policy and its text: the entry is out of date when the queue has another text.
 struct CachedPolicy {
     text: String,
-    policy: Arc<QueuePolicy>,
+    policy: Arc<ResourcePolicy>,
 }
 
 impl PolicyCache {
@@ -38,13 +38,13 @@ impl PolicyCache {
 
     /// The policy of a queue, if it has one. Earlier releases stored texts without parsing them: one that is no
     /// policy is ignored, and only the owner may use the queue.
-    pub(crate) fn of(&self, record: &QueueRecord) -> Option<Arc<QueuePolicy>> {
+    pub(crate) fn of(&self, record: &QueueRecord) -> Option<Arc<ResourcePolicy>> {
         let text = of_record(record)?;
         let queue = record.descriptor.id;
         if let Some(policy) = self.cached(queue, text) {
             return Some(policy);
         }
-        let policy = match QueuePolicy::parse(text) {
+        let policy = match ResourcePolicy::parse(text) {
             Ok(policy) => {
                 // Logged once for each text, since the parsed policy is cached.
                 for key in policy.undecidable(self.organisation.is_some()) {
@@ -71,7 +71,7 @@ impl PolicyCache {
         Some(policy)
     }
 
-    fn cached(&self, queue: QueueId, text: &str) -> Option<Arc<QueuePolicy>> {
+    fn cached(&self, queue: QueueId, text: &str) -> Option<Arc<ResourcePolicy>> {
         let all = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
         let cached = all.get(&queue).filter(|cached| cached.text == text)?;
         Some(Arc::clone(&cached.policy))

@@ -1,8 +1,8 @@
 //! The tenant of a request, and its root or user that makes it.
 
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::policy::{IdentityPolicy, Principal};
 use hikyaku_metadata::TenantId;
-use hikyaku_sqs::policy::{IdentityPolicy, Principal};
-use hikyaku_sqs::queue_name::AccountId;
 
 /// The tenant of a request.
 #[derive(Clone, Debug)]

@@ -4,10 +4,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Mutex;
 
 use hikyaku_admin_api::operations::QueueRequest;
+use hikyaku_aws::protocol::Protocol;
 use hikyaku_metadata::TenantId;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::reply::Dialect;
 use hikyaku_sqs::request::{Envelope, Request};
 use tokio::sync::watch;
 
@@ -38,7 +38,7 @@ impl Gateway {
             node,
             access: &access,
             action: Action::from_name(action).unwrap_or(Action::ListQueues),
-            dialect: Dialect::Json,
+            protocol: Protocol::Json,
             tenant: &tenant,
             granted: None,
             source: RequestSource {

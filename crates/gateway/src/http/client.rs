@@ -8,7 +8,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use hikyaku_sqs::network::Network;
+use hikyaku_aws::network::Network;
 use http::header::HeaderMap;
 
 /// The address that a request came from, and whether it was encrypted.

@@ -1,7 +1,8 @@
 //! HTTP responses.
 
 use bytes::Bytes;
-use hikyaku_sqs::reply::{JSON_CONTENT_TYPE, Reply};
+use hikyaku_aws::protocol::Reply;
+use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http_body_util::Full;
 

@@ -1,7 +1,8 @@
 //! The route of a request, by its method, path and headers alone.
 
+use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::protocol::Protocol;
 use hikyaku_sqs::action::Action;
-use hikyaku_sqs::reply::Dialect;
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderName};
 use http::request::Parts;
@@ -17,18 +18,18 @@ pub(crate) enum Route {
     Health,
     /// `/metrics`.
     Metrics,
-    /// An action in the JSON dialect.
+    /// An action in the JSON protocol.
     Json(Action),
-    /// An action in the Query dialect, named by its parameters; and how it is answered.
-    Query(Dialect),
-    /// A target in the JSON dialect that is no action of the SQS API.
+    /// An action in the Query protocol, named by its parameters; and how it is answered.
+    Query(Protocol),
+    /// A target in the JSON protocol that is no action of the SQS API.
     UnknownTarget(String),
     /// Nothing that is served here.
     Unknown,
 }
 
 impl Route {
-    /// Finds a request's route. Both dialects are served at `/` and at a queue's path.
+    /// Finds a request's route. Both protocols are served at `/` and at a queue's path.
     pub(crate) fn of(request: &Parts) -> Self {
         if matches!(request.method, Method::GET | Method::HEAD) {
             return match request.uri.path() {
@@ -37,7 +38,7 @@ impl Route {
                 "/health" if !names_action(request) => Self::Health,
                 "/metrics" => Self::Metrics,
                 _ if request.method == Method::GET && names_action(request) => {
-                    Self::Query(query_dialect(request))
+                    Self::Query(query_protocol(request))
                 }
                 _ => Self::Unknown,
             };
@@ -47,22 +48,22 @@ impl Route {
             Some(Ok(target)) if request.method == Method::POST => match Action::from_target(target)
             {
                 Some(action) => Self::Json(action),
-                None if is_form(request) => Self::Query(query_dialect(request)),
+                None if is_form(request) => Self::Query(query_protocol(request)),
                 None => Self::UnknownTarget(target.to_owned()),
             },
             // Without a content type the parameters may be in the URL.
             None if request.method == Method::POST && !has(request, &CONTENT_TYPE, "json") => {
-                Self::Query(query_dialect(request))
+                Self::Query(query_protocol(request))
             }
             Some(_) | None => Self::Unknown,
         }
     }
 
-    /// The Query dialect, if the body is a form although `X-Amz-Target` names a JSON action. The content type alone does
+    /// The Query protocol, if the body is a form although `X-Amz-Target` names a JSON action. The content type alone does
     /// not decide, because `curl -d` labels JSON as a form.
-    pub(crate) fn dialect_of_form(request: &Parts, body: &[u8]) -> Option<Dialect> {
+    pub(crate) fn protocol_of_form(request: &Parts, body: &[u8]) -> Option<Protocol> {
         let starts_with_name = body.first().is_some_and(u8::is_ascii_alphabetic);
-        (starts_with_name && is_form(request)).then(|| query_dialect(request))
+        (starts_with_name && is_form(request)).then(|| query_protocol(request))
     }
 }
 
@@ -76,11 +77,11 @@ fn names_action(request: &Parts) -> bool {
 }
 
 /// XML, unless the client accepts JSON.
-fn query_dialect(request: &Parts) -> Dialect {
+fn query_protocol(request: &Parts) -> Protocol {
     if has(request, &ACCEPT, "application/json") {
-        Dialect::Tree
+        Protocol::QueryJson
     } else {
-        Dialect::Xml
+        Protocol::Query
     }
 }
 
@@ -93,7 +94,7 @@ fn has(request: &Parts, header: &HeaderName, text: &str) -> bool {
 mod tests {
     use hikyaku_sqs::action::Action;
 
-    use super::{Dialect, Route};
+    use super::{Protocol, Route};
 
     fn route(method: &str, uri: &str, target: Option<&str>) -> Route {
         let mut request = http::Request::builder().method(method).uri(uri);
@@ -116,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_form_names_its_action_itself() {
-        let query = Route::Query(Dialect::Xml);
+        let query = Route::Query(Protocol::Query);
         for path in ["/", "/000000000000/orders", "/?Action=ListQueues"] {
             assert_eq!(route("POST", path, None), query, "{path}");
         }
@@ -124,11 +125,15 @@ mod tests {
             assert_eq!(route("GET", path, None), query, "{path}");
         }
         for (header, value, expected) in [
-            ("Accept", "application/json", Route::Query(Dialect::Tree)),
+            (
+                "Accept",
+                "application/json",
+                Route::Query(Protocol::QueryJson),
+            ),
             (
                 "Accept",
                 "text/xml, application/json;q=0.5",
-                Route::Query(Dialect::Tree),
+                Route::Query(Protocol::QueryJson),
             ),
             ("Content-Type", "application/x-www-form-urlencoded", query),
             ("Content-Type", "application/x-amz-json-1.0", Route::Unknown),
@@ -147,7 +152,7 @@ mod tests {
             assert_eq!(route(method, "/metrics", None), Route::Metrics);
         }
         assert_eq!(route("HEAD", "/?Action=ListQueues", None), Route::Unknown);
-        let form = Route::Query(Dialect::Xml);
+        let form = Route::Query(Protocol::Query);
         assert_eq!(route("POST", "/livez", None), form);
     }
 

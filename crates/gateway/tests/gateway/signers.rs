@@ -6,10 +6,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
+use hikyaku_aws::sigv4::key::AccessKey;
 use hikyaku_cluster::Clock;
 use hikyaku_gateway::Access;
 use hikyaku_metadata::TenantId;
-use hikyaku_sqs::sigv4::key::AccessKey;
 use serde_json::Value;
 use zeroize::Zeroizing;
 

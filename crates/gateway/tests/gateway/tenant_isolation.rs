@@ -1,11 +1,11 @@
 //! Tenants cannot find out what another one has: a request that names something of another account gets the same answer as
 //! one for something that does not exist. What a policy allows another account can be used.
 
+use hikyaku_aws::policy::IdentityPolicy;
 use hikyaku_gateway::Access;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::move_task::TaskHandle;
-use hikyaku_sqs::policy::IdentityPolicy;
 use serde_json::{Value, json};
 
 use crate::contract::query;

@@ -3,14 +3,16 @@
 //! A key is written `TENANT:ACCESS_KEY_ID:SECRET`, or with `@FILE` in place of the secret; in a configuration file, as a table of
 //! `[[auth.keys]]`. Neither the shown configuration nor an error contains a secret.
 
-use super::users::ConfiguredUser;
-use super::value::Value;
-use hikyaku_metadata::TenantId;
-use hikyaku_sqs::sigv4::key::AccessKey;
 use std::fmt;
 use std::path::PathBuf;
+
+use hikyaku_aws::sigv4::key::AccessKey;
+use hikyaku_metadata::TenantId;
 use toml::Value as Toml;
 use zeroize::Zeroizing;
+
+use super::users::ConfiguredUser;
+use super::value::Value;
 
 /// Access keys and rules of authentication.
 #[derive(Clone, Debug, Default)]

@@ -1,7 +1,8 @@
 //! The configuration for clients behind proxies and in browsers.
 
+use hikyaku_aws::network::{Network, NoNetwork};
+
 use super::value::Value;
-use hikyaku_sqs::network::{Network, NoNetwork};
 
 /// The origin of a web page, `scheme://host[:port]`; `*` for every origin.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,12 @@
 //! The configuration of one node: its sections and their defaults.
 
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+
+use hikyaku_aws::network::Network;
+use hikyaku_raft::{RaftConfig, certificate_name};
+use hikyaku_storage::LogConfig;
+
 use super::admin::AdminConfig;
 use super::auth::AuthConfig;
 use super::clients::{PageOrigin, PublicUrl};
@@ -9,11 +16,6 @@ use super::log::LogOutput;
 use super::metrics::MetricsConfig;
 use super::tls::TlsConfig;
 use super::traces::TracesConfig;
-use hikyaku_raft::{RaftConfig, certificate_name};
-use hikyaku_sqs::network::Network;
-use hikyaku_storage::LogConfig;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 
 /// The configuration of one node, whole.
 #[derive(Clone, Debug)]

@@ -1,13 +1,15 @@
 //! Rules between the values of a configuration, and the limits of single values.
 
+use std::collections::BTreeSet;
+
+use hikyaku_aws::arn::is_region;
+use hikyaku_metadata::{MAX_REPLICATION, REMOVAL_MEMORY_MS};
+use hikyaku_storage::FIRST_SEGMENT_MIN;
+
 use super::cluster::PeerAddress;
 use super::limits::MESSAGE_BYTES;
 use super::metrics::QUEUES_MAX as SHOWN_QUEUES_MAX;
 use super::node_config::Config;
-use hikyaku_metadata::{MAX_REPLICATION, REMOVAL_MEMORY_MS};
-use hikyaku_sqs::arn::is_region;
-use hikyaku_storage::FIRST_SEGMENT_MIN;
-use std::collections::BTreeSet;
 
 /// The shortest interval between two reads of the certificate files.
 const RELOAD_MIN_MS: u64 = 100;

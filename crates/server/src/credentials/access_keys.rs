@@ -1,16 +1,18 @@
 //! The configured access keys and users: their secrets and policies are read from files at the start and after SIGHUP.
 
-use crate::config::{Config, ConfiguredUser, Secret, check_secret};
-use crate::credentials::reload::Reload;
-use crate::text_file::read_text;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use hikyaku_aws::policy::{IdentityPolicy, PolicyFault};
+use hikyaku_aws::sigv4::key::{AccessKey, InvalidAccessKeyId};
 use hikyaku_cluster::Clock;
 use hikyaku_gateway::{Access, Gateway};
 use hikyaku_metadata::SealingKeys;
-use hikyaku_sqs::policy::{IdentityPolicy, PolicyFault};
-use hikyaku_sqs::sigv4::key::{AccessKey, InvalidAccessKeyId};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use zeroize::Zeroizing;
+
+use crate::config::{Config, ConfiguredUser, Secret, check_secret};
+use crate::credentials::reload::Reload;
+use crate::text_file::read_text;
 
 /// Why an access key cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -169,14 +171,16 @@ fn read(path: &Path) -> Result<Zeroizing<String>, AccessError> {
 
 #[cfg(test)]
 mod tests {
-    use super::{AccessError, read, with_users};
-    use crate::config::ConfiguredUser;
+    use std::sync::Arc;
+
+    use hikyaku_aws::sigv4::key::AccessKey;
     use hikyaku_cluster::SystemClock;
     use hikyaku_gateway::Access;
     use hikyaku_metadata::TenantId;
-    use hikyaku_sqs::sigv4::key::AccessKey;
-    use std::sync::Arc;
     use zeroize::Zeroizing;
+
+    use super::{AccessError, read, with_users};
+    use crate::config::ConfiguredUser;
 
     const SECRET: &str = "cGxhbnRlZC1zZWNyZXQtb2YtdGhlLXRlc3Rz";
 

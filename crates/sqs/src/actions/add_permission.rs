@@ -1,11 +1,11 @@
 //! `AddPermission`: adds a statement to the queue's policy. No output.
 
+use hikyaku_aws::protocol::members::{Items, Text};
 use serde::Deserialize;
 
 use crate::error::SqsError;
 use crate::policy::permission::Permission;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Items, Text};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

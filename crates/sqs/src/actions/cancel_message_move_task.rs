@@ -1,5 +1,6 @@
 //! `CancelMessageMoveTask`: stops a running move of dead letters.
 
+use hikyaku_aws::protocol::members::{Text, required};
 use serde::{Deserialize, Serialize};
 
 use crate::envelope::Envelope;
@@ -7,7 +8,6 @@ use crate::error::SqsError;
 use crate::move_task::{TaskHandle, queue_here};
 use crate::queue_url::QueueRef;
 use crate::target::{ActionRequest, Target};
-use crate::wire::{Text, required};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]

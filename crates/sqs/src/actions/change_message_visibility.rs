@@ -1,11 +1,11 @@
 //! `ChangeMessageVisibility`: sets the visibility timeout of one message in flight. No output.
 
+use hikyaku_aws::protocol::members::{Integer, Text, required};
 use serde::Deserialize;
 
 use crate::error::SqsError;
 use crate::quantities::VisibilityTimeout;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Integer, Text, required};
 
 /// The members of the operation and of an entry of its batch, which has an `Id` instead of a
 /// `QueueUrl`.

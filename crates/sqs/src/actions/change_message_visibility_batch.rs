@@ -1,12 +1,12 @@
 //! `ChangeMessageVisibilityBatch`: sets the visibility timeouts of up to ten messages in flight.
 
+use hikyaku_aws::protocol::members::{Items, Text};
 use serde::Deserialize;
 
 use super::change_message_visibility::{VisibilityChange, WireChange};
 use crate::batch::{BatchEntry, BatchResponse, BatchSuccess, check_ids};
 use crate::error::SqsError;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Items, Text};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hikyaku_aws::protocol::members::{Members, Text, required};
 use serde::{Deserialize, Serialize};
 
 use crate::envelope::Envelope;
@@ -12,7 +13,6 @@ use crate::queue_attributes::names::QueueAttributeName;
 use crate::queue_name::QueueName;
 use crate::tags::Tags;
 use crate::target::{ActionRequest, Target};
-use crate::wire::{Members, Text, required};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]

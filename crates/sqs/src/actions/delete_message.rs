@@ -1,10 +1,10 @@
 //! `DeleteMessage`: deletes one received message. No output.
 
+use hikyaku_aws::protocol::members::{Text, required};
 use serde::Deserialize;
 
 use crate::error::SqsError;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Text, required};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]
@@ -24,6 +24,9 @@ pub type DeleteMessage<'a> = OnQueue<'a, WireDeleteMessage<'a>>;
 impl DeleteMessage<'_> {
     /// The receipt handle, not yet opened.
     pub fn check(&self) -> Result<&str, SqsError> {
-        required("ReceiptHandle", self.members.receipt_handle.as_ref())
+        Ok(required(
+            "ReceiptHandle",
+            self.members.receipt_handle.as_ref(),
+        )?)
     }
 }

@@ -1,11 +1,11 @@
 //! `DeleteMessageBatch`: deletes up to ten received messages.
 
+use hikyaku_aws::protocol::members::{Items, Text, required};
 use serde::Deserialize;
 
 use crate::batch::{BatchEntry, BatchResponse, BatchSuccess, check_ids};
 use crate::error::SqsError;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Items, Text, required};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]
@@ -43,7 +43,10 @@ impl DeleteMessageBatch<'_> {
         Ok(ids
             .into_iter()
             .zip(checked)
-            .map(|(id, checked)| BatchEntry { id, checked })
+            .map(|(id, checked)| BatchEntry {
+                id,
+                checked: checked.map_err(SqsError::from),
+            })
             .collect())
     }
 }

@@ -1,5 +1,6 @@
 //! `GetQueueAttributes`: reads attributes of a queue.
 
+use hikyaku_aws::protocol::members::{Items, Text};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -7,7 +8,6 @@ use crate::error::SqsError;
 use crate::queue_attributes::description::AttributeSelection;
 use crate::queue_attributes::names::QueueAttributeName;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Items, Text};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

@@ -1,13 +1,14 @@
 //! `GetQueueUrl`: finds a queue's URL by its name.
 
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::protocol::members::{Text, required};
 use serde::{Deserialize, Serialize};
 
 use crate::envelope::Envelope;
 use crate::error::SqsError;
-use crate::queue_name::{AccountId, QueueName};
+use crate::queue_name::QueueName;
 use crate::queue_url::QueueRef;
 use crate::target::{ActionRequest, Target};
-use crate::wire::{Text, required};
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct WireGetQueueUrl<'a> {

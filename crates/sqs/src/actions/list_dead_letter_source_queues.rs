@@ -1,6 +1,7 @@
 //! `ListDeadLetterSourceQueues`: the URLs of the queues whose redrive policy names this one, by name,
 //! in pages.
 
+use hikyaku_aws::protocol::members::{Integer, Text};
 use serde::{Deserialize, Serialize};
 
 use super::list_queues::{name_of_token, token_of_name};
@@ -10,7 +11,6 @@ use crate::quantities::{MAX_PAGE, MaxResults};
 use crate::queue_name::QueueName;
 use crate::queue_url::QueueRef;
 use crate::target::{ActionRequest, Target};
-use crate::wire::{Integer, Text};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -1,5 +1,6 @@
 //! `ListMessageMoveTasks`: the latest moves of dead letters out of a queue.
 
+use hikyaku_aws::protocol::members::{Integer, Text};
 use serde::{Deserialize, Serialize};
 
 use crate::envelope::Envelope;
@@ -7,7 +8,6 @@ use crate::error::SqsError;
 use crate::move_task::{MaxMoveTasks, queue_of_arn};
 use crate::queue_url::QueueRef;
 use crate::target::{ActionRequest, Target};
-use crate::wire::{Integer, Text};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use hikyaku_aws::protocol::members::{Integer, Text};
 use serde::{Deserialize, Serialize};
 
 use crate::envelope::Envelope;
@@ -9,7 +10,6 @@ use crate::error::{ErrorCode, SqsError};
 use crate::quantities::{MAX_PAGE, MaxResults};
 use crate::queue_name::QueueName;
 use crate::target::{ActionRequest, Target};
-use crate::wire::{Integer, Text};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]

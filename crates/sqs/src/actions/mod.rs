@@ -26,10 +26,10 @@ pub mod start_message_move_task;
 pub mod tag_queue;
 pub mod untag_queue;
 
+use hikyaku_aws::protocol::members::Text;
 use serde::Deserialize;
 
 use crate::target::has_queue_url;
-use crate::wire::Text;
 
 /// The members of operations that name a queue and nothing else.
 #[derive(Debug, Deserialize)]

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use hikyaku_aws::protocol::members::{Integer, Items, Text};
 use serde::{Deserialize, Serialize};
 
 use super::send_message::sequence_number_text;
@@ -18,7 +19,6 @@ use crate::message::received::{AttributeFilter, SystemAttribute, SystemAttribute
 use crate::message::stored::{MessageId, StoredMessage};
 use crate::quantities::{MaxNumberOfMessages, VisibilityTimeout, WaitTimeSeconds};
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Integer, Items, Text};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

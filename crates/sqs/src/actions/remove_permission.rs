@@ -1,11 +1,11 @@
 //! `RemovePermission`: removes a statement from the queue's policy. No output.
 
+use hikyaku_aws::protocol::members::Text;
 use serde::Deserialize;
 
 use crate::error::SqsError;
 use crate::policy::permission::Label;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::Text;
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

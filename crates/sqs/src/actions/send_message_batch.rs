@@ -1,5 +1,6 @@
 //! `SendMessageBatch`: sends up to ten messages, in their order on FIFO queues.
 
+use hikyaku_aws::protocol::members::{Items, Text};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -15,7 +16,6 @@ use crate::message::{
 };
 use crate::queue_attributes::MAX_MESSAGE_BYTES;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Items, Text};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

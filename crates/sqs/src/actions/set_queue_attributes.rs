@@ -1,12 +1,12 @@
 //! `SetQueueAttributes`: changes attributes of a queue. No output.
 
+use hikyaku_aws::protocol::members::{Members, Text};
 use serde::Deserialize;
 
 use crate::error::SqsError;
 use crate::queue_attributes::QueueAttributes;
 use crate::queue_attributes::changes::AttributeChanges;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Members, Text};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

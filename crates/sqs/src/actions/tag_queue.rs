@@ -1,11 +1,11 @@
 //! `TagQueue`: adds or overwrites tags of a queue. No output.
 
+use hikyaku_aws::protocol::members::{Members, Text};
 use serde::Deserialize;
 
 use crate::error::SqsError;
 use crate::tags::Tags;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Members, Text};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

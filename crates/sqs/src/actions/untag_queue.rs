@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use hikyaku_aws::protocol::members::{Items, Text};
 use serde::Deserialize;
 
 use crate::error::SqsError;
 use crate::tags;
 use crate::target::{OnQueue, has_queue_url};
-use crate::wire::{Items, Text};
 
 /// The members of the request.
 #[derive(Debug, Deserialize)]

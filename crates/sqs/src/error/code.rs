@@ -1,5 +1,7 @@
 //! The kinds of refusals: the closed list, and how each looks on the wire.
 
+use hikyaku_aws::error::{CommonCode, ErrorShape, Fault};
+
 /// What kind of refusal it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[expect(
@@ -52,34 +54,8 @@ pub enum ErrorCode {
     ServiceUnavailable,
 }
 
-/// Who is at fault, as both dialects say it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// The request is wrong; sending it again will not help.
-    Sender,
-    /// We failed; it may be sent again.
-    Receiver,
-}
-
-/// How a refusal looks on the wire.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ErrorShape {
-    /// The namespace of the JSON `__type`.
-    pub namespace: &'static str,
-    /// The name after `#` in the JSON `__type`.
-    pub name: &'static str,
-    /// The code in XML, in `x-amzn-query-error` and in a batch's `Failed`.
-    pub query_code: &'static str,
-    /// The HTTP status.
-    pub status: u16,
-    /// Who is at fault.
-    pub fault: Fault,
-}
-
 /// The namespace of errors in the SQS model.
 const MODELLED: &str = "com.amazonaws.sqs";
-/// The namespace of errors that AWS's service framework makes.
-const GENERIC: &str = "com.amazon.coral.service";
 
 const fn modelled(name: &'static str, query_code: &'static str, status: u16) -> ErrorShape {
     ErrorShape {
@@ -88,21 +64,6 @@ const fn modelled(name: &'static str, query_code: &'static str, status: u16) -> 
         query_code,
         status,
         fault: Fault::Sender,
-    }
-}
-
-const fn generic(name: &'static str, query_code: &'static str, status: u16) -> ErrorShape {
-    let fault = if status < 500 {
-        Fault::Sender
-    } else {
-        Fault::Receiver
-    };
-    ErrorShape {
-        namespace: GENERIC,
-        name,
-        query_code,
-        status,
-        fault,
     }
 }
 
@@ -142,21 +103,44 @@ impl ErrorCode {
             Self::KmsNotFound => modelled("KmsNotFound", "KMS.NotFoundException", 400),
             Self::KmsThrottled => modelled("KmsThrottled", "KMS.ThrottlingException", 400),
             Self::KmsOptInRequired => modelled("KmsOptInRequired", "KMS.OptInRequired", 403),
-            Self::InvalidParameterValue => generic("InvalidParameterValueException", "InvalidParameterValue", 400),
-            Self::MissingParameter => generic("MissingRequiredParameterException", "MissingParameter", 400),
-            Self::EmptyValue => generic("EmptyValueException", "EmptyValue", 400),
-            Self::InvalidAction => generic("InvalidAction", "InvalidAction", 400),
-            Self::UnknownOperation => generic("UnknownOperationException", "UnknownOperationException", 404),
-            Self::Serialization => generic("SerializationException", "SerializationException", 400),
-            Self::AccessDenied => generic("AccessDeniedException", "AccessDenied", 403),
-            Self::SignatureDoesNotMatch => generic("SignatureDoesNotMatch", "SignatureDoesNotMatch", 403),
-            Self::InvalidClientTokenId => generic("InvalidClientTokenId", "InvalidClientTokenId", 403),
-            Self::RequestExpired => generic("RequestExpired", "RequestExpired", 400),
-            Self::IncompleteSignature => generic("IncompleteSignature", "IncompleteSignature", 400),
-            Self::MissingAuthenticationToken => generic("MissingAuthenticationToken", "MissingAuthenticationToken", 403),
-            Self::RequestTooLarge => generic("RequestEntityTooLarge", "RequestEntityTooLarge", 413),
-            Self::InternalError => generic("InternalFailure", "InternalError", 500),
-            Self::ServiceUnavailable => generic("ServiceUnavailable", "ServiceUnavailable", 503),
+            Self::InvalidParameterValue => CommonCode::InvalidParameterValue.shape(),
+            Self::MissingParameter => CommonCode::MissingParameter.shape(),
+            Self::EmptyValue => ErrorShape::generic("EmptyValueException", "EmptyValue", 400),
+            Self::InvalidAction => CommonCode::InvalidAction.shape(),
+            Self::UnknownOperation => CommonCode::UnknownOperation.shape(),
+            Self::Serialization => CommonCode::Serialization.shape(),
+            Self::AccessDenied => CommonCode::AccessDenied.shape(),
+            Self::SignatureDoesNotMatch => CommonCode::SignatureDoesNotMatch.shape(),
+            Self::InvalidClientTokenId => CommonCode::InvalidClientTokenId.shape(),
+            Self::RequestExpired => CommonCode::RequestExpired.shape(),
+            Self::IncompleteSignature => CommonCode::IncompleteSignature.shape(),
+            Self::MissingAuthenticationToken => CommonCode::MissingAuthenticationToken.shape(),
+            Self::RequestTooLarge => CommonCode::RequestTooLarge.shape(),
+            Self::InternalError => CommonCode::InternalError.shape(),
+            Self::ServiceUnavailable => CommonCode::ServiceUnavailable.shape(),
+        }
+    }
+}
+
+impl From<CommonCode> for ErrorCode {
+    fn from(code: CommonCode) -> Self {
+        match code {
+            CommonCode::InvalidParameterValue => Self::InvalidParameterValue,
+            CommonCode::MissingParameter => Self::MissingParameter,
+            CommonCode::InvalidAction => Self::InvalidAction,
+            CommonCode::UnknownOperation => Self::UnknownOperation,
+            CommonCode::Serialization => Self::Serialization,
+            CommonCode::AccessDenied => Self::AccessDenied,
+            CommonCode::SignatureDoesNotMatch => Self::SignatureDoesNotMatch,
+            CommonCode::InvalidClientTokenId => Self::InvalidClientTokenId,
+            CommonCode::RequestExpired => Self::RequestExpired,
+            CommonCode::IncompleteSignature => Self::IncompleteSignature,
+            CommonCode::MissingAuthenticationToken => Self::MissingAuthenticationToken,
+            CommonCode::RequestTooLarge => Self::RequestTooLarge,
+            CommonCode::InternalError => Self::InternalError,
+            CommonCode::ServiceUnavailable => Self::ServiceUnavailable,
+            CommonCode::InvalidSecurity => Self::InvalidSecurity,
+            CommonCode::Throttling => Self::RequestThrottled,
         }
     }
 }

@@ -6,12 +6,12 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use hikyaku_aws::protocol::members::{Members, Text};
 
 use super::body::first_forbidden;
 use super::number::{self, Number, NumberFault};
 use super::wire::WireAttributeValue;
 use crate::error::{ErrorCode, SqsError};
-use crate::wire::{Members, Text};
 
 /// The most attributes of a message.
 const MAX_ATTRIBUTES: usize = 10;

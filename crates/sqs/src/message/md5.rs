@@ -5,11 +5,11 @@
 
 use std::fmt;
 
+use hikyaku_aws::hex::HexText;
 use md5::{Digest, Md5};
 use serde::{Serialize, Serializer};
 
 use super::attributes::{AttributeValue, MessageAttribute};
-use crate::hex::HexText;
 
 /// The kind of value of types `String` and `Number`.
 const TEXT_KIND: u8 = 1;

@@ -13,17 +13,18 @@ pub mod stored;
 pub mod trace;
 pub(crate) mod wire;
 
-use crate::error::SqsError;
-use crate::quantities::DelaySeconds;
-use crate::queue_attributes::{MAX_MESSAGE_BYTES, QueueAttributes};
-
 use attributes::MessageAttributes;
 use body::MessageBody;
+use hikyaku_aws::error::AwsError;
 use ids::{DeduplicationId, MessageGroupId};
 use md5::{Md5Hex, md5_of_attributes, md5_of_body};
 use stored::{MessageId, StoredMessage};
 use trace::{SentTrace, TraceHeader};
 use wire::WireMessage;
+
+use crate::error::SqsError;
+use crate::quantities::DelaySeconds;
+use crate::queue_attributes::{MAX_MESSAGE_BYTES, QueueAttributes};
 
 /// What a queue must tell before a message can be checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +123,7 @@ const UNSEEN_BYTES: usize = 2 * MAX_MESSAGE_BYTES as usize;
 pub(crate) fn check_request_size(total_bytes: usize) -> Result<(), SqsError> {
     match total_bytes < UNSEEN_BYTES {
         true => Ok(()),
-        false => Err(SqsError::request_too_large(UNSEEN_BYTES)),
+        false => Err(AwsError::request_too_large(UNSEEN_BYTES).into()),
     }
 }
 

@@ -19,10 +19,10 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use hikyaku_aws::hex::HexText;
 use serde::{Serialize, Serializer};
 
 use super::attributes::{AttributeValue, MessageAttribute, MessageAttributes};
-use crate::hex::HexText;
 
 const VERSION: u8 = 1;
 

@@ -4,11 +4,12 @@
 
 use std::borrow::Cow;
 
+use hikyaku_aws::protocol::members::{Members, Text};
+
 use super::attributes::{AttributeValue, MessageAttribute, decode_binary};
 use super::body::first_forbidden;
 use super::wire::WireAttributeValue;
 use crate::error::{ErrorCode, SqsError};
-use crate::wire::{Members, Text};
 
 /// The attribute's name.
 pub(crate) const TRACE_HEADER: &str = "AWSTraceHeader";
@@ -124,10 +125,11 @@ fn is_trace_id(id: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use hikyaku_aws::protocol::json::from_json;
+
     use super::super::wire::WireMessage;
     use super::SentTrace;
     use crate::error::{ErrorCode, SqsError};
-    use crate::wire::from_json;
 
     /// Whether the attribute came, and what is kept.
     fn trace(json: &str) -> Result<Option<Option<String>>, SqsError> {

@@ -1,12 +1,12 @@
 //! A message as it stands in a request, nothing checked yet.
 
+use hikyaku_aws::protocol::members::{Integer, Members, Text};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::action::Action;
 use crate::error::{ErrorCode, SqsError};
 use crate::target::has_queue_url;
-use crate::wire::{Integer, Members, Text};
 
 /// The members of `SendMessage` and of an entry of `SendMessageBatch`, which has an `Id` instead of
 /// a `QueueUrl`.

@@ -4,21 +4,15 @@
 //! well. The form of the new statement is that of recorded answers of AWS. Texts that no recorded
 //! answer shows are marked below.
 
-use serde_json::json;
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::policy::{Limited, PolicyEditor, PolicyFault};
 
-use super::document::{MAX_ACTIONS, MAX_PRINCIPALS, QueuePolicy, limit};
-use super::fault::{Limited, PolicyFault};
-use super::wire::{WireDocument, WireStatement, written};
 use crate::action::Action;
 use crate::arn::QueueArn;
-use crate::error::SqsError;
-use crate::queue_name::AccountId;
+use crate::error::{ErrorCode, SqsError};
 
 /// The longest label, in characters.
 const MAX_LABEL: usize = 80;
-
-/// The version that AWS gives a policy of its own making.
-const VERSION: &str = "2008-10-17";
 
 /// The name of a statement: 1 to 80 alphanumerics, hyphens and underscores.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,25 +46,16 @@ impl Label {
 
     /// The policy without the statements of this label; nothing when none is left.
     pub fn remove_from(&self, policy: Option<&str>) -> Result<Option<String>, SqsError> {
-        if policy.is_none() {
-            return Err(self.refusal("can't find label."));
-        }
-        let mut document = read(policy)?;
-        let before = document.statement.len();
-        document
-            .statement
-            .retain(|statement| !self.names(statement));
-        if document.statement.len() == before {
+        let policy = policy.ok_or_else(|| self.refusal("can't find label."))?;
+        let mut editor = PolicyEditor::parse(policy)?;
+        if !editor.contains(&self.0) {
             return Err(self.refusal("can't find label on existing policy."));
         }
-        match document.statement.is_empty() {
+        editor.remove(&self.0);
+        match editor.is_empty() {
             true => Ok(None),
-            false => write(&document).map(Some),
+            false => editor.finish().map(Some).map_err(permission_error),
         }
-    }
-
-    fn names(&self, statement: &WireStatement) -> bool {
-        statement.sid.as_deref() == Some(&*self.0)
     }
 
     fn refusal(&self, reason: &str) -> SqsError {
@@ -97,41 +82,22 @@ impl Permission {
 
     /// The policy of this queue with a statement for the permission.
     pub fn add_to(&self, policy: Option<&str>, queue: &QueueArn) -> Result<String, SqsError> {
-        let mut document = match policy {
-            Some(_) => read(policy)?,
-            None => WireDocument {
-                version: Some(VERSION.to_owned()),
-                id: Some(format!("{queue}/SQSDefaultPolicy")),
-                statement: Vec::new(),
-            },
+        let mut editor = match policy {
+            Some(policy) => PolicyEditor::parse(policy)?,
+            None => PolicyEditor::new(format!("{queue}/SQSDefaultPolicy")),
         };
-        if document.statement.iter().any(|it| self.label.names(it)) {
+        let sid = &self.label.0;
+        if editor.contains(sid) {
             return Err(self.label.refusal("Already exists."));
         }
-        document.statement.push(self.statement(queue));
-        write(&document)
-    }
-
-    fn statement(&self, queue: &QueueArn) -> WireStatement {
-        let root = |account: &AccountId| format!("arn:aws:iam::{account}:root");
-        let principals = self.accounts.iter().map(root).collect();
-        WireStatement {
-            sid: Some(self.label.0.clone()),
-            effect: "Allow".to_owned(),
-            principal: Some(json!({ "AWS": written(principals) })),
-            not_principal: None,
-            action: Some(written(self.actions.clone())),
-            not_action: None,
-            resource: Some(queue.to_string().into()),
-            not_resource: None,
-            condition: None,
-        }
+        editor.allow(sid, &self.accounts, &self.actions, queue.to_string());
+        editor.finish().map_err(permission_error)
     }
 }
 
 fn parse_accounts(accounts: &[&str]) -> Result<Vec<AccountId>, SqsError> {
-    let room = limit(Limited::Principals, accounts.len(), MAX_PRINCIPALS);
-    room.map_err(|fault| fault.to_permission_error())?;
+    let room = Limited::Principals.check(accounts.len());
+    room.map_err(permission_error)?;
     let parsed = accounts.iter().map(|account| AccountId::try_new(account));
     let parsed = parsed.collect::<Option<Vec<_>>>();
     // Accounts are digits: neither `*` nor an ARN is one, though a policy that is set may have them.
@@ -145,8 +111,8 @@ fn parse_actions(actions: &[&str]) -> Result<Vec<String>, SqsError> {
     if actions.is_empty() {
         return Err(SqsError::missing_parameter("Actions"));
     }
-    let room = limit(Limited::Actions, actions.len(), MAX_ACTIONS);
-    room.map_err(|fault| fault.to_permission_error())?;
+    let room = Limited::Actions.check(actions.len());
+    room.map_err(permission_error)?;
     actions.iter().map(|action| parse_action(action)).collect()
 }
 
@@ -166,19 +132,14 @@ fn parse_action(name: &str) -> Result<String, SqsError> {
     }
 }
 
-/// Reads a policy in order to change it. One that an early release stored unread may not be
-/// changeable.
-fn read(policy: Option<&str>) -> Result<WireDocument, SqsError> {
-    let text = policy.unwrap_or(r#"{"Statement":[]}"#);
-    let document = serde_json::from_str(text);
-    document.map_err(|error| PolicyFault::Form(error.to_string()).to_error())
-}
-
-/// Writes a changed policy, if it is within the limits of a whole policy.
-fn write(document: &WireDocument) -> Result<String, SqsError> {
-    let text = document.to_text();
-    QueuePolicy::parse(&text).map_err(|fault| fault.to_permission_error())?;
-    Ok(text)
+/// These two actions word exceeded limits differently from `SetQueueAttributes`. The trailing space is AWS's.
+fn permission_error(fault: PolicyFault) -> SqsError {
+    match fault {
+        PolicyFault::TooMany { what, .. } if what != Limited::Bytes => {
+            SqsError::new(ErrorCode::OverLimit, format!("{fault}. "))
+        }
+        _ => fault.into(),
+    }
 }
 
 #[cfg(test)]

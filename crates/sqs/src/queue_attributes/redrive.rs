@@ -4,13 +4,13 @@
 
 use std::mem::discriminant;
 
+use hikyaku_aws::protocol::json::json_depth;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use crate::arn::QueueArn;
 use crate::error::SqsError;
-use crate::policy::QueuePolicy;
-use crate::wire::json_depth;
+use crate::policy;
 
 /// How deep the JSON of an attribute may nest.
 const MAX_DEPTH: usize = 32;
@@ -259,7 +259,7 @@ fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 
 /// An access policy that means something, as it is kept.
 pub(super) fn policy_text(text: &str) -> Result<String, SqsError> {
-    QueuePolicy::submitted(text).map_err(|fault| fault.to_error())
+    policy::submitted(text)
 }
 
 /// Whether both texts are the same access policy: what its statements are called does not matter.

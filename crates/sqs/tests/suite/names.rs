@@ -1,7 +1,8 @@
 //! The names of the contract, as data: operations with their members, and errors.
 
+use hikyaku_aws::error::Fault;
 use hikyaku_sqs::action::Action;
-use hikyaku_sqs::error::{ErrorCode, Fault};
+use hikyaku_sqs::error::ErrorCode;
 use hikyaku_sqs::request::{Envelope, Request};
 
 /// Operations that are read, and every member they have.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hikyaku_aws::protocol::Answer;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::actions::create_queue::{CreateQueue, CreateQueueResponse};
 use hikyaku_sqs::actions::get_queue_attributes::GetQueueAttributesResponse;
@@ -13,11 +14,11 @@ use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::description::{MessageCounts, QueueDescription};
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
-use hikyaku_sqs::reply::Answer;
 use hikyaku_sqs::request::{Envelope, Request, Target};
 use hikyaku_sqs::tags::Tags;
 
-use crate::{read, with_request};
+use crate::read;
+use crate::with_request;
 
 fn text(json: Vec<u8>) -> String {
     String::from_utf8(json).unwrap()

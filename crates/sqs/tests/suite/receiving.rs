@@ -1,5 +1,6 @@
 //! Receiving, deleting and re-timing messages.
 
+use hikyaku_aws::protocol::Answer;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::actions::receive_message::{CheckedReceive, Delivery, ReceiveMessageResponse};
 use hikyaku_sqs::arn::QueueArn;
@@ -7,10 +8,11 @@ use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::message::QueueFacts;
 use hikyaku_sqs::message::attributes::{AttributeValue, MessageAttribute, MessageAttributes};
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
-use hikyaku_sqs::reply::Answer;
 use hikyaku_sqs::request::Request;
 
-use crate::{FIFO, STANDARD, with_request};
+use crate::FIFO;
+use crate::STANDARD;
+use crate::with_request;
 
 fn receive<T>(
     facts: QueueFacts,

@@ -1,5 +1,6 @@
 //! Sending messages, one and in batches.
 
+use hikyaku_aws::protocol::Answer;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::actions::send_message::SendMessageResponse;
 use hikyaku_sqs::actions::send_message_batch::{SendMessageBatchResponse, SendMessageBatchSuccess};
@@ -7,10 +8,12 @@ use hikyaku_sqs::batch::MAX_ENTRIES;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::message::{CheckedMessage, QueueFacts};
-use hikyaku_sqs::reply::Answer;
 use hikyaku_sqs::request::{Envelope, Request};
 
-use crate::{CONTENT_BASED, FIFO, STANDARD, with_request};
+use crate::CONTENT_BASED;
+use crate::FIFO;
+use crate::STANDARD;
+use crate::with_request;
 
 const ID: MessageId = MessageId([7; 16]);
 

@@ -1,7 +1,7 @@
-//! Every error of the contract, as both dialects write it.
+//! Every error of the contract, as both protocols write it.
 
+use hikyaku_aws::protocol::{Protocol, Reply};
 use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::reply::{Dialect, Reply};
 
 use super::model::model;
 use super::outcome::Outcome;
@@ -61,15 +61,15 @@ pub fn hold(text: &str) {
         assert_eq!(names.query_code, query_code, "{shape}");
         assert_eq!(names.status.to_string(), status, "{shape}");
         let error = SqsError::new(code, "what <is> wrong");
-        let in_json = answer(Dialect::Json, &error);
+        let in_json = answer(Protocol::Json, &error);
         is_said(json::read("SendMessage", &in_json), shape);
-        let in_xml = answer(Dialect::Xml, &error);
+        let in_xml = answer(Protocol::Query, &error);
         is_said(query::read("SendMessage", &in_xml), shape);
     }
 }
 
-fn answer(dialect: Dialect, error: &SqsError) -> Answer {
-    let reply = Reply::error(dialect, REQUEST_ID, error);
+fn answer(protocol: Protocol, error: &SqsError) -> Answer {
+    let reply = Reply::error(protocol, REQUEST_ID, error);
     let mut headers = http::HeaderMap::new();
     for (name, value) in &reply.headers {
         let name: http::HeaderName = name.parse().unwrap();

@@ -1,7 +1,8 @@
+use hikyaku_aws::protocol::json::from_json;
+
 use super::super::wire::WireMessage;
 use super::{AttributeValue, MessageAttributes};
 use crate::error::{ErrorCode, SqsError};
-use crate::wire::from_json;
 
 /// The attributes of a message whose `MessageAttributes` are this JSON, as (name, type, bytes).
 fn parsed(json: &str) -> Result<Vec<(String, String, Vec<u8>)>, SqsError> {

@@ -6,10 +6,10 @@
 
 use std::net::IpAddr;
 
-use hikyaku_sqs::action::Action;
-use hikyaku_sqs::policy::{
-    Decision, IdentityPolicy, PolicyRequest, QueuePolicy, RequestContext, Where,
+use hikyaku_aws::policy::{
+    ConditionContext, Decision, IdentityPolicy, PolicyRequest, ResourcePolicy, Where,
 };
+use hikyaku_sqs::action::Action;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -186,14 +186,14 @@ impl Case {
                 Action::GetQueueAttributes | Action::SetQueueAttributes
             );
         if key.iter().any(|it| !it.allows) {
-            return Decision::Denied(Where::Key);
+            return Decision::Denied(Where::Identity);
         }
         if !mends
             && queue
                 .iter()
                 .any(|(allows, meant)| !allows && *meant != Meant::No)
         {
-            return Decision::Denied(Where::Queue);
+            return Decision::Denied(Where::Resource);
         }
         let key_allows = !user || !key.is_empty();
         let queue_allows = |least| {
@@ -222,22 +222,22 @@ impl Case {
         };
         let on_queue = self.on_queue.as_ref().map(|statements| {
             let text = write(statements, true);
-            QueuePolicy::parse(&text).unwrap_or_else(|fault| panic!("{fault}: {text}"))
+            ResourcePolicy::parse(&text).unwrap_or_else(|fault| panic!("{fault}: {text}"))
         });
         let on_key = self.who.1.map(|_| {
             let text = write(&self.on_key, false);
             IdentityPolicy::parse(&text).unwrap_or_else(|fault| panic!("{fault}: {text}"))
         });
-        let around = RequestContext {
+        let around = ConditionContext {
             source: self.around.source.map(|it| it.parse::<IpAddr>().unwrap()),
             encrypted: self.around.encrypted,
             now_ms: self.around.now_s * 1_000 + 7,
             user_agent: self.around.agent,
-            ..RequestContext::default()
+            ..ConditionContext::default()
         };
         let asked = PolicyRequest {
             principal: &self.who.principal(),
-            action: self.action,
+            action: self.action.in_policies(),
             owner: &account(OWNER),
             resource: self.queue,
             context: &around,
@@ -346,7 +346,7 @@ proptest! {
 }
 
 /// Whether a statement with this condition applies to a request of another account's root, by its effect.
-fn applies(effect: &str, condition: &Value, around: &RequestContext<'_>) -> bool {
+fn applies(effect: &str, condition: &Value, around: &ConditionContext<'_>) -> bool {
     let statement = |effect: &str, condition: Option<&Value>| {
         let mut statement = json!({ "Effect": effect, "Principal": "*", "Action": "sqs:*" });
         if let Some(condition) = condition {
@@ -360,10 +360,10 @@ fn applies(effect: &str, condition: &Value, around: &RequestContext<'_>) -> bool
         _ => json!([statement(effect, Some(condition))]),
     };
     let text = json!({ "Version": "2012-10-17", "Statement": statements }).to_string();
-    let policy = QueuePolicy::parse(&text).unwrap_or_else(|fault| panic!("{fault}: {text}"));
+    let policy = ResourcePolicy::parse(&text).unwrap_or_else(|fault| panic!("{fault}: {text}"));
     let asked = PolicyRequest {
         principal: &CALLERS[2].principal(),
-        action: Action::SendMessage,
+        action: Action::SendMessage.in_policies(),
         owner: &account(OWNER),
         resource: QUEUES[0],
         context: around,
@@ -374,7 +374,7 @@ fn applies(effect: &str, condition: &Value, around: &RequestContext<'_>) -> bool
 
 #[test]
 fn what_cannot_be_judged_never_grants() {
-    let around = RequestContext::default();
+    let around = ConditionContext::default();
     for condition in [
         json!({ "StringEquals": { "aws:PrincipalTag/team": "a" } }),
         json!({ "StringNotEquals": { "aws:PrincipalTag/team": "a" } }),
@@ -394,9 +394,9 @@ fn what_cannot_be_judged_never_grants() {
 
 #[test]
 fn an_organisation_that_is_configured_is_everyones() {
-    let around = RequestContext {
+    let around = ConditionContext {
         organisation: Some("o-1"),
-        ..RequestContext::default()
+        ..ConditionContext::default()
     };
     for (operator, value, holds) in [
         ("StringEquals", "o-1", true),
@@ -412,11 +412,11 @@ fn an_organisation_that_is_configured_is_everyones() {
 
 #[test]
 fn tags_of_the_request_and_of_the_queue_are_known() {
-    let queue_tags = [("Team".to_owned(), "a".to_owned())].into();
-    let around = RequestContext {
+    let resource_tags = [("Team".to_owned(), "a".to_owned())].into();
+    let around = ConditionContext {
         request_tags: &[("cost", Some("1")), ("gone", None)],
-        queue_tags: Some(&queue_tags),
-        ..RequestContext::default()
+        resource_tags: Some(&resource_tags),
+        ..ConditionContext::default()
     };
     for (operator, key, value, holds) in [
         ("StringEquals", "aws:ResourceTag/team", "a", true),
@@ -455,8 +455,8 @@ fn every_decision_is_met_often() {
         met[match case.expected() {
             Decision::Allowed => 0,
             Decision::NotAllowed => 1,
-            Decision::Denied(Where::Queue) => 2,
-            Decision::Denied(Where::Key) => 3,
+            Decision::Denied(Where::Resource) => 2,
+            Decision::Denied(Where::Identity) => 3,
         }] += 1;
     }
     assert!(met.iter().all(|count| *count > 50), "{met:?}");

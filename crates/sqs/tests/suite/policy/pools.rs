@@ -1,8 +1,8 @@
 //! Texts that policies are made of, each with its meaning beside it, in code of its own.
 
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::policy::Principal;
 use hikyaku_sqs::action::Action;
-use hikyaku_sqs::policy::Principal;
-use hikyaku_sqs::queue_name::AccountId;
 
 pub const OWNER: &str = "111111111111";
 pub const OTHER: &str = "222222222222";

@@ -1,7 +1,8 @@
-//! Policies that are refused, because a part of them is not known here, and those that no client may set.
+//! Policies that a client may not set on a queue, and the errors that SQS returns for them.
 
-use hikyaku_sqs::error::ErrorCode;
-use hikyaku_sqs::policy::{IdentityPolicy, QueuePolicy};
+use hikyaku_aws::policy::ResourcePolicy;
+use hikyaku_sqs::error::{ErrorCode, SqsError};
+use hikyaku_sqs::policy::submitted;
 use serde_json::{Value, json};
 
 fn statement() -> Value {
@@ -26,220 +27,9 @@ fn with(element: &str, value: Value) -> String {
 }
 
 fn refused(text: &str) -> String {
-    match QueuePolicy::parse(text) {
+    match ResourcePolicy::parse(text) {
         Ok(policy) => panic!("{text} was read as {policy:?}"),
         Err(fault) => fault.to_string(),
-    }
-}
-
-#[test]
-fn what_aws_takes_is_taken() {
-    let one = json!({ "Statement": statement() }).to_string();
-    for text in [
-        r#"{"Statement":[]}"#,
-        &one,
-        &with("Sid", Value::Null),
-        &with("Principal", json!({ "AWS": "111111111111" })),
-        &with(
-            "Principal",
-            json!({ "AWS": ["arn:aws:iam::111111111111:user/a/b"], "Service": "s3.amazonaws.com" }),
-        ),
-        &with(
-            "Principal",
-            json!({ "AWS": "arn:aws:sts::111111111111:assumed-role/r/s" }),
-        ),
-        &with(
-            "Condition",
-            json!({ "Bool": { "aws:SecureTransport": false } }),
-        ),
-        &with(
-            "Condition",
-            json!({ "ForAnyValue:StringLikeIfExists": { "AWS:useragent": ["a*"] } }),
-        ),
-        &with("Condition", json!({ "Null": { "aws:SourceArn": "true" } })),
-        &with(
-            "Condition",
-            json!({ "NumericLessThan": { "aws:EpochTime": 1_767_225_600 } }),
-        ),
-        &with("Resource", json!(["*", "arn:aws:sqs:*"])),
-        &with("Resource", json!("orders")),
-        &with("Resource", json!("arn:aws:sqs:*:*:${aws:username}")),
-        &with("Resource", Value::Null),
-        &with(
-            "Condition",
-            json!({ "StringEquals": { "aws:PrincipalOrgID": "o" }, "Bool": { "aws:username": "true" } }),
-        ),
-        &with(
-            "Condition",
-            json!({ "DateLessThan": { "aws:CurrentTime": "2039-06-30T12:00Z" } }),
-        ),
-    ] {
-        if let Err(fault) = QueuePolicy::parse(text) {
-            panic!("{fault}: {text}");
-        }
-    }
-}
-
-#[test]
-fn every_part_that_is_not_known_refuses_the_whole() {
-    let condition = |operator: &str, key: &str, value: &str| {
-        with("Condition", json!({ operator: { key: value } }))
-    };
-    for (text, reason) in [
-        ("no JSON".to_owned(), "cannot be read"),
-        ("[]".to_owned(), "cannot be read"),
-        ("{}".to_owned(), "missing field `Statement`"),
-        (
-            r#"{"Statement":[],"Foo":1}"#.to_owned(),
-            "unknown field `Foo`",
-        ),
-        (
-            r#"{"Statement":[],"Statement":[]}"#.to_owned(),
-            "Statement stands twice",
-        ),
-        (
-            r#"{"Statement":[],"Version":"2020-01-01"}"#.to_owned(),
-            "no version 2020-01-01",
-        ),
-        (
-            format!(
-                r#"{{"Statement":[],"Id":{}1{}}}"#,
-                "[".repeat(9),
-                "]".repeat(9)
-            ),
-            "nests deeper",
-        ),
-        (with("Foo", json!("bar")), "unknown field `Foo`"),
-        (with("effect", json!("Allow")), "unknown field `effect`"),
-        (with("Effect", json!("allow")), "Effect cannot be allow"),
-        (with("Effect", Value::Null), "missing field `Effect`"),
-        (
-            with("Principal", Value::Null),
-            "either Principal or NotPrincipal",
-        ),
-        (with("Principal", json!("somebody")), "Principal cannot be"),
-        (with("Principal", json!({})), "Principal cannot be"),
-        (
-            with("Principal", json!({ "AWS": [] })),
-            "Principal cannot be",
-        ),
-        (
-            with("Principal", json!({ "AWS": 111_111_111_111_u64 })),
-            "Principal cannot be",
-        ),
-        (
-            with("Principal", json!({ "AWS": "11111111111" })),
-            "Principal cannot be",
-        ),
-        (
-            with(
-                "Principal",
-                json!({ "AWS": "arn:aws:iam::111111111111:user/*" }),
-            ),
-            "Principal cannot be",
-        ),
-        (
-            with(
-                "Principal",
-                json!({ "AWS": "arn:aws:iam::111111111111:group/g" }),
-            ),
-            "Principal cannot be",
-        ),
-        (
-            with("Principal", json!({ "Aws": "*" })),
-            "Principal cannot be Aws",
-        ),
-        (
-            with("NotPrincipal", json!("*")),
-            "either Principal or NotPrincipal",
-        ),
-        (with("Action", Value::Null), "either Action or NotAction"),
-        (with("Action", json!([])), "Action cannot be"),
-        (with("Action", json!("Publish")), "Action cannot be"),
-        (with("NotAction", json!("*")), "either Action or NotAction"),
-        (with("Condition", json!({})), "Condition cannot be"),
-        (
-            with("Condition", json!({ "Bool": {} })),
-            "Condition cannot be",
-        ),
-        (
-            with(
-                "Condition",
-                json!({ "Bool": { "aws:SecureTransport": null } }),
-            ),
-            "Condition cannot be",
-        ),
-        (
-            condition("StringMatches", "aws:username", "a"),
-            "no condition operator StringMatches",
-        ),
-        (
-            condition("ForAllValues:ForAnyValue:StringLike", "aws:username", "a"),
-            "no condition operator",
-        ),
-        (
-            condition("NullIfExists", "aws:username", "true"),
-            "no condition operator",
-        ),
-        (
-            condition("StringEquals", "username", "o"),
-            "no condition key username",
-        ),
-        (
-            condition("Null", "aws:username", "maybe"),
-            "Null cannot be maybe",
-        ),
-        (
-            condition("Bool", "aws:SecureTransport", "yes"),
-            "Condition cannot be yes",
-        ),
-        (
-            condition("IpAddress", "aws:SourceIp", "10.0.0.0/33"),
-            "Condition cannot be",
-        ),
-        (
-            condition("IpAddress", "aws:SourceIp", "10.0.0/8"),
-            "Condition cannot be",
-        ),
-        (
-            condition("DateLessThan", "aws:CurrentTime", "tomorrow"),
-            "Condition cannot be",
-        ),
-        (
-            condition("DateLessThan", "aws:CurrentTime", "2026-02-30"),
-            "Condition cannot be",
-        ),
-    ] {
-        let found = refused(&text);
-        assert!(found.contains(reason), "{found}: {text}");
-    }
-}
-
-#[test]
-fn everyone_but_some_cannot_be_let_in() {
-    let open = r#"{"Statement":{"Effect":"Allow","NotPrincipal":{"AWS":"111111111111"},
-                   "Action":"sqs:*","Resource":"*"}}"#;
-    assert_eq!(refused(open), "NotPrincipal goes with Deny only");
-    QueuePolicy::parse(&open.replace("Allow", "Deny")).unwrap();
-}
-
-#[test]
-fn a_policy_of_a_key_names_nobody() {
-    IdentityPolicy::parse(&with("Principal", Value::Null)).unwrap();
-    let nowhere = r#"{"Statement":{"Effect":"Allow","Action":"sqs:*"}}"#;
-    let fault = IdentityPolicy::parse(nowhere).unwrap_err();
-    assert_eq!(
-        fault.to_string(),
-        "a statement has either Resource or NotResource"
-    );
-    for element in ["Principal", "NotPrincipal"] {
-        let text = with("Principal", Value::Null)
-            .replace("\"Sid\":\"s\"", &format!("\"{element}\":\"*\""));
-        let fault = IdentityPolicy::parse(&text).unwrap_err();
-        assert_eq!(
-            fault.to_string(),
-            format!("{element} has no place in this policy")
-        );
     }
 }
 
@@ -310,8 +100,8 @@ fn a_policy_has_its_limits() {
             "Submitted policy is over max allowed size.",
         ),
     ] {
-        QueuePolicy::parse(&fits).unwrap();
-        let error = QueuePolicy::parse(&over).unwrap_err().to_error();
+        ResourcePolicy::parse(&fits).unwrap();
+        let error = SqsError::from(ResourcePolicy::parse(&over).unwrap_err());
         assert_eq!(error.message, what);
     }
     let twice = json!({ "Statement": [statement(), statement()] }).to_string();
@@ -322,7 +112,7 @@ fn a_policy_has_its_limits() {
 fn a_client_names_actions_one_by_one_and_says_something() {
     for name in ["sqs:SendMessage", "SQS:*"] {
         let text = with("Action", json!(name));
-        assert_eq!(QueuePolicy::submitted(&text), Ok(text.clone()));
+        assert_eq!(submitted(&text), Ok(text.clone()));
     }
     for name in [
         "sqs:Send*",
@@ -333,8 +123,8 @@ fn a_client_names_actions_one_by_one_and_says_something() {
     ] {
         let text = with("Action", json!(["sqs:SendMessage", name]));
         // What stands on a queue already is read.
-        QueuePolicy::parse(&text).unwrap();
-        let error = QueuePolicy::submitted(&text).unwrap_err().to_error();
+        ResourcePolicy::parse(&text).unwrap();
+        let error = submitted(&text).unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidParameterValue);
         assert_eq!(
             error.message,
@@ -343,9 +133,7 @@ fn a_client_names_actions_one_by_one_and_says_something() {
             )
         );
     }
-    let error = QueuePolicy::submitted(r#"{"Statement":[]}"#)
-        .unwrap_err()
-        .to_error();
+    let error = submitted(r#"{"Statement":[]}"#).unwrap_err();
     assert_eq!(error.message, "Invalid value for the parameter Policy.");
 }
 
@@ -357,7 +145,7 @@ fn an_account_is_kept_by_its_root() {
         (json!("111111111111"), json!(root)),
         (json!(["*", "111111111111"]), json!(["*", root])),
     ] {
-        let stored = QueuePolicy::submitted(&of(set)).unwrap();
+        let stored = submitted(&of(set)).unwrap();
         let stored: Value = serde_json::from_str(&stored).unwrap();
         assert_eq!(stored["Statement"][0]["Principal"]["AWS"], kept);
     }
@@ -365,35 +153,6 @@ fn an_account_is_kept_by_its_root() {
     let short = of(json!("111111111111"));
     let filled = short.replacen('{', &format!("{{\"Id\":\"{}\",", "x".repeat(7_990)), 1);
     assert!(filled.len() < 8_192);
-    QueuePolicy::parse(&filled).unwrap();
-    QueuePolicy::submitted(&filled).unwrap_err();
-}
-
-#[test]
-fn what_the_first_release_reads_is_known() {
-    let condition = |operator: &str, key: &str, value: &str| {
-        with("Condition", json!({ operator: { key: value } }))
-    };
-    for (text, first) in [
-        (json!({ "Statement": statement() }).to_string(), true),
-        (
-            condition("DateLessThan", "aws:CurrentTime", "2026-01-01T00:00:00Z"),
-            true,
-        ),
-        (
-            condition("DateLessThan", "aws:CurrentTime", "2026-01-01T00:00Z"),
-            false,
-        ),
-        (condition("StringEquals", "aws:PrincipalOrgID", "o"), false),
-        (condition("Null", "aws:CurrentTime", "true"), true),
-        (condition("StringEquals", "aws:SourceIp", "10.0.0.1"), false),
-        (with("Resource", json!("orders")), false),
-        (with("Resource", Value::Null), false),
-    ] {
-        assert_eq!(
-            QueuePolicy::parse(&text).unwrap().is_first(),
-            first,
-            "{text}"
-        );
-    }
+    ResourcePolicy::parse(&filled).unwrap();
+    submitted(&filled).unwrap_err();
 }

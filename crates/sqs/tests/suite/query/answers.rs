@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use hikyaku_aws::protocol::query::Form;
+use hikyaku_aws::protocol::{Protocol, Reply};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::actions::create_queue::CreateQueueResponse;
 use hikyaku_sqs::actions::get_queue_attributes::GetQueueAttributesResponse;
@@ -13,9 +15,7 @@ use hikyaku_sqs::actions::send_message_batch::{SendMessageBatchResponse, SendMes
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::message::attributes::{AttributeValue, MessageAttribute, MessageAttributes};
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
-use hikyaku_sqs::query::Form;
 use hikyaku_sqs::queue_attributes::names::QueueAttributeName;
-use hikyaku_sqs::reply::{Dialect, Reply};
 use hikyaku_sqs::request::{Envelope, Request};
 use hikyaku_sqs::tags::Tags;
 
@@ -26,7 +26,7 @@ const ID_TEXT: &str = "07070707-0707-0707-0707-070707070707";
 
 /// The document around what an action answers.
 fn xml(action: Action, answer: Vec<u8>) -> String {
-    let reply = Reply::success(Dialect::Xml, "id-1", action, answer);
+    let reply = Reply::success(Protocol::Query, "id-1", action, answer);
     assert_eq!(reply.status, 200);
     assert_eq!(reply.headers[1], ("Content-Type", "text/xml".to_owned()));
     let body = String::from_utf8(reply.body).unwrap();
@@ -44,7 +44,7 @@ fn xml(action: Action, answer: Vec<u8>) -> String {
 }
 
 fn tree(action: Action, answer: Vec<u8>) -> String {
-    let reply = Reply::success(Dialect::Tree, "id-1", action, answer);
+    let reply = Reply::success(Protocol::QueryJson, "id-1", action, answer);
     assert_eq!(
         reply.headers[1],
         ("Content-Type", "application/json".to_owned())
@@ -52,8 +52,8 @@ fn tree(action: Action, answer: Vec<u8>) -> String {
     String::from_utf8(reply.body).unwrap()
 }
 
-/// What `ReceiveMessage` with everything asked for answers in this dialect.
-fn received(dialect: Dialect) -> Vec<u8> {
+/// What `ReceiveMessage` with everything asked for answers in this protocol.
+fn received(protocol: Protocol) -> Vec<u8> {
     let attribute = |name: &'static str, data_type: &'static str, value| MessageAttribute {
         name: name.into(),
         data_type: data_type.into(),
@@ -88,7 +88,7 @@ fn received(dialect: Dialect) -> Vec<u8> {
         dead_letter_source: None,
     });
     let messages = vec![message];
-    dialect.answer(Action::ReceiveMessage, &ReceiveMessageResponse { messages })
+    protocol.answer(Action::ReceiveMessage, &ReceiveMessageResponse { messages })
 }
 
 fn digests(body: &str) -> hikyaku_sqs::message::MessageDigests {
@@ -104,7 +104,7 @@ fn digests(body: &str) -> hikyaku_sqs::message::MessageDigests {
 #[test]
 fn lists_and_maps_are_flattened() {
     let write = |action, answer: Vec<u8>| xml(action, answer);
-    let dialect = Dialect::Xml;
+    let protocol = Protocol::Query;
     let queue_url = "http://h/000000000000/a".to_owned();
     let created = CreateQueueResponse {
         queue_url: queue_url.clone(),
@@ -112,7 +112,7 @@ fn lists_and_maps_are_flattened() {
     assert_eq!(
         write(
             Action::CreateQueue,
-            dialect.answer(Action::CreateQueue, &created)
+            protocol.answer(Action::CreateQueue, &created)
         ),
         "<CreateQueueResult><QueueUrl>http://h/000000000000/a</QueueUrl></CreateQueueResult>"
     );
@@ -123,7 +123,7 @@ fn lists_and_maps_are_flattened() {
     assert_eq!(
         write(
             Action::ListQueues,
-            dialect.answer(Action::ListQueues, &listed)
+            protocol.answer(Action::ListQueues, &listed)
         ),
         "<ListQueuesResult><QueueUrl>http://h/000000000000/a</QueueUrl><QueueUrl>http://h/000000000000/a</QueueUrl><NextToken>t</NextToken></ListQueuesResult>"
     );
@@ -131,7 +131,7 @@ fn lists_and_maps_are_flattened() {
         (QueueAttributeName::QueueArn, "arn".to_owned()),
         (QueueAttributeName::Policy, "{\"a\":1}".to_owned()),
     ];
-    let answer = dialect.answer(
+    let answer = protocol.answer(
         Action::GetQueueAttributes,
         &GetQueueAttributesResponse { attributes },
     );
@@ -140,7 +140,7 @@ fn lists_and_maps_are_flattened() {
         "<GetQueueAttributesResult><Attribute><Name>QueueArn</Name><Value>arn</Value></Attribute><Attribute><Name>Policy</Name><Value>{&quot;a&quot;:1}</Value></Attribute></GetQueueAttributesResult>"
     );
     let tags = Tags::from_stored(BTreeMap::from([("k".to_owned(), String::new())]));
-    let answer = dialect.answer(Action::ListQueueTags, &ListQueueTagsResponse::new(&tags));
+    let answer = protocol.answer(Action::ListQueueTags, &ListQueueTagsResponse::new(&tags));
     assert_eq!(
         write(Action::ListQueueTags, answer),
         "<ListQueueTagsResult><Tag><Key>k</Key><Value/></Tag></ListQueueTagsResult>"
@@ -150,7 +150,7 @@ fn lists_and_maps_are_flattened() {
 #[test]
 fn a_sent_message_is_answered_with_its_digest() {
     let sent = SendMessageResponse::new(ID, digests("hello"), Some(42));
-    let answer = Dialect::Xml.answer(Action::SendMessage, &sent);
+    let answer = Protocol::Query.answer(Action::SendMessage, &sent);
     assert_eq!(
         xml(Action::SendMessage, answer),
         format!(
@@ -175,7 +175,7 @@ fn entries_of_a_batch_are_called_by_their_operation() {
         };
         response.push(entry.id, entry.checked.map(sent));
     }
-    let answer = Dialect::Xml.answer(Action::SendMessageBatch, &response);
+    let answer = Protocol::Query.answer(Action::SendMessageBatch, &response);
     assert_eq!(
         xml(Action::SendMessageBatch, answer),
         format!(
@@ -187,7 +187,7 @@ fn entries_of_a_batch_are_called_by_their_operation() {
 #[test]
 fn a_received_message_keeps_its_carriage_return() {
     assert_eq!(
-        xml(Action::ReceiveMessage, received(Dialect::Xml)),
+        xml(Action::ReceiveMessage, received(Protocol::Query)),
         format!(
             "<ReceiveMessageResult><Message><MessageId>{ID_TEXT}</MessageId><ReceiptHandle>h</ReceiptHandle><MD5OfBody>d177e5aa9e7cda8c1250c45f56bc14c4</MD5OfBody><Body>a&#xD;\n&quot;b&quot; &amp; c</Body><Attribute><Name>SenderId</Name><Value>AKIA</Value></Attribute><MD5OfMessageAttributes>e3e54f6f8a334c6b72942aa7c6cd34d8</MD5OfMessageAttributes><MessageAttribute><Name>a</Name><Value><StringValue>&lt;v&gt;</StringValue><DataType>String</DataType></Value></MessageAttribute><MessageAttribute><Name>b</Name><Value><BinaryValue>AA==</BinaryValue><DataType>Binary.png</DataType></Value></MessageAttribute></Message></ReceiveMessageResult>"
         )
@@ -197,7 +197,8 @@ fn a_received_message_keeps_its_carriage_return() {
 #[test]
 fn nothing_received_is_an_empty_element_and_no_output_is_none() {
     let messages = Vec::new();
-    let empty = Dialect::Xml.answer(Action::ReceiveMessage, &ReceiveMessageResponse { messages });
+    let empty =
+        Protocol::Query.answer(Action::ReceiveMessage, &ReceiveMessageResponse { messages });
     assert_eq!(
         xml(Action::ReceiveMessage, empty),
         "<ReceiveMessageResult/>"
@@ -219,24 +220,25 @@ fn a_client_that_accepts_json_gets_the_tree() {
     assert_eq!(
         tree_of(
             Action::ListQueues,
-            Dialect::Tree.answer(Action::ListQueues, &listed)
+            Protocol::QueryJson.answer(Action::ListQueues, &listed)
         ),
         r#"{"ListQueuesResponse":{"ListQueuesResult":{"NextToken":null,"queueUrls":["u"]},"ResponseMetadata":{"RequestId":"id-1"}}}"#
     );
     let attributes = vec![(QueueAttributeName::QueueArn, "arn".to_owned())];
     let described = GetQueueAttributesResponse { attributes };
-    let answer = Dialect::Tree.answer(Action::GetQueueAttributes, &described);
+    let answer = Protocol::QueryJson.answer(Action::GetQueueAttributes, &described);
     assert_eq!(
         tree_of(Action::GetQueueAttributes, answer),
         r#"{"GetQueueAttributesResponse":{"GetQueueAttributesResult":{"Attributes":[{"Name":"QueueArn","Value":"arn"}]},"ResponseMetadata":{"RequestId":"id-1"}}}"#
     );
     let messages = Vec::new();
-    let empty = Dialect::Tree.answer(Action::ReceiveMessage, &ReceiveMessageResponse { messages });
+    let empty =
+        Protocol::QueryJson.answer(Action::ReceiveMessage, &ReceiveMessageResponse { messages });
     assert_eq!(
         tree_of(Action::ReceiveMessage, empty),
         r#"{"ReceiveMessageResponse":{"ReceiveMessageResult":{"messages":null},"ResponseMetadata":{"RequestId":"id-1"}}}"#
     );
-    let received = tree_of(Action::ReceiveMessage, received(Dialect::Tree));
+    let received = tree_of(Action::ReceiveMessage, received(Protocol::QueryJson));
     for part in [
         r#""messages":[{"#,
         r#""Attributes":[{"Name":"SenderId","Value":"AKIA"}]"#,
@@ -249,20 +251,20 @@ fn a_client_that_accepts_json_gets_the_tree() {
 #[test]
 fn refusals_name_their_code_in_each_form() {
     let missing = SqsError::queue_does_not_exist();
-    let reply = Reply::error(Dialect::Xml, "id-1", &missing);
+    let reply = Reply::error(Protocol::Query, "id-1", &missing);
     assert_eq!(reply.status, 400);
     assert_eq!(
         String::from_utf8(reply.body).unwrap(),
         "<?xml version=\"1.0\"?><ErrorResponse xmlns=\"http://queue.amazonaws.com/doc/2012-11-05/\"><Error><Type>Sender</Type><Code>AWS.SimpleQueueService.NonExistentQueue</Code><Message>The specified queue does not exist for this wsdl version.</Message><Detail/></Error><RequestId>id-1</RequestId></ErrorResponse>"
     );
-    let reply = Reply::error(Dialect::Tree, "id-1", &SqsError::internal());
+    let reply = Reply::error(Protocol::QueryJson, "id-1", &SqsError::internal());
     assert_eq!(reply.status, 500);
     assert_eq!(
         String::from_utf8(reply.body).unwrap(),
         r#"{"Error":{"Code":"InternalError","Detail":null,"Message":"The request processing has failed because of an unknown error.","Type":"Receiver"},"RequestId":"id-1"}"#
     );
     let handle = SqsError::receipt_handle_of_another_queue("<\u{1}>");
-    let reply = Reply::error(Dialect::Xml, "id-1", &handle);
+    let reply = Reply::error(Protocol::Query, "id-1", &handle);
     assert_eq!(reply.status, 404);
     let body = String::from_utf8(reply.body).unwrap();
     assert!(
@@ -274,8 +276,8 @@ fn refusals_name_their_code_in_each_form() {
 #[test]
 fn no_action_is_an_unknown_operation_in_every_form() {
     let unknown = SqsError::new(ErrorCode::UnknownOperation, "none");
-    for dialect in [Dialect::Xml, Dialect::Tree] {
-        let reply = Reply::error(dialect, "id-1", &unknown);
+    for protocol in [Protocol::Query, Protocol::QueryJson] {
+        let reply = Reply::error(protocol, "id-1", &unknown);
         assert_eq!(reply, Reply::unknown_operation("id-1"));
     }
 }

@@ -3,9 +3,9 @@
 //! A form and a JSON body that say the same are read as the same request. What a row's operation
 //! answers is in `answers`.
 
+use hikyaku_aws::protocol::query::Form;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::query::Form;
 use hikyaku_sqs::request::{Envelope, Request};
 
 /// An operation, parameters of a form, and the members that they are.

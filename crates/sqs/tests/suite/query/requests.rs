@@ -1,11 +1,10 @@
 //! Forms that are refused.
 
+use ErrorCode::{InvalidParameterValue, MissingParameter, ResourceNotFound};
+use hikyaku_aws::protocol::query::Form;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::ErrorCode;
-use hikyaku_sqs::query::Form;
 use hikyaku_sqs::request::{Envelope, Request};
-
-use ErrorCode::{InvalidParameterValue, MissingParameter, ResourceNotFound};
 
 /// An operation, parameters that it refuses, and how.
 #[rustfmt::skip] // a table: one line each

@@ -1,7 +1,7 @@
 //! Whatever a form holds is answered; what it is made of comes back.
 
+use hikyaku_aws::protocol::query::Form;
 use hikyaku_sqs::action::Action;
-use hikyaku_sqs::query::Form;
 use hikyaku_sqs::request::{Envelope, Request};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -30,7 +30,7 @@ const SEGMENTS: [&str; 18] = [
 
 fn read(action: Action, form: &[u8]) {
     if let Ok(form) = Form::parse("", form) {
-        let _ = form.action("/");
+        let _ = form.action::<Action>("/");
         let _ = Request::from_query(action, &form, Envelope::default());
     }
 }

@@ -1,0 +1,136 @@
+//! Amazon Resource Names, and the account ids and regions in them.
+
+use std::fmt;
+
+/// How many digits an account id has.
+const ACCOUNT_DIGITS: usize = 12;
+
+/// The fields of `arn:aws:<service>:<region>:<account>:<resource>`. Each service validates them for its resources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Arn<'a> {
+    /// The service's name, in lower case.
+    pub service: &'a str,
+    /// The region; empty for a global service.
+    pub region: &'a str,
+    /// The owner's account id.
+    pub account: &'a str,
+    /// The rest, which may contain colons.
+    pub resource: &'a str,
+}
+
+impl<'a> Arn<'a> {
+    /// Splits an ARN of the partition `aws` into its fields.
+    #[must_use]
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let mut fields = text.strip_prefix("arn:aws:")?.splitn(4, ':');
+        Some(Self {
+            service: fields.next()?,
+            region: fields.next()?,
+            account: fields.next()?,
+            resource: fields.next()?,
+        })
+    }
+}
+
+impl fmt::Display for Arn<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            service,
+            region,
+            account,
+            resource,
+        } = self;
+        write!(f, "arn:aws:{service}:{region}:{account}:{resource}")
+    }
+}
+
+/// The twelve digits of a tenant, as URLs and ARNs carry them.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct AccountId(String);
+
+impl AccountId {
+    /// The account, if the text is twelve digits.
+    #[must_use]
+    pub fn try_new(digits: &str) -> Option<Self> {
+        let valid = digits.len() == ACCOUNT_DIGITS && digits.bytes().all(|b| b.is_ascii_digit());
+        valid.then(|| Self(digits.to_owned()))
+    }
+
+    /// What stands for an account where there is none. It is no account: nothing can belong to it.
+    pub(crate) fn none() -> Self {
+        Self("anonymous".to_owned())
+    }
+
+    /// The digits.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for AccountId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The regions that the ARNs in a request may have. A resource is the same in both.
+#[derive(Clone, Copy, Debug)]
+pub struct Regions<'a> {
+    /// The region in the server's configuration.
+    pub configured: &'a str,
+    /// The region that the request is signed for.
+    pub signed: Option<&'a str>,
+}
+
+impl Regions<'_> {
+    /// Whether a region is one of these.
+    #[must_use]
+    pub fn contains(&self, region: &str) -> bool {
+        region == self.configured || self.signed == Some(region)
+    }
+}
+
+/// Whether a text may be the name of a region: letters, digits, hyphens and underscores, as in the scope
+/// of a signature. An ARN is repeated inside JSON, so that anything else could end the text around it.
+#[must_use]
+pub fn is_region(text: &str) -> bool {
+    let word = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    !text.is_empty() && text.bytes().all(word)
+}
+
+/// Replaces the region of an ARN pattern with a wildcard, if the pattern is for this service.
+pub(crate) fn in_any_region(service: &str, pattern: &str) -> Option<String> {
+    let rest = pattern.strip_prefix("arn:aws:")?.strip_prefix(service)?;
+    let (_, rest) = rest.strip_prefix(':')?.split_once(':')?;
+    Some(format!("arn:aws:{service}:*:{rest}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{AccountId, Arn, in_any_region};
+
+    #[test]
+    fn the_resource_may_contain_colons() {
+        let text = "arn:aws:sns:eu-north-1:123456789012:orders:1";
+        let arn = Arn::parse(text).unwrap();
+        assert_eq!((arn.service, arn.resource), ("sns", "orders:1"));
+        assert_eq!(arn.to_string(), text);
+        assert_eq!(Arn::parse("arn:aws:sns:eu-north-1:123456789012"), None);
+    }
+
+    #[test]
+    fn only_patterns_of_the_service_are_widened() {
+        let widened = in_any_region("sns", "arn:aws:sns:eu-north-1:*");
+        assert_eq!(widened.as_deref(), Some("arn:aws:sns:*:*"));
+        assert_eq!(in_any_region("sns", "arn:aws:snsx:eu-north-1:*"), None);
+    }
+
+    #[test]
+    fn an_account_is_twelve_digits() {
+        assert!(AccountId::try_new("000000000000").is_some());
+        for digits in ["", "00000000000", "0000000000000", "00000000000a", "queue"] {
+            assert!(AccountId::try_new(digits).is_none(), "{digits}");
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! What AWS APIs have in common, independent of any one service.
+//!
+//! | module | provides | the service supplies |
+//! |---|---|---|
+//! | [`sigv4`] | signature verification | its signing name |
+//! | [`protocol`] | the JSON and Query protocols | an [`action::ApiAction`]: action and member names, XML namespace |
+//! | [`policy`] | IAM policy parsing and evaluation | a [`policy::PolicyAction`] and the resource's ARN |
+//! | [`error`] | the errors that any request can cause | an [`error::ServiceError`], which adds its own |
+//! | [`arn`] | ARNs, account ids and regions | the resource part of its ARNs |
+//!
+//! The crate is pure: no clock, randomness or I/O.
+
+pub mod action;
+pub mod arn;
+pub mod error;
+pub mod hex;
+pub mod network;
+pub mod policy;
+pub mod protocol;
+pub mod sigv4;
+mod timestamp;

@@ -1,0 +1,454 @@
+//! Parsed policies. A document is refused if any part of it is unknown.
+//!
+//! The policy of a resource may have been accepted by an earlier release, so everything that any
+//! release accepted can be read. Policies that clients set now have to meet stricter rules: see
+//! [`ResourcePolicy::submitted`].
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_json::Value;
+
+use super::action::{ActionPattern, PolicyAction};
+use super::condition::Condition;
+use super::fault::{Limited, PolicyFault};
+use super::pattern;
+use super::principal::NamedPrincipals;
+use super::request::PolicyRequest;
+use super::text::PolicyText;
+use super::wire::{WireDocument, WireStatement};
+use crate::arn::{AccountId, in_any_region};
+use crate::protocol::json::json_depth;
+
+/// The largest policy, in bytes (AWS's quota).
+const MAX_POLICY_BYTES: usize = 8_192;
+/// The most statements of a policy (the same).
+const MAX_STATEMENTS: usize = 20;
+/// The most actions of a statement (the same).
+const MAX_ACTIONS: usize = 7;
+/// The most principals of a statement (the same).
+const MAX_PRINCIPALS: usize = 50;
+/// The most conditions of a statement (the same): pairs of an operator and a key.
+const MAX_CONDITIONS: usize = 10;
+/// How deep the JSON may nest; a condition's values are at six.
+const MAX_DEPTH: usize = 8;
+
+/// The versions of the language.
+const VERSIONS: [&str; 2] = ["2008-10-17", "2012-10-17"];
+
+/// The policy of a resource: who may do what to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResourcePolicy(pub(super) Vec<Statement>);
+
+/// The policy of an access key: what its user may do to which resources.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdentityPolicy(pub(super) Vec<Statement>);
+
+/// Whether a statement allows or denies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Allow,
+    Deny,
+}
+
+/// What a statement applies to or, if inverted, what it does not apply to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Selection<T> {
+    pub(super) items: T,
+    pub(super) inverted: bool,
+}
+
+/// A statement; it applies when all of its parts match.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Statement {
+    pub(super) effect: Effect,
+    /// `None` in the policy of an access key, which always applies to its user.
+    pub(super) principals: Option<Selection<NamedPrincipals>>,
+    pub(super) actions: Selection<Vec<ActionPattern>>,
+    /// `None` in a resource policy without `Resource`: it applies to the resource that it is attached to.
+    pub(super) resources: Option<Selection<Vec<PolicyText>>>,
+    pub(super) conditions: Vec<Condition>,
+}
+
+impl ResourcePolicy {
+    /// Reads the policy of a resource.
+    pub fn parse(text: &str) -> Result<Self, PolicyFault> {
+        let statements = statements(&read(text)?, |wire| {
+            let named = one_of("Principal", &wire.principal, &wire.not_principal)?;
+            if named.inverted && wire.effect == "Allow" {
+                return Err(PolicyFault::AllowNotPrincipal);
+            }
+            let items = principals(named.items)?;
+            Limited::Principals.check(items.count())?;
+            let inverted = named.inverted;
+            Ok(Some(Selection { items, inverted }))
+        })?;
+        Ok(Self(statements))
+    }
+
+    /// Checks a policy that a client sets for a resource, and returns the text to store: the client's
+    /// own, except that accounts given by their digits are replaced by the ARNs of their roots.
+    /// `is_valid_action` tells which action names the service accepts.
+    pub fn submitted(text: &str, is_valid_action: fn(&str) -> bool) -> Result<String, PolicyFault> {
+        let mut document = read(text)?;
+        if document.statement.is_empty() {
+            return Err(PolicyFault::Empty);
+        }
+        if let Some(name) = invalid_action(&document, is_valid_action) {
+            return Err(PolicyFault::Action(name));
+        }
+        Self::parse(text)?;
+        let kept = match document.name_roots() {
+            true => document.to_text(),
+            false => text.to_owned(),
+        };
+        Limited::Bytes.check(kept.len())?;
+        Ok(kept)
+    }
+
+    /// The keys of conditions that cannot be decided for any request, so that their statements never
+    /// allow and always deny. `organisation` says whether one is configured: without it conditions
+    /// on it are among them.
+    #[must_use]
+    pub fn undecidable(&self, organisation: bool) -> BTreeSet<&str> {
+        undecidable(&self.0, organisation)
+    }
+
+    /// The users of this account that it names.
+    pub fn users_of<'p>(&'p self, account: &AccountId) -> impl Iterator<Item = &'p str> {
+        let prefix = format!("arn:aws:iam::{account}:user/");
+        let named = self.0.iter().filter_map(|it| it.principals.as_ref());
+        let arns = named.flat_map(|named| named.items.identities());
+        arns.filter_map(move |arn| arn.strip_prefix(&*prefix))
+    }
+
+    /// Whether the first release can parse it too. That release required resource ARNs of the policy's own service.
+    #[must_use]
+    pub fn is_first(&self, service: &str) -> bool {
+        let sum = |count: fn(&Statement) -> usize| self.0.iter().map(count).sum::<usize>();
+        let principals = sum(|it| it.principals.as_ref().map_or(0, |it| it.items.count()));
+        principals <= MAX_PRINCIPALS
+            && sum(|it| it.conditions.len()) <= MAX_CONDITIONS
+            && self.0.iter().all(|it| it.is_first(service))
+    }
+}
+
+impl IdentityPolicy {
+    /// Reads the policy that an operator sets for an access key.
+    pub fn parse(text: &str) -> Result<Self, PolicyFault> {
+        let statements = statements(&read(text)?, |wire| {
+            one_of("Resource", &wire.resource, &wire.not_resource)?;
+            match (&wire.principal, &wire.not_principal) {
+                (None, None) => Ok(None),
+                (Some(_), _) => Err(PolicyFault::Misplaced("Principal")),
+                (None, Some(_)) => Err(PolicyFault::Misplaced("NotPrincipal")),
+            }
+        })?;
+        Ok(Self(statements))
+    }
+
+    /// See [`ResourcePolicy::undecidable`].
+    #[must_use]
+    pub fn undecidable(&self, organisation: bool) -> BTreeSet<&str> {
+        undecidable(&self.0, organisation)
+    }
+}
+
+/// The first action that the service does not accept.
+fn invalid_action(document: &WireDocument, is_valid: fn(&str) -> bool) -> Option<String> {
+    let statements = document.statement.iter();
+    let mut actions = statements.flat_map(|it| [&it.action, &it.not_action]);
+    actions.find_map(|actions| {
+        let names = texts("Action", actions.as_ref()?).ok()?;
+        names.into_iter().find(|name| !is_valid(name))
+    })
+}
+
+fn undecidable(statements: &[Statement], organisation: bool) -> BTreeSet<&str> {
+    let conditions = statements.iter().flat_map(|it| &it.conditions);
+    conditions
+        .filter_map(|it| it.undecidable(organisation))
+        .collect()
+}
+
+impl Statement {
+    /// Whether it applies to the resource of a request; `None` if that cannot be decided.
+    pub(super) fn includes_resource(&self, request: &PolicyRequest<'_>) -> Option<bool> {
+        let Some(resources) = &self.resources else {
+            return Some(true);
+        };
+        let matches = |text: &str| {
+            let widened = request
+                .context
+                .any_region
+                .then(|| in_any_region(request.action.service, text));
+            pattern::matches(
+                widened.flatten().as_deref().unwrap_or(text),
+                request.resource,
+            )
+        };
+        let mut unknown = false;
+        for text in &resources.items {
+            match text.fill(request) {
+                Some(text) if matches(&text) => {
+                    return Some(!resources.inverted);
+                }
+                Some(_) => {}
+                None => unknown = true,
+            }
+        }
+        (!unknown).then_some(resources.inverted)
+    }
+
+    fn is_first(&self, service: &str) -> bool {
+        let prefix = format!("arn:aws:{service}:");
+        let known = |text: &PolicyText| {
+            let text = text.as_str();
+            !text.contains("${") && (text == "*" || text.starts_with(&prefix))
+        };
+        let resources = self.resources.as_ref();
+        resources.is_some_and(|it| it.items.iter().all(known))
+            && self.conditions.iter().all(Condition::is_first)
+    }
+}
+
+impl Selection<Vec<ActionPattern>> {
+    pub(super) fn includes(&self, action: PolicyAction) -> bool {
+        self.items.iter().any(|pattern| pattern.matches(action)) != self.inverted
+    }
+}
+
+type Named = Option<Selection<NamedPrincipals>>;
+
+fn statements(
+    document: &WireDocument,
+    named: impl Fn(&WireStatement) -> Result<Named, PolicyFault>,
+) -> Result<Vec<Statement>, PolicyFault> {
+    let version = document.version.as_deref();
+    let found = document.statement.len();
+    Limited::Statements.check(found)?;
+    let mut ids = BTreeSet::new();
+    let mut statements = Vec::new();
+    for wire in &document.statement {
+        // Tools write an empty one where none is meant.
+        if let Some(id) = wire.sid.as_ref().filter(|id| !id.is_empty())
+            && !ids.insert(id)
+        {
+            return Err(PolicyFault::Repeated(id.clone()));
+        }
+        statements.push(statement(wire, named(wire)?, version)?);
+    }
+    Ok(statements)
+}
+
+fn read(text: &str) -> Result<WireDocument, PolicyFault> {
+    let form = |error: serde_json::Error| PolicyFault::Form(error.to_string());
+    Limited::Bytes.check(text.len())?;
+    if json_depth(text.as_bytes()) > MAX_DEPTH {
+        let deep = format!("it nests deeper than {MAX_DEPTH} levels");
+        return Err(PolicyFault::Form(deep));
+    }
+    serde_json::from_str::<DistinctKeys>(text).map_err(form)?;
+    let document: WireDocument = serde_json::from_str(text).map_err(form)?;
+    match document.version {
+        Some(version) if !VERSIONS.contains(&&*version) => Err(PolicyFault::Version(version)),
+        _ => Ok(document),
+    }
+}
+
+fn statement(
+    wire: &WireStatement,
+    principals: Named,
+    version: Option<&str>,
+) -> Result<Statement, PolicyFault> {
+    let actions = one_of("Action", &wire.action, &wire.not_action)?;
+    let resources = match (&wire.resource, &wire.not_resource) {
+        (None, None) => None,
+        (resource, not_resource) => Some(one_of("Resource", resource, not_resource)?),
+    };
+    let texts_of = |items| {
+        let texts = texts("Resource", items)?;
+        let texts = texts.iter().map(|text| PolicyText::new(text, version));
+        Ok::<_, PolicyFault>(texts.collect())
+    };
+    Ok(Statement {
+        effect: match wire.effect.as_str() {
+            "Allow" => Effect::Allow,
+            "Deny" => Effect::Deny,
+            other => return Err(PolicyFault::value("Effect", other)),
+        },
+        principals,
+        actions: Selection {
+            items: action_patterns(actions.items)?,
+            inverted: actions.inverted,
+        },
+        resources: match resources {
+            Some(Selection { items, inverted }) => Some(Selection {
+                items: texts_of(items)?,
+                inverted,
+            }),
+            None => None,
+        },
+        conditions: match &wire.condition {
+            Some(condition) => conditions(condition, version)?,
+            None => Vec::new(),
+        },
+    })
+}
+
+/// Which of an element and its `Not...` there is.
+fn one_of<'v>(
+    element: &'static str,
+    plain: &'v Option<Value>,
+    inverse: &'v Option<Value>,
+) -> Result<Selection<&'v Value>, PolicyFault> {
+    match (plain, inverse) {
+        (Some(items), None) => Ok(Selection {
+            items,
+            inverted: false,
+        }),
+        (None, Some(items)) => Ok(Selection {
+            items,
+            inverted: true,
+        }),
+        (Some(_), Some(_)) | (None, None) => Err(PolicyFault::OneOf(element)),
+    }
+}
+
+fn principals(value: &Value) -> Result<NamedPrincipals, PolicyFault> {
+    let mut named = NamedPrincipals::default();
+    match value {
+        Value::String(everyone) if everyone == "*" => named.add("AWS", everyone)?,
+        Value::Object(kinds) if !kinds.is_empty() => {
+            for (kind, names) in kinds {
+                for name in texts("Principal", names)? {
+                    named.add(kind, &name)?;
+                }
+            }
+        }
+        other => return Err(PolicyFault::value("Principal", other)),
+    }
+    Ok(named)
+}
+
+fn action_patterns(value: &Value) -> Result<Vec<ActionPattern>, PolicyFault> {
+    let names = texts("Action", value)?;
+    Limited::Actions.check(names.len())?;
+    let pattern = |name: &String| {
+        let pattern = ActionPattern::parse(name);
+        pattern.ok_or_else(|| PolicyFault::value("Action", name))
+    };
+    names.iter().map(pattern).collect()
+}
+
+fn conditions(value: &Value, version: Option<&str>) -> Result<Vec<Condition>, PolicyFault> {
+    let object = |value: &Value| match value {
+        Value::Object(members) if !members.is_empty() => Ok(members.clone()),
+        other => Err(PolicyFault::value("Condition", other)),
+    };
+    let mut conditions = Vec::new();
+    for (operator, keys) in object(value)? {
+        for (key, values) in object(&keys)? {
+            let values = texts("Condition", &values)?;
+            conditions.push(Condition::parse(&operator, &key, &values, version)?);
+        }
+    }
+    Limited::Conditions.check(conditions.len())?;
+    Ok(conditions)
+}
+
+/// One text or several; numbers and truth values are taken as their texts, as AWS takes them.
+fn texts(element: &'static str, value: &Value) -> Result<Vec<String>, PolicyFault> {
+    let text = |value: &Value| match value {
+        Value::String(text) => Ok(text.clone()),
+        Value::Number(_) | Value::Bool(_) if element == "Condition" => Ok(value.to_string()),
+        other => Err(PolicyFault::value(element, other)),
+    };
+    match value {
+        Value::Array(items) if !items.is_empty() => items.iter().map(text).collect(),
+        one => Ok(vec![text(one)?]),
+    }
+}
+
+impl Limited {
+    /// Fails if a policy has more of this than it may.
+    pub fn check(self, found: usize) -> Result<(), PolicyFault> {
+        let most = match self {
+            Self::Bytes => MAX_POLICY_BYTES,
+            Self::Statements => MAX_STATEMENTS,
+            Self::Actions => MAX_ACTIONS,
+            Self::Principals => MAX_PRINCIPALS,
+            Self::Conditions => MAX_CONDITIONS,
+        };
+        match found > most {
+            true => Err(PolicyFault::TooMany {
+                what: self,
+                found,
+                most,
+            }),
+            false => Ok(()),
+        }
+    }
+}
+
+/// A JSON text in which no object has a key twice: readers could disagree on which of the two values
+/// counts.
+struct DistinctKeys;
+
+impl<'de> Deserialize<'de> for DistinctKeys {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Walk;
+
+        impl<'de> Visitor<'de> for Walk {
+            type Value = DistinctKeys;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("JSON")
+            }
+
+            fn visit_bool<E>(self, _: bool) -> Result<DistinctKeys, E> {
+                Ok(DistinctKeys)
+            }
+
+            fn visit_i64<E>(self, _: i64) -> Result<DistinctKeys, E> {
+                Ok(DistinctKeys)
+            }
+
+            fn visit_u64<E>(self, _: u64) -> Result<DistinctKeys, E> {
+                Ok(DistinctKeys)
+            }
+
+            fn visit_f64<E>(self, _: f64) -> Result<DistinctKeys, E> {
+                Ok(DistinctKeys)
+            }
+
+            fn visit_str<E>(self, _: &str) -> Result<DistinctKeys, E> {
+                Ok(DistinctKeys)
+            }
+
+            fn visit_unit<E>(self) -> Result<DistinctKeys, E> {
+                Ok(DistinctKeys)
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<DistinctKeys, A::Error> {
+                while list.next_element::<DistinctKeys>()?.is_some() {}
+                Ok(DistinctKeys)
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<DistinctKeys, A::Error> {
+                let mut seen = BTreeSet::new();
+                while let Some((key, DistinctKeys)) = map.next_entry::<String, _>()? {
+                    if let Some(twice) = seen.replace(key) {
+                        return Err(serde::de::Error::custom(format_args!(
+                            "{twice} stands twice"
+                        )));
+                    }
+                }
+                Ok(DistinctKeys)
+            }
+        }
+
+        deserializer.deserialize_any(Walk)
+    }
+}

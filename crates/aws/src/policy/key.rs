@@ -1,0 +1,266 @@
+//! The keys of conditions, and their values for a request.
+//!
+//! A policy may name any key. A condition cannot be decided if its key is unknown here: see
+//! [`super::condition`].
+
+use std::net::IpAddr;
+
+use super::request::PolicyRequest;
+
+/// The longest `User-Agent` that conditions match, in bytes: SDKs send up to 300. The client chooses
+/// this text, and matching a pattern takes longer for a longer one. A longer text counts as absent.
+const MAX_USER_AGENT_BYTES: usize = 512;
+
+const REQUEST_TAG: &str = "aws:RequestTag/";
+const RESOURCE_TAG: &str = "aws:ResourceTag/";
+
+/// A key of conditions; case means nothing in its name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Key {
+    Named(NamedKey),
+    /// The tag of this key that the request sets.
+    RequestTag(String),
+    /// The tag of this key that the resource has.
+    ResourceTag(String),
+    /// Any other: its value for a request is not known here.
+    Unknown(String),
+}
+
+/// The keys that are known by their whole names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NamedKey {
+    CurrentTime,
+    EpochTime,
+    PrincipalAccount,
+    PrincipalArn,
+    PrincipalIsAwsService,
+    PrincipalOrgId,
+    PrincipalType,
+    RequestedRegion,
+    ResourceAccount,
+    ResourceOrgId,
+    SecureTransport,
+    SourceAccount,
+    SourceArn,
+    SourceIp,
+    TagKeys,
+    UserAgent,
+    UserId,
+    UserName,
+    ViaAwsService,
+}
+
+/// What kind of value a key has, and so which operators go with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Text,
+    Arn,
+    Flag,
+    Moment,
+    Address,
+}
+
+/// A value that a key has for a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Found {
+    Text(String),
+    Flag(bool),
+    /// Milliseconds since the epoch.
+    Moment(i64),
+    Address(IpAddr),
+}
+
+#[rustfmt::skip] // a table: one line each
+const NAMED: [(&str, NamedKey, Kind); 19] = [
+    ("aws:CurrentTime", NamedKey::CurrentTime, Kind::Moment),
+    ("aws:EpochTime", NamedKey::EpochTime, Kind::Moment),
+    ("aws:PrincipalAccount", NamedKey::PrincipalAccount, Kind::Text),
+    ("aws:PrincipalArn", NamedKey::PrincipalArn, Kind::Arn),
+    ("aws:PrincipalIsAWSService", NamedKey::PrincipalIsAwsService, Kind::Flag),
+    ("aws:PrincipalOrgID", NamedKey::PrincipalOrgId, Kind::Text),
+    ("aws:PrincipalType", NamedKey::PrincipalType, Kind::Text),
+    ("aws:RequestedRegion", NamedKey::RequestedRegion, Kind::Text),
+    ("aws:ResourceAccount", NamedKey::ResourceAccount, Kind::Text),
+    ("aws:ResourceOrgID", NamedKey::ResourceOrgId, Kind::Text),
+    ("aws:SecureTransport", NamedKey::SecureTransport, Kind::Flag),
+    ("aws:SourceAccount", NamedKey::SourceAccount, Kind::Text),
+    ("aws:SourceArn", NamedKey::SourceArn, Kind::Arn),
+    ("aws:SourceIp", NamedKey::SourceIp, Kind::Address),
+    ("aws:TagKeys", NamedKey::TagKeys, Kind::Text),
+    ("aws:UserAgent", NamedKey::UserAgent, Kind::Text),
+    ("aws:userid", NamedKey::UserId, Kind::Text),
+    ("aws:username", NamedKey::UserName, Kind::Text),
+    ("aws:ViaAWSService", NamedKey::ViaAwsService, Kind::Flag),
+];
+
+/// The keys that the first release knew.
+#[rustfmt::skip] // short names
+const FIRST: [NamedKey; 10] = [
+    NamedKey::CurrentTime, NamedKey::EpochTime, NamedKey::PrincipalAccount, NamedKey::PrincipalArn,
+    NamedKey::SecureTransport, NamedKey::SourceAccount, NamedKey::SourceArn, NamedKey::SourceIp,
+    NamedKey::UserAgent, NamedKey::UserName,
+];
+
+impl Key {
+    /// The key of this name; nothing if none is written so.
+    pub(super) fn from_name(name: &str) -> Option<Self> {
+        let mut named = NAMED.into_iter();
+        if let Some((_, key, _)) = named.find(|(known, ..)| known.eq_ignore_ascii_case(name)) {
+            return Some(Self::Named(key));
+        }
+        let below = |prefix: &str| {
+            let (start, tag) = name.split_at_checked(prefix.len())?;
+            start.eq_ignore_ascii_case(prefix).then(|| tag.to_owned())
+        };
+        if let Some(tag) = below(REQUEST_TAG) {
+            return Some(Self::RequestTag(tag));
+        }
+        if let Some(tag) = below(RESOURCE_TAG) {
+            return Some(Self::ResourceTag(tag));
+        }
+        let (service, key) = name.split_once(':')?;
+        let written = !service.is_empty() && !key.is_empty();
+        written.then(|| Self::Unknown(name.to_owned()))
+    }
+
+    /// Whether the first release knew it.
+    pub(super) fn is_first(&self) -> bool {
+        matches!(self, Self::Named(key) if FIRST.contains(key))
+    }
+
+    /// The kind of its values, where that is known.
+    pub(super) fn kind(&self) -> Option<Kind> {
+        match self {
+            Self::Named(key) => {
+                let known = NAMED.into_iter().find(|(_, known, _)| known == key);
+                known.map(|(.., kind)| kind)
+            }
+            Self::RequestTag(_) | Self::ResourceTag(_) => Some(Kind::Text),
+            Self::Unknown(_) => None,
+        }
+    }
+
+    /// The values of the key for a request, possibly none; `None` if they are unknown here.
+    pub(super) fn of(&self, request: &PolicyRequest<'_>) -> Option<Vec<Found>> {
+        let tag = |tag: &str, (key, value): (&str, &str)| {
+            key.eq_ignore_ascii_case(tag).then(|| value.to_owned())
+        };
+        let context = request.context;
+        match self {
+            Self::Named(key) => key.of(request),
+            Self::RequestTag(key) => {
+                let mut set = context.request_tags.iter();
+                let value = set.find_map(|(name, value)| tag(key, (*name, (*value)?)));
+                Some(value.map(Found::Text).into_iter().collect())
+            }
+            Self::ResourceTag(key) => {
+                let mut tags = context.resource_tags.into_iter().flatten();
+                let value =
+                    tags.find_map(|(name, value)| tag(key, (name.as_str(), value.as_str())));
+                Some(value.map(Found::Text).into_iter().collect())
+            }
+            Self::Unknown(_) => None,
+        }
+    }
+}
+
+impl NamedKey {
+    fn of(self, request: &PolicyRequest<'_>) -> Option<Vec<Found>> {
+        let PolicyRequest {
+            principal, context, ..
+        } = request;
+        let text = |text: &str| Some(Found::Text(text.to_owned()));
+        // The sender of an unsigned request has neither a name nor an organisation.
+        let signed = |text: &str| {
+            let signed = !principal.is_anonymous();
+            signed.then(|| Found::Text(text.to_owned()))
+        };
+        let found = match self {
+            Self::CurrentTime | Self::EpochTime => {
+                // In whole seconds, as policies write them.
+                let now_ms = context.now_ms / 1_000 * 1_000;
+                Some(Found::Moment(i64::try_from(now_ms).unwrap_or(i64::MAX)))
+            }
+            Self::PrincipalAccount => signed(principal.account().as_str()),
+            Self::PrincipalArn => signed(&principal.to_string()),
+            // All requests come from accounts and their users, never from a service on their behalf.
+            Self::PrincipalIsAwsService | Self::ViaAwsService => Some(Found::Flag(false)),
+            Self::PrincipalOrgId => signed(context.organisation?),
+            Self::ResourceOrgId => text(context.organisation?),
+            Self::PrincipalType => match principal.user_name() {
+                Some(_) => text("User"),
+                None if principal.is_anonymous() => text("Anonymous"),
+                None => text("Account"),
+            },
+            Self::RequestedRegion => request.resource.split(':').nth(3).and_then(text),
+            Self::ResourceAccount => text(request.owner.as_str()),
+            Self::SecureTransport => Some(Found::Flag(context.encrypted)),
+            // Only for requests that an AWS service makes on behalf of a user, which do not exist
+            // here.
+            Self::SourceAccount | Self::SourceArn => None,
+            Self::SourceIp if context.client_unknown => return None,
+            Self::SourceIp => context
+                .source
+                .map(|source| Found::Address(source.to_canonical())),
+            Self::TagKeys => {
+                let keys = context.request_tags.iter();
+                return Some(keys.filter_map(|(key, _)| text(key)).collect());
+            }
+            Self::UserAgent => context
+                .user_agent
+                .filter(|agent| agent.len() <= MAX_USER_AGENT_BYTES)
+                .and_then(text),
+            Self::UserId => signed(principal.id()),
+            Self::UserName => principal.user_name().and_then(text),
+        };
+        Some(found.into_iter().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Found, Key, MAX_USER_AGENT_BYTES};
+    use crate::arn::AccountId;
+    use crate::policy::{ConditionContext, PolicyAction, PolicyRequest, Principal};
+
+    #[test]
+    fn a_long_user_agent_is_not_looked_at() {
+        let owner = AccountId::try_new("111111111111").unwrap();
+        let agent_of = |bytes: usize| {
+            let agent = "a".repeat(bytes);
+            let context = ConditionContext {
+                user_agent: Some(&agent),
+                ..ConditionContext::default()
+            };
+            let request = PolicyRequest {
+                principal: &Principal::root(owner.clone()),
+                action: PolicyAction {
+                    service: "sqs",
+                    name: "SendMessage",
+                    is_grantable: true,
+                    repairs_policy: false,
+                },
+                owner: &owner,
+                resource: "",
+                context: &context,
+            };
+            Key::from_name("aws:UserAgent")
+                .unwrap()
+                .of(&request)
+                .unwrap()
+        };
+        let longest = Found::Text("a".repeat(MAX_USER_AGENT_BYTES));
+        assert_eq!(agent_of(MAX_USER_AGENT_BYTES), [longest]);
+        assert!(agent_of(MAX_USER_AGENT_BYTES + 1).is_empty());
+    }
+
+    #[test]
+    fn a_key_is_written_with_its_service() {
+        for name in ["aws:sourceVpce", "aws:PrincipalTag/team", "sts:ExternalId"] {
+            assert_eq!(Key::from_name(name), Some(Key::Unknown(name.to_owned())));
+        }
+        for name in ["", "username", ":", "aws:"] {
+            assert_eq!(Key::from_name(name), None, "{name}");
+        }
+    }
+}

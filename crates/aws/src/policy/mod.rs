@@ -1,0 +1,33 @@
+//! Access policies: who may do what.
+//!
+//! A [`ResourcePolicy`] is attached to a resource, an [`IdentityPolicy`] is what an
+//! operator sets for an access key. Both are parsed once. An unknown element or operator refuses the
+//! whole document, because an ignored part could be the one that denies. Conditions that are known
+//! but cannot be decided here are accepted, and never grant anything. [`PolicyRequest`] is a request
+//! and decides by both policies. [`PolicyEditor`] adds and removes statements for `AddPermission` and
+//! `RemovePermission`.
+//!
+//! Not here: finding the resource.
+
+mod action;
+mod condition;
+mod decide;
+mod document;
+mod edit;
+mod fault;
+mod key;
+mod moment;
+mod pattern;
+mod principal;
+mod refusal;
+mod request;
+mod text;
+mod wire;
+
+pub use action::PolicyAction;
+pub use decide::{Decision, Where};
+pub use document::{IdentityPolicy, ResourcePolicy};
+pub use edit::PolicyEditor;
+pub use fault::{Limited, PolicyFault};
+pub use principal::Principal;
+pub use request::{ConditionContext, PolicyRequest};
