@@ -59,9 +59,11 @@ enum Command {
     Apply(operator::apply::Apply),
     /// Print queue definitions as a TOML file for `apply`.
     Export(operator::apply::export::Export),
-    /// Send a message.
+    /// Send a message to a queue and print its id.
     Send(operator::message::Send),
-    /// Receive messages.
+    /// Receive messages from a queue and print them.
+    ///
+    /// Without --delete, the messages become visible again when their visibility timeout expires.
     Receive(operator::receive::Receive),
     /// Show the oldest messages in a queue without receiving them.
     Peek(operator::message::Peek),

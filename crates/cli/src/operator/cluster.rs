@@ -35,15 +35,17 @@ enum Command {
     },
     /// Finalize an upgrade: enable the new release's formats. This cannot be undone.
     ///
-    /// Until then every node can be rolled back to the previous release. All members must be upgraded and reachable;
-    /// otherwise the command lists those that are not, changes nothing and exits with 3. Routers may be older. It asks
-    /// for confirmation only on a terminal, and is safe to repeat.
+    /// Until an upgrade is finalized, any node can be rolled back to the previous release. All members must be upgraded
+    /// and reachable; otherwise the command lists those that are not, changes nothing and exits with 3. Routers (nodes
+    /// without storage) may still run an older release. The command prompts for confirmation only on a terminal, and is
+    /// safe to repeat.
     Finalize(Finalize),
     /// Force a waiting node to bootstrap a single-node cluster without its peers.
     ///
     /// A cluster normally bootstraps automatically once every node in `cluster.peers` is reachable. Use this command if
     /// that can never finish, for example because the node chosen to bootstrap the cluster lost its volume. The other
-    /// nodes then join the new cluster; any that had already committed to the lost node need an empty volume first.
+    /// nodes then join the new cluster; a node that had already agreed to bootstrap with the lost one needs an empty
+    /// volume first.
     ///
     /// Run it on one node only, and make sure that no peer belongs to a cluster or is about to bootstrap one. Otherwise
     /// you get two separate clusters.
@@ -101,8 +103,8 @@ async fn bootstrap(args: &ConnectionArgs, force: bool) -> anyhow::Result<()> {
     );
     let cluster = Connection::open_first(args).await?.found().await?;
     note(
-        "nodes with empty volumes will join this cluster; nodes that already committed to another bootstrap node \
-        will not",
+        "nodes with empty volumes will join this cluster; nodes that already agreed to bootstrap with another node \
+         will not",
     );
     let summary = format!("bootstrapped cluster {cluster} with this node as its only member");
     let page = Table::value("FOUNDED", &summary);

@@ -41,10 +41,10 @@ enum Command {
     Drain(Emptied),
     /// Move all replicas off a node, then remove it from the cluster permanently.
     Decommission(Emptied),
-    /// Shut down the node at the first --admin address gracefully.
+    /// Gracefully shut down the node at the first --admin address.
     ///
     /// The node completes requests in progress, transfers its leaderships and exits. It keeps its replicas; use `node
-    /// drain` to move them. Exits with 3 if the timeout expired first.
+    /// drain` to move them. The command exits with 3 if the node stopped before completing these steps.
     Stop(Stop),
 }
 
