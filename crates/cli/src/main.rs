@@ -35,7 +35,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a single-process development server that needs no configuration and accepts any credentials.
+    /// Run a development server: no configuration needed, any credentials accepted.
     Dev(dev::Dev),
     /// Run a cluster node.
     Server(server::Server),

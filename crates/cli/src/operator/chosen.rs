@@ -38,7 +38,7 @@ enum Command {
         #[command(flatten)]
         selection: Selection,
 
-        /// Select by `--find` and `--group` alone, without ids.
+        /// Delete all messages that match `--find` and `--group`, instead of listing their ids.
         #[arg(long)]
         all_matching: bool,
 
@@ -46,12 +46,13 @@ enum Command {
         #[arg(long)]
         yes: bool,
     },
-    /// Move messages to another queue, or dead letters to their source queues. Fails if a message is in flight.
+    /// Move messages to another queue, or from a dead-letter queue back to their source queues. Fails if a message is
+    /// in flight.
     Move {
         #[command(flatten)]
         selection: Selection,
 
-        /// Move them to this queue.
+        /// The destination queue. Defaults to each message's source queue.
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
     },
@@ -62,18 +63,18 @@ struct Selection {
     /// The name of the queue.
     queue: String,
 
-    /// Complete message ids, as `peek` shows them.
+    /// Full message ids, as shown by `peek`.
     #[arg(value_name = "ID")]
     ids: Vec<String>,
 
-    /// The maximum number of messages. Default: all given ids, or 1000.
+    /// The maximum number of messages to select. Defaults to 1000, or to the number of ids if that is larger.
     #[arg(long, value_name = "MESSAGES")]
     max: Option<usize>,
 
     #[command(flatten)]
     filter: Filter,
 
-    /// List the affected messages and change nothing.
+    /// List the affected messages without changing anything.
     #[arg(long)]
     dry_run: bool,
 }
@@ -126,7 +127,7 @@ async fn delete(args: &TenantArgs, selection: &Selection, yes: bool) -> anyhow::
             .extend(messages(&found).map(|it| it.id.clone()));
         Ok(())
     } else {
-        let what = format!("permanently delete {count} messages of queue {queue:?}");
+        let what = format!("permanently delete {count} messages from queue {queue:?}");
         confirm(&what, yes || count == 0)?;
         let remove = async |selection| {
             let response = queues.operate(&RemoveMessages(selection)).await?;
@@ -254,7 +255,10 @@ impl Outcome {
 impl Selection {
     async fn search(&self, args: &TenantArgs) -> anyhow::Result<(TenantQueues, Found<Selected>)> {
         let is_given = !self.ids.is_empty() || self.filter.is_given();
-        ensure!(is_given, "say which messages: by id, --find or --group");
+        ensure!(
+            is_given,
+            "no messages specified: pass message ids, --find or --group"
+        );
         let mut queues = TenantQueues::open(args).await?;
         let max = self.max.unwrap_or(DEFAULT_MAX.max(self.ids.len()));
         let found = self
@@ -291,7 +295,7 @@ impl Selection {
         }
         args.connection.output.print(&table, || json)?;
         for SkippedMessage { message_id, reason } in &outcome.left {
-            note(&format!("{message_id} stays: {reason}"));
+            note(&format!("{message_id} was not moved: {reason}"));
         }
         Ok(())
     }
@@ -306,7 +310,7 @@ impl Selection {
         ensure!(missing.is_empty(), "not found: {}", missing.join(", "));
         let (selected, left) = (messages(found).count(), outcome.left.len());
         if selected == 0 {
-            note("no message was selected");
+            note("no messages matched");
         } else if reported.len() < selected {
             let gone = selected - reported.len();
             note(&format!(

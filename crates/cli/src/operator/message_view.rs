@@ -61,8 +61,8 @@ pub fn full_table(messages: &[Message]) -> Table {
 }
 
 fn table(messages: &[Message], now_ms: u128) -> Table {
-    let columns = ["MESSAGE", "AGE", "RECEIVED", "GROUP", "STATE", "BODY"];
-    let mut table = Table::new(&columns);
+    let columns = ["MESSAGE", "AGE", "RECEIVES", "GROUP", "STATE", "BODY"];
+    let mut table = Table::new(&columns).csv_name("RECEIVES", "received");
     for message in messages {
         let attribute = |name: &str| message.attribute(name).unwrap_or_default();
         let sent_ms = attribute("SentTimestamp").parse().unwrap_or(now_ms);
@@ -90,7 +90,7 @@ pub fn state(message: &Message) -> String {
         },
         Some(WaitsFor::Resume) => "paused".to_owned(),
         Some(WaitsFor::Delay) => format!("delayed, visible in {seconds}s"),
-        Some(WaitsFor::Group) => "waits for its group".to_owned(),
+        Some(WaitsFor::Group) => "blocked by its group".to_owned(),
         None => "received".to_owned(),
     }
 }
@@ -118,7 +118,7 @@ mod tests {
         });
         let message = serde_json::from_value(message).unwrap();
         let lines = "\
-MESSAGE  AGE  RECEIVED  GROUP  STATE                     BODY
+MESSAGE  AGE  RECEIVES  GROUP  STATE                     BODY
 id       1m   2                in flight, visible in 7s  one\\ntwo \\u{1b}[31mred
 ";
         assert_eq!(table(&[message], 62_000).text(true, Style::new()), lines);

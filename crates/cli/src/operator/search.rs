@@ -12,8 +12,8 @@ const PAGE_MAX: usize = 1_000;
 
 #[derive(Debug, Args)]
 pub struct Filter {
-    /// Select messages with this text in their body, group or attributes (case-sensitive). An id matches whole or by a
-    /// prefix of at least 8 characters.
+    /// Select messages whose body, group id or attributes contain this text (case-sensitive). Also matches a message
+    /// id, or a prefix of one with at least 8 characters.
     #[arg(long, value_name = "TEXT")]
     find: Option<String>,
 

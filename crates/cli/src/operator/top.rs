@@ -19,15 +19,15 @@ pub struct Top {
     #[command(flatten)]
     args: TenantArgs,
 
-    /// The time between two looks, in seconds; rates are over this time.
+    /// The refresh interval, in seconds. Growth rates are averaged over it.
     #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = value_parser!(u64).range(1..=3_600))]
     interval: u64,
 
-    /// Show it so many times; without, until `q` is pressed on a terminal, and once elsewhere.
-    #[arg(long, value_name = "TIMES")]
+    /// Exit after this many refreshes. By default, runs until `q` is pressed on a terminal, and prints once otherwise.
+    #[arg(long, value_name = "COUNT")]
     count: Option<u64>,
 
-    /// Show at most so many queues.
+    /// The maximum number of queues to show.
     #[arg(long, value_name = "QUEUES", default_value_t = 20)]
     max: usize,
 }
@@ -72,7 +72,7 @@ impl Top {
             moving.truncate(self.max);
             (before, since) = (now, Instant::now());
             if active == 0 {
-                note("no queue has messages that move");
+                note("no active queues");
             }
             let output = &self.args.connection.output;
             output.print(&table(&moving), || moving.iter().map(json_of).collect())?;
@@ -125,7 +125,7 @@ fn is_used(before: &QueueStats, now: &QueueStats) -> bool {
 fn table(moving: &[Moving]) -> Table {
     let columns = [
         "QUEUE",
-        "GROWS/S",
+        "GROWTH/S",
         "SENT/S",
         "DELETED/S",
         "VISIBLE",
@@ -133,7 +133,7 @@ fn table(moving: &[Moving]) -> Table {
         "DELAYED",
         "OLDEST",
     ];
-    let mut table = Table::new(&columns);
+    let mut table = Table::new(&columns).csv_name("GROWTH/S", "grows_per_s");
     for Moving { queue, growth } in moving {
         // SQS endpoints do not report rates.
         let rate = |rate: Option<f64>| rate.map_or_else(String::new, |rate| format!("{rate:.1}"));

@@ -46,7 +46,10 @@ fn a_dry_run_lists_what_the_real_run_changes() {
         );
         server.fails(&format!("message move q --find keep{flags}"), reason);
     }
-    server.fails("message delete q --all-matching --yes", "say which");
+    server.fails(
+        "message delete q --all-matching --yes",
+        "no messages specified",
+    );
     server.fails(
         "message delete q --all-matching --find= --yes",
         "every message",
@@ -62,7 +65,7 @@ fn moving_an_in_flight_message_fails_with_the_reason() {
     let [head, next] =
         ["a", "b"].map(|it| server.ok(&format!("send q.fifo {it} --group g --deduplication {it}")));
     server.ok("receive q.fifo");
-    let reason = format!("{head} stays: it is in flight");
+    let reason = format!("{head} was not moved: it is in flight");
     for (selection, moved) in [
         (&*head, ""),
         ("--group g --dry-run", &next),
