@@ -1,25 +1,25 @@
-//! The SQS endpoint of a node: it turns HTTP requests into calls of the cluster.
+//! The AWS-compatible endpoint of a node: it turns HTTP requests into calls of the cluster.
 //!
-//! A request goes through [`Gateway`]: its route is read from method, path and headers; its signature gives the tenant
-//! ([`Access`]); then its body is parsed (`hikyaku-sqs`), its action is authorised and run by that action's file under
-//! `actions`.
+//! [`Gateway`] accepts connections and routes each request by its method, path and headers. Every API request then goes
+//! through `pipeline`, which is the same for all `services`. `auth` and `limits` hold the checks that it applies.
 //!
-//! A send is acknowledged only after the cluster has acknowledged it. A client that exceeds a limit is refused without
-//! an effect on others. An orderly stop answers the requests under way.
+//! A send is acknowledged only after the cluster has acknowledged it. A client that exceeds a limit is rejected without
+//! an effect on others. A graceful shutdown completes the requests in progress.
 //!
-//! The format of requests and answers is in `hikyaku-sqs`, queues and messages are in `hikyaku-cluster`. This crate has
-//! no state but counters and caches.
+//! Wire formats are in `hikyaku-aws` and `hikyaku-sqs`; queues and messages are in `hikyaku-cluster`. This crate has no
+//! state but counters and caches.
 
-mod actions;
 mod auth;
-mod call;
 mod config;
-mod errors;
+mod context;
 mod gateway;
 mod http;
 mod ids;
+mod limits;
 mod metrics;
 mod operator;
+mod pipeline;
+mod services;
 mod startup_gate;
 mod trace;
 

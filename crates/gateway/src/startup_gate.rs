@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use hikyaku_sqs::error::SqsError;
+use hikyaku_aws::error::AwsError;
 use tokio::sync::watch;
 
 /// How long a request is held: less than the 60 s read timeout of the AWS SDKs.
@@ -26,7 +26,7 @@ impl StartupGate {
     }
 
     /// Waits until the gate opens. Returns `ServiceUnavailable` if startup fails or takes too long.
-    pub async fn wait(&self) -> Result<(), SqsError> {
+    pub async fn wait(&self) -> Result<(), AwsError> {
         let Some(is_open) = self.0.as_ref().filter(|is_open| !*is_open.borrow()) else {
             return Ok(());
         };
@@ -35,7 +35,7 @@ impl StartupGate {
         let opened = Box::pin(tokio::time::timeout(WAIT_LIMIT, is_open.wait_for(|it| *it)));
         match opened.await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(SqsError::service_unavailable()),
+            Ok(Err(_)) | Err(_) => Err(AwsError::service_unavailable()),
         }
     }
 }

@@ -2,16 +2,13 @@
 //! Bodies, receipt handles and credentials are in no span.
 
 use hikyaku_cluster::{Entropy, trace};
-use hikyaku_sqs::action::Action;
-use hikyaku_sqs::error::ErrorCode;
-use hikyaku_sqs::request::Request;
 use http::HeaderMap;
 use opentelemetry::trace::{SpanContext, SpanKind, Status, TraceContextExt};
 use opentelemetry::{Context, KeyValue};
 
-use crate::auth::authorise::queue_name;
 use crate::auth::tenant::Tenant;
 use crate::http::connection::Response;
+use crate::services::ActionId;
 
 /// The name of a span whose request names no action.
 const UNKNOWN: &str = "unknown";
@@ -55,13 +52,13 @@ fn read_xray(text: &str) -> Option<SpanContext> {
     trace::remote_span(&trace, part("Parent=")?, is_sampled)
 }
 
-/// Adds what a request asks for, and for whom.
-pub(crate) fn describe(request: &Request<'_>, tenant: &Tenant) {
+/// Adds the caller's tenant, and the name of the resource that the request is for.
+pub(crate) fn describe(tenant: &Tenant, destination: Option<&str>) {
     trace::describe(|| {
-        let queue = queue_name(request);
-        let queue = queue.map(|it| KeyValue::new("messaging.destination.name", it.to_string()));
+        let destination =
+            destination.map(|it| KeyValue::new("messaging.destination.name", it.to_owned()));
         let mut attributes = vec![KeyValue::new("hikyaku.tenant", tenant.id.to_string())];
-        attributes.extend(queue);
+        attributes.extend(destination);
         attributes
     });
 }
@@ -74,8 +71,8 @@ pub(crate) fn count_messages(count: usize) {
 /// Names the span after its action, and adds how the request was answered.
 pub(crate) fn finish(
     span: &Context,
-    action: Option<Action>,
-    refusal: Option<ErrorCode>,
+    action: Option<ActionId>,
+    error: Option<&'static str>,
     response: &Response,
 ) {
     let span = span.span();
@@ -84,7 +81,7 @@ pub(crate) fn finish(
         span.update_name(name);
         span.set_attribute(KeyValue::new("rpc.method", name));
         span.set_attribute(KeyValue::new("messaging.operation.name", name));
-        if let Some(kind) = operation_type(action) {
+        if let Some(kind) = action.operation_type() {
             span.set_attribute(KeyValue::new("messaging.operation.type", kind));
         }
     }
@@ -95,22 +92,11 @@ pub(crate) fn finish(
     if let Some(id) = id.and_then(|id| id.to_str().ok()) {
         span.set_attribute(KeyValue::new("aws.request_id", id.to_owned()));
     }
-    if let Some(refusal) = refusal {
-        span.set_attribute(KeyValue::new("error.type", refusal.shape().name));
+    if let Some(error) = error {
+        span.set_attribute(KeyValue::new("error.type", error));
     }
     if status.is_server_error() {
         span.set_status(Status::error(""));
-    }
-}
-
-/// What an action does with messages; `None` for one that does nothing with them.
-fn operation_type(action: Action) -> Option<&'static str> {
-    match action {
-        Action::SendMessage | Action::SendMessageBatch => Some("send"),
-        Action::ReceiveMessage => Some("receive"),
-        Action::DeleteMessage | Action::DeleteMessageBatch => Some("settle"),
-        Action::ChangeMessageVisibility | Action::ChangeMessageVisibilityBatch => Some("settle"),
-        _ => None,
     }
 }
 

@@ -145,6 +145,7 @@ impl ApiAction for Action {
 
 #[cfg(test)]
 mod tests {
+    use hikyaku_aws::action::ActionTable;
     use hikyaku_aws::error::CommonCode;
     use hikyaku_aws::protocol::query::Form;
 
@@ -152,7 +153,8 @@ mod tests {
 
     #[test]
     fn finds_every_operation_by_its_target() {
-        for action in Action::ALL {
+        for (position, action) in Action::ALL.into_iter().enumerate() {
+            assert_eq!(action.index(), position);
             let target = format!("AmazonSQS.{}", action.name());
             assert_eq!(Action::from_target(&target), Some(action));
             assert_eq!(format!("{action:?}"), action.name());

@@ -32,6 +32,5 @@ pub mod queue_attributes;
 pub mod queue_name;
 pub mod queue_url;
 pub mod request;
-pub mod sts;
 pub mod tags;
 mod target;

@@ -10,19 +10,18 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::error::AwsError;
 use hikyaku_aws::policy::{IdentityPolicy, Principal};
 use hikyaku_aws::sigv4::key::AccessKey;
 use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_aws::sigv4::{BoundClaim, Claim, Policy, RequestHead, unverified_region};
 use hikyaku_cluster::{Clock, Node};
 use hikyaku_metadata::{AccessKeyState, SealingKeys, TenantId, TenantState};
-use hikyaku_sqs::action::Action;
-use hikyaku_sqs::error::SqsError;
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 
 use crate::auth::tenant::Tenant;
+use crate::services::SIGNING_NAMES;
 
 /// Who may make requests.
 pub struct Access(Kind);
@@ -62,24 +61,6 @@ enum KeyError {
 impl From<Refusal> for KeyError {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
-    }
-}
-
-/// The service that a request is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Service {
-    /// The queues.
-    Sqs,
-    /// `GetCallerIdentity`.
-    Sts,
-}
-
-impl Service {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Sqs => Action::SERVICE,
-            Self::Sts => "sts",
-        }
     }
 }
 
@@ -180,7 +161,7 @@ impl Access {
         request: &Parts,
         outer_host: Option<&str>,
         node: Option<&Node>,
-    ) -> Result<CheckedHead, SqsError> {
+    ) -> Result<CheckedHead, AwsError> {
         match &self.0 {
             Kind::Anyone(tenant) => Ok(CheckedHead {
                 tenant: Arc::clone(tenant),
@@ -191,7 +172,7 @@ impl Access {
                 let admitted = keys.check_head(request, outer_host, node);
                 admitted.map_err(|none| match none {
                     KeyError::Refused(refusal) => refused(&refusal),
-                    KeyError::Unknown => SqsError::service_unavailable(),
+                    KeyError::Unknown => AwsError::service_unavailable(),
                 })
             }
         }
@@ -246,7 +227,7 @@ impl Keys {
         let policy = Policy {
             now_ms: self.clock.wall_ms(),
             region: self.region.as_deref(),
-            services: &[Service::Sqs.name(), Service::Sts.name()],
+            services: SIGNING_NAMES,
         };
         Claim::read(&head, &policy)
     }
@@ -315,7 +296,7 @@ impl CheckedHead {
     }
 
     /// Verifies the signature with the body, and gives the caller.
-    pub(crate) fn verify(self, body: &[u8]) -> Result<Caller, SqsError> {
+    pub(crate) fn verify(self, body: &[u8]) -> Result<Caller, AwsError> {
         let proved = self.claim.as_ref().map_or(Ok(()), |it| it.verify(body));
         let proved = match &self.outer_claim {
             Some(outer) if proved.is_err() => outer.verify(body),
@@ -325,9 +306,9 @@ impl CheckedHead {
             tracing::debug!(%refusal, "not authenticated");
             // A client behind a proxy signs the host that it asked for.
             let claim = self.outer_claim.as_ref().or(self.claim.as_ref());
-            return Err(claim
-                .map_or_else(|| refusal.to_error(), |claim| claim.explain(&refusal, body))
-                .into());
+            return Err(
+                claim.map_or_else(|| refusal.to_error(), |claim| claim.explain(&refusal, body))
+            );
         }
         Ok(Caller(self))
     }
@@ -356,24 +337,22 @@ impl Caller {
         unverified_region(header.and_then(|it| it.to_str().ok()), request.uri.query())
     }
 
-    /// The tenant whose request rate it counts towards.
-    pub(crate) fn tenant_id(&self) -> TenantId {
-        self.0.tenant.id
+    /// The caller's tenant.
+    pub(crate) fn tenant(&self) -> &Tenant {
+        &self.0.tenant
     }
 
-    /// The tenant, if the request was signed for this service.
-    pub(crate) fn tenant_at(&self, service: Service) -> Result<&Tenant, SqsError> {
+    /// Rejects a request that is signed for another service.
+    pub(crate) fn check_scope(&self, service: &str) -> Result<(), AwsError> {
         match &self.0.claim {
-            Some(claim) if claim.service() != service.name() => {
-                Err(refused(&Refusal::ScopeService))
-            }
-            Some(_) | None => Ok(&self.0.tenant),
+            Some(claim) if claim.service() != service => Err(refused(&Refusal::ScopeService)),
+            Some(_) | None => Ok(()),
         }
     }
 }
 
 /// The answer to a refused request. It names parts of the request, and no secrets.
-fn refused(refusal: &Refusal) -> SqsError {
+fn refused(refusal: &Refusal) -> AwsError {
     tracing::debug!(%refusal, "not authenticated");
-    refusal.to_error().into()
+    refusal.to_error()
 }

@@ -1,217 +1,52 @@
-//! Authorisation: whether a caller may do what a request asks, decided before its action runs.
-//!
-//! A request for the caller's own queue is refused with the error that AWS gives. A request for a queue of another
-//! account that its policy does not allow is answered as if the queue did not exist, and takes as long: another
-//! account's queue is looked up in this node's copy of the metadata alone, whether it exists or not.
+//! Authorisation: evaluates the caller's and the resource's policies. Each service finds its own resources.
 
-use hikyaku_aws::arn::AccountId;
-use hikyaku_aws::policy::{ConditionContext, Decision, PolicyRequest};
-use hikyaku_aws::sigv4::refusal::Refusal;
-use hikyaku_metadata::{QueueRecord, TenantId};
-use hikyaku_sqs::action::Action;
-use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::queue_name::QueueName;
-use hikyaku_sqs::queue_url::QueueRef;
-use hikyaku_sqs::request::{Request, Target};
+use std::collections::BTreeMap;
 
-use crate::call::{Call, GrantedQueue, account_of};
-use crate::errors;
+use hikyaku_aws::arn::{AccountId, Arn};
+use hikyaku_aws::policy::{
+    ConditionContext, Decision, PolicyAction, PolicyRequest, ResourcePolicy,
+};
 
-/// The name of the queue that a request is about.
-pub(crate) fn queue_name<'r>(request: &'r Request<'_>) -> Option<&'r QueueName> {
-    match request.target() {
-        Target::Queue(queue) | Target::SourceArn(queue) => Some(&queue.name),
-        Target::Name(name) => Some(name),
-        Target::All => None,
-    }
+use crate::context::RequestContext;
+use crate::services::Service;
+
+/// The resource of a request. It need not exist.
+pub(crate) struct Resource<'a> {
+    pub(crate) arn: Arn<'a>,
+    pub(crate) owner: &'a AccountId,
+    pub(crate) policy: Option<&'a ResourcePolicy>,
+    pub(crate) tags: Option<&'a BTreeMap<String, String>>,
 }
 
-/// What a request does to a queue.
-struct Operation<'m> {
-    action: Action,
-    /// The tags that the request sets or removes.
-    tags: &'m [(&'m str, Option<&'m str>)],
-}
-
-/// Refuses a request that its caller may not make. Gives the queue of another account that the request may use,
-/// if it names one.
-pub(crate) async fn authorise(
-    request: &Request<'_>,
-    call: &Call<'_>,
-) -> Result<Option<GrantedQueue>, SqsError> {
-    let operation = Operation {
-        action: call.action,
-        tags: &request.tags(),
-    };
-    if call.tenant.principal.is_anonymous() {
-        return authorise_unsigned(call, &operation, &request.target()).map(Some);
-    }
-    match request.target() {
-        Target::Queue(queue) => authorise_queue(call, &operation, queue).await,
-        Target::SourceArn(queue) => {
-            let found = authorise_queue(call, &operation, queue).await;
-            found.map_err(|error| match error.code {
-                ErrorCode::QueueDoesNotExist => SqsError::resource_does_not_exist("SourceArn"),
-                _ => error,
-            })
-        }
-        Target::Name(name) => without_queue(call, &operation, name.as_str()).map(|()| None),
-        Target::All => without_queue(call, &operation, "").map(|()| None),
-    }
-}
-
-/// Refuses a request that includes another action on a queue of the caller, if the caller may not do that.
-pub(crate) fn authorise_part(
-    call: &Call<'_>,
-    action: Action,
-    record: &QueueRecord,
-) -> Result<(), SqsError> {
-    let (account, name) = (account_of(record), record.name.as_str());
-    let operation = Operation { action, tags: &[] };
-    match decide(call, &operation, &account, name, Some(record)) {
-        Decision::Allowed => Ok(()),
-        refused => {
-            let resource = resource(call, &account, name);
-            let principal = &call.tenant.principal;
-            Err(refused
-                .refusal(principal, action.in_policies(), &resource)
-                .into())
-        }
-    }
-}
-
-/// Decides on a request without a signature: a queue's policy may allow it to everyone. Otherwise the answer asks
-/// for a signature, whether the queue exists or not.
-fn authorise_unsigned(
-    call: &Call<'_>,
-    operation: &Operation<'_>,
-    target: &Target<'_>,
-) -> Result<GrantedQueue, SqsError> {
-    let granted = match target {
-        Target::Queue(QueueRef {
-            account: Some(account),
-            name,
-        }) => authorise_foreign_queue(call, operation, account, name).ok(),
-        Target::Queue(_) | Target::SourceArn(_) | Target::Name(_) | Target::All => None,
-    };
-    let granted = granted.ok_or_else(|| Refusal::NoCredentials.to_error())?;
-    // Checked after the policy, so that the error reveals nothing about a private queue.
-    let uses_key = matches!(
-        operation.action,
-        Action::SendMessage | Action::SendMessageBatch | Action::ReceiveMessage
-    );
-    let record = call
-        .node
-        .catalogue()
-        .find(granted.tenant, granted.name.as_str());
-    if uses_key && record.is_some_and(|it| !it.settings.kms_master_key_id.is_empty()) {
-        return Err(SqsError::kms_queue_needs_signature());
-    }
-    Ok(granted)
-}
-
-/// Decides on a request for a queue that has to exist.
-async fn authorise_queue(
-    call: &Call<'_>,
-    operation: &Operation<'_>,
-    queue: &QueueRef,
-) -> Result<Option<GrantedQueue>, SqsError> {
-    match &queue.account {
-        Some(account) if *account != call.tenant.account => {
-            authorise_foreign_queue(call, operation, account, &queue.name).map(Some)
-        }
-        Some(_) | None => authorise_own_queue(call, operation, &queue.name)
-            .await
-            .map(|()| None),
-    }
-}
-
-/// Decides on a queue of the caller's own account. If it does not exist, even users without permissions are told so,
-/// as by AWS.
-async fn authorise_own_queue(
-    call: &Call<'_>,
-    operation: &Operation<'_>,
-    name: &QueueName,
-) -> Result<(), SqsError> {
-    let found = call.node.find_queue(call.tenant.id, name.as_str()).await;
-    let record = found.map_err(errors::of_control)?;
-    let record = record.ok_or_else(SqsError::queue_does_not_exist)?;
-    let account = &call.tenant.account;
-    match decide(call, operation, account, name.as_str(), Some(&record)) {
-        Decision::Allowed => Ok(()),
-        refused => Err(refusal(call, name.as_str(), refused)),
-    }
-}
-
-/// Decides on a queue of another account.
-fn authorise_foreign_queue(
-    call: &Call<'_>,
-    operation: &Operation<'_>,
-    account: &AccountId,
-    name: &QueueName,
-) -> Result<GrantedQueue, SqsError> {
-    let none = SqsError::queue_does_not_exist;
-    let tenant = TenantId::parse(account.as_str()).map_err(|_| none())?;
-    let record = call.node.catalogue().find(tenant, name.as_str());
-    match decide(call, operation, account, name.as_str(), record.as_deref()) {
-        Decision::Allowed => Ok(GrantedQueue {
-            tenant,
-            account: account.clone(),
-            name: name.clone(),
-        }),
-        Decision::Denied(_) | Decision::NotAllowed => Err(none()),
-    }
-}
-
-/// Decides on a request that no queue's policy applies to: one for all queues, or for a new one.
-fn without_queue(call: &Call<'_>, operation: &Operation<'_>, name: &str) -> Result<(), SqsError> {
-    match decide(call, operation, &call.tenant.account, name, None) {
-        Decision::Allowed => Ok(()),
-        refused => Err(refusal(call, name, refused)),
-    }
-}
-
-fn decide(
-    call: &Call<'_>,
-    operation: &Operation<'_>,
-    owner: &AccountId,
-    name: &str,
-    record: Option<&QueueRecord>,
+/// Decides whether the caller may run an action on a resource. `request_tags` are those that it sets or removes.
+pub(crate) fn evaluate(
+    context: &RequestContext<'_, impl Service>,
+    action: PolicyAction,
+    request_tags: &[(&str, Option<&str>)],
+    resource: &Resource<'_>,
 ) -> Decision {
-    let policy = record.and_then(|record| call.policies.of(record));
-    // Most requests: an account's root uses its own queue, and no policy could refuse it.
-    if policy.is_none() && call.tenant.policy.is_none() && *owner == call.tenant.account {
+    let tenant = context.tenant;
+    // Most requests: an account's root uses its own resource, and no policy could deny it.
+    if resource.policy.is_none() && tenant.policy.is_none() && *resource.owner == tenant.account {
         return Decision::Allowed;
     }
-    let context = ConditionContext {
-        source: Some(call.source.address),
-        client_unknown: call.source.client_unknown,
-        encrypted: call.source.encrypted,
-        now_ms: call.node.clock().wall_ms(),
-        user_agent: call.user_agent,
-        organisation: call.policies.organisation(),
-        any_region: call.access.uses_signed_region(),
-        request_tags: operation.tags,
-        resource_tags: record.map(|record| &record.tags),
+    let conditions = ConditionContext {
+        source: Some(context.source.address),
+        client_unknown: context.source.client_unknown,
+        encrypted: context.source.encrypted,
+        now_ms: context.node.clock().wall_ms(),
+        user_agent: context.user_agent,
+        organisation: context.policies.organisation(),
+        any_region: context.access.uses_signed_region(),
+        request_tags,
+        resource_tags: resource.tags,
     };
-    let asked = PolicyRequest {
-        principal: &call.tenant.principal,
-        action: operation.action.in_policies(),
-        owner,
-        resource: &resource(call, owner, name),
-        context: &context,
+    let request = PolicyRequest {
+        principal: &tenant.principal,
+        action,
+        owner: resource.owner,
+        resource: &resource.arn.to_string(),
+        context: &conditions,
     };
-    asked.decide(policy.as_deref(), call.tenant.policy.as_ref())
-}
-
-/// The ARN of a queue in policies, whether it exists or not.
-fn resource(call: &Call<'_>, owner: &AccountId, name: &str) -> String {
-    format!("arn:aws:sqs:{}:{owner}:{name}", call.region)
-}
-
-fn refusal(call: &Call<'_>, name: &str, decision: Decision) -> SqsError {
-    let resource = resource(call, &call.tenant.account, name);
-    decision
-        .refusal(&call.tenant.principal, call.action.in_policies(), &resource)
-        .into()
+    request.decide(resource.policy, tenant.policy.as_ref())
 }

@@ -12,12 +12,13 @@ use hikyaku_sqs::request::{Envelope, Request};
 use tokio::sync::watch;
 
 use super::{Gateway, NO_HOST};
-use crate::actions;
-use crate::auth::authorise::authorise;
 use crate::auth::tenant::Tenant;
-use crate::call::Call;
 use crate::http::client::RequestSource;
 use crate::operator;
+use crate::pipeline::unknown_target;
+use crate::services::sqs::actions;
+use crate::services::sqs::authorise::authorise;
+use crate::services::sqs::call::Call;
 
 impl Gateway {
     /// Runs an action as the root of a tenant: one of SQS, or one of those in `operator`. Input and output
@@ -46,6 +47,8 @@ impl Gateway {
                 client_unknown: false,
                 encrypted: true,
             },
+            path: "/",
+            trace_header: None,
             user_agent: None,
             access_key: Some("operator"),
             policies: &self.policies,
@@ -55,7 +58,7 @@ impl Gateway {
             accepted_regions: None,
             region: &self.config.region,
             metrics: &self.metrics,
-            stop,
+            stop: &stop,
             permits: Mutex::default(),
         };
         if let Some(request) = QueueRequest::parse(action, json) {
@@ -63,7 +66,7 @@ impl Gateway {
                 .map_err(|error| SqsError::new(ErrorCode::Serialization, error.to_string()))?;
             return operator::run(request, &call).await;
         }
-        let action = Action::from_name(action).ok_or_else(|| super::unknown_target(action))?;
+        let action = Action::from_name(action).ok_or_else(|| unknown_target(action))?;
         let envelope = Envelope {
             path: "/",
             trace_header: None,

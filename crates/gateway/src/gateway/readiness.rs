@@ -1,11 +1,37 @@
-//! The text that `/readyz` gives for a node that is ready.
+//! The response of `/readyz`.
 //!
 //! A node without room for new messages is ready as well: consumers still have to reach it to delete messages.
 
+use std::sync::atomic::Ordering;
+
 use hikyaku_cluster::Node;
 
+use super::Gateway;
+use crate::http::connection::Response;
+use crate::http::responses::text;
+
+impl Gateway {
+    /// `/readyz`: whether a load balancer should send clients here, and if not, why.
+    pub(super) fn readiness(&self, stopping: bool) -> Response {
+        match self.node.get() {
+            _ if stopping || self.draining.load(Ordering::Relaxed) => {
+                text(503, "not ready: stopping\n")
+            }
+            None => text(
+                503,
+                format!("not ready: {}\n", *self.startup_status.borrow()),
+            ),
+            Some(node) => match node.unready_reason() {
+                None if !self.startup_gate.is_open() => text(503, "not ready: creating queues\n"),
+                None => text(200, ready(node)),
+                Some(reason) => text(503, format!("not ready: {reason}\n")),
+            },
+        }
+    }
+}
+
 /// The text for a node that is ready, with a line for each resource that is used up.
-pub(crate) fn ready(node: &Node) -> String {
+fn ready(node: &Node) -> String {
     let space = node.disk_space().filter(|space| space.refuses_sends());
     let free_bytes = space.map(|space| space.free_bytes);
     answer(free_bytes, node.state_bytes() > node.state_bytes_max())

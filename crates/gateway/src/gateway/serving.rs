@@ -13,10 +13,10 @@ use tokio::task::JoinSet;
 use super::Gateway;
 use crate::http::client::RequestSource;
 use crate::http::connection::{self, ConnectionEnd, RequestBody, Response};
-use crate::http::connection_limits::CountedConnection;
 use crate::http::listener::{Listener, TcpPort};
 use crate::http::timeouts::Phase;
 use crate::http::tls;
+use crate::limits::connections::CountedConnection;
 use crate::metrics::RefusedConnection;
 
 /// The pause after a failed accept, so that a lack of file descriptors does not cause a busy loop.
@@ -62,8 +62,8 @@ impl Gateway {
                     continue;
                 }
             };
-            let admitted =
-                accepted.map(|(io, address)| (io, address, self.connections.admit(address)));
+            let admitted = accepted
+                .map(|(io, address)| (io, address, self.limiter.connections.admit(address)));
             match admitted {
                 Ok((io, address, Ok(admitted))) => {
                     let gateway = Arc::clone(&self);
@@ -101,7 +101,7 @@ impl Gateway {
     ) where
         Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        let phase = Phase::new(&self.pre_auth_memory);
+        let phase = Phase::new(&self.limiter.pre_auth_memory);
         tokio::select! {
             biased;
             () = self.handshake_and_serve(io, address, &phase, stop) => {}
@@ -119,7 +119,7 @@ impl Gateway {
                 return std::future::pending().await;
             }
             if phase.awaits_request()
-                && (self.pre_auth_memory.is_scarce() || admitted.is_near_limit())
+                && (self.limiter.pre_auth_memory.is_scarce() || admitted.is_near_limit())
             {
                 return;
             }
@@ -138,7 +138,7 @@ impl Gateway {
         let Some(tls) = &self.tls else {
             return self.serve_stream(io, address, phase, stop).await;
         };
-        let mut permit = self.pre_auth_memory.permit();
+        let mut permit = self.limiter.pre_auth_memory.permit();
         if permit.count(HANDSHAKE_BYTES).is_err() {
             return self.count_out_of_pre_auth_memory();
         }

@@ -4,7 +4,6 @@
 pub(crate) mod action_output;
 pub(crate) mod client;
 pub(crate) mod connection;
-pub(crate) mod connection_limits;
 pub(crate) mod cors;
 pub(crate) mod listener;
 pub(crate) mod responses;

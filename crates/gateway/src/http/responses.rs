@@ -17,7 +17,7 @@ pub(crate) fn success(request_id: &str, body: Bytes) -> Response {
     response
 }
 
-/// A response with the status, headers and body of a reply of the SQS protocol.
+/// A response with the status, headers and body of a reply of an AWS protocol.
 pub(crate) fn response_of(reply: Reply) -> Response {
     let mut response = Response::new(Full::new(Bytes::from(reply.body)));
     *response.status_mut() =

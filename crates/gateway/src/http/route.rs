@@ -1,11 +1,11 @@
 //! The route of a request, by its method, path and headers alone.
 
-use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::protocol::Protocol;
-use hikyaku_sqs::action::Action;
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderName};
 use http::request::Parts;
+
+use crate::services::ActionId;
 
 /// What a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,10 +19,10 @@ pub(crate) enum Route {
     /// `/metrics`.
     Metrics,
     /// An action in the JSON protocol.
-    Json(Action),
+    Json(ActionId),
     /// An action in the Query protocol, named by its parameters; and how it is answered.
     Query(Protocol),
-    /// A target in the JSON protocol that is no action of the SQS API.
+    /// A target in the JSON protocol that is no action of any service.
     UnknownTarget(String),
     /// Nothing that is served here.
     Unknown,
@@ -45,12 +45,13 @@ impl Route {
         }
         let target = request.headers.get("x-amz-target");
         match target.map(|target| target.to_str()) {
-            Some(Ok(target)) if request.method == Method::POST => match Action::from_target(target)
-            {
-                Some(action) => Self::Json(action),
-                None if is_form(request) => Self::Query(query_protocol(request)),
-                None => Self::UnknownTarget(target.to_owned()),
-            },
+            Some(Ok(target)) if request.method == Method::POST => {
+                match ActionId::from_target(target) {
+                    Some(action) => Self::Json(action),
+                    None if is_form(request) => Self::Query(query_protocol(request)),
+                    None => Self::UnknownTarget(target.to_owned()),
+                }
+            }
             // Without a content type the parameters may be in the URL.
             None if request.method == Method::POST && !has(request, &CONTENT_TYPE, "json") => {
                 Self::Query(query_protocol(request))
@@ -92,9 +93,7 @@ fn has(request: &Parts, header: &HeaderName, text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use hikyaku_sqs::action::Action;
-
-    use super::{Protocol, Route};
+    use super::{ActionId, Protocol, Route};
 
     fn route(method: &str, uri: &str, target: Option<&str>) -> Route {
         let mut request = http::Request::builder().method(method).uri(uri);
@@ -108,7 +107,7 @@ mod tests {
     fn the_target_names_the_action_on_any_path() {
         let target = Some("AmazonSQS.SendMessage");
         for path in ["/", "/000000000000/orders", "/livez"] {
-            let expected = Route::Json(Action::SendMessage);
+            let expected = Route::Json(target.and_then(ActionId::from_target).unwrap());
             assert_eq!(route("POST", path, target), expected, "{path}");
         }
         let other = route("POST", "/", Some("AmazonSNS.Publish"));

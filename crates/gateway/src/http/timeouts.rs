@@ -23,8 +23,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
-use crate::auth::pre_auth_memory::{MemoryPermit, PreAuthMemory};
 use crate::config::GatewayLimits;
+use crate::limits::pre_auth_memory::{MemoryPermit, PreAuthMemory};
 
 /// What the server waits for: each has its own timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
 use hikyaku_sqs::error::SqsError;
 
 use super::Handler;
-use crate::call::Call;
-use crate::errors;
+use crate::services::sqs::call::Call;
+use crate::services::sqs::errors;
 
 /// The maximum number of queues in one response.
 const QUEUES_MAX: usize = 10_000;

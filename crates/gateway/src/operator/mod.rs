@@ -15,8 +15,8 @@ use hikyaku_cluster::{ControlError, OperateError};
 use hikyaku_metadata::PauseQueueError;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 
-use crate::call::{Call, NO_OUTPUT};
-use crate::errors;
+use crate::services::sqs::call::{Call, NO_OUTPUT};
+use crate::services::sqs::errors;
 
 /// The implementation of an operation.
 trait Handler: QueueOperation {

@@ -13,7 +13,7 @@ use hikyaku_sqs::queue_url::QueueRef;
 
 use super::selection::{Match, batches, select};
 use super::{Handler, of_operation};
-use crate::call::Call;
+use crate::services::sqs::call::Call;
 
 impl Handler for MoveMessages {
     async fn handle(self, call: &Call<'_>) -> Result<MovedMessages, SqsError> {

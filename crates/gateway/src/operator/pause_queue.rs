@@ -5,7 +5,7 @@ use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_url::QueueRef;
 
 use super::{Handler, of_operation};
-use crate::call::Call;
+use crate::services::sqs::call::Call;
 
 impl Handler for PauseQueue {
     async fn handle(self, call: &Call<'_>) -> Result<(), SqsError> {

@@ -5,7 +5,7 @@ use hikyaku_sqs::error::SqsError;
 
 use super::Handler;
 use super::selection::select;
-use crate::call::Call;
+use crate::services::sqs::call::Call;
 
 impl Handler for PeekMessages {
     async fn handle(self, call: &Call<'_>) -> Result<PeekedMessages, SqsError> {

@@ -5,7 +5,7 @@ use hikyaku_sqs::error::SqsError;
 
 use super::selection::{batches, select};
 use super::{Handler, of_operation};
-use crate::call::Call;
+use crate::services::sqs::call::Call;
 
 impl Handler for RemoveMessages {
     async fn handle(self, call: &Call<'_>) -> Result<RemovedMessages, SqsError> {

@@ -17,8 +17,8 @@ use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
 
-use crate::call::Call;
-use crate::errors;
+use crate::services::sqs::call::Call;
+use crate::services::sqs::errors;
 
 /// The maximum number of messages in one response.
 const MESSAGES_MAX: usize = 1_000;

@@ -45,7 +45,7 @@ impl TenantActions for GatewayActions {
             };
             let output = match self.gateway.startup_gate().wait().await {
                 Ok(()) => self.gateway.operate(tenant, action, input).await,
-                Err(error) => Err(error),
+                Err(error) => Err(error.into()),
             };
             output.map_err(|error| ActionError {
                 code: error.code.shape().name.to_owned(),

@@ -6,8 +6,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::time::Instant;
 
 use super::{Phase, TimeoutStream};
-use crate::auth::pre_auth_memory::PreAuthMemory;
 use crate::config::GatewayLimits;
+use crate::limits::pre_auth_memory::PreAuthMemory;
 
 fn phase() -> Phase {
     Phase::new(&PreAuthMemory::new(1 << 20))

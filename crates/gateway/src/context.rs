@@ -1,0 +1,81 @@
+//! The context of a request: who sent it, from where, and the parts of the node that its action may use.
+
+use std::future::Future;
+use std::sync::Mutex;
+
+use hikyaku_aws::arn::Regions;
+use hikyaku_aws::protocol::{Answer, Protocol};
+use hikyaku_cluster::{BodyPermit, Node};
+use tokio::sync::watch;
+
+use crate::auth::authenticate::Access;
+use crate::auth::policies::PolicyCache;
+use crate::auth::tenant::Tenant;
+use crate::config::GatewayLimits;
+use crate::http::client::RequestSource;
+use crate::metrics::Metrics;
+use crate::services::Service;
+
+/// An authenticated request to the service `S`.
+pub(crate) struct RequestContext<'a, S: Service> {
+    /// This node, through which the cluster is used.
+    pub(crate) node: &'a Node,
+    /// The action.
+    pub(crate) action: S::Action,
+    /// The protocol of the response.
+    pub(crate) protocol: Protocol,
+    /// The caller.
+    pub(crate) tenant: &'a Tenant,
+    /// All users and access keys, for policies that name a user.
+    pub(crate) access: &'a Access,
+    /// The one resource of another account that the request may use. Set by authorisation.
+    pub(crate) granted: Option<S::Grant>,
+    /// The client's address, and whether its connection is encrypted.
+    pub(crate) source: RequestSource,
+    /// The path of the request's URL.
+    pub(crate) path: &'a str,
+    /// The `X-Amzn-Trace-Id` header.
+    pub(crate) trace_header: Option<&'a str>,
+    /// The `User-Agent` header, for conditions in policies.
+    pub(crate) user_agent: Option<&'a str>,
+    /// The id of the access key that signed the request, for operators.
+    pub(crate) access_key: Option<&'a str>,
+    /// Parsed resource policies.
+    pub(crate) policies: &'a PolicyCache,
+    /// Limits of tenants.
+    pub(crate) limits: &'a GatewayLimits,
+    /// The base of resource URLs for this client.
+    pub(crate) base_url: &'a str,
+    /// The regions that ARNs in the request may have; `None` accepts any.
+    pub(crate) accepted_regions: Option<Regions<'a>>,
+    /// The region of ARNs in the response.
+    pub(crate) region: &'a str,
+    /// Counters for messages and failed entries of batches.
+    pub(crate) metrics: &'a Metrics,
+    /// Becomes true when the server shuts down.
+    pub(crate) stop: &'a watch::Receiver<bool>,
+    /// The memory for the message bodies in the response, held until the response is sent.
+    pub(crate) permits: Mutex<Vec<BodyPermit>>,
+}
+
+impl<S: Service> RequestContext<'_, S> {
+    /// Keeps permits until the response is sent.
+    pub(crate) fn keep(&self, permits: impl IntoIterator<Item = BodyPermit>) {
+        let mut kept = self.permits.lock().expect("no panic under this lock");
+        kept.extend(permits);
+    }
+
+    /// Writes the output of the action in the protocol of the request.
+    pub(crate) fn answer(&self, answer: &impl Answer) -> Vec<u8> {
+        self.protocol.answer(self.action, answer)
+    }
+
+    /// Waits until the server shuts down.
+    pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + use<S> {
+        let mut stop = self.stop.clone();
+        async move {
+            // An error means that the sender is gone, which is taken as a request to stop.
+            stop.wait_for(|stop| *stop).await.ok();
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Enforcement of the configured limits, in the order in which a request meets them.
+//!
+//! | limit | checked | when exceeded |
+//! |---|---|---|
+//! | [`connections`] | on accept | the connection is closed |
+//! | [`pre_auth_memory`] | while an unauthenticated request is read | the connection is closed |
+//! | memory for bodies | before the body is read | throttling error |
+//! | [`request_rates`] | after authentication, before parsing | throttling error |
+//! | [`quotas`] | by the action, once its values are validated | the service's quota error |
+
+pub(crate) mod connections;
+pub(crate) mod pre_auth_memory;
+pub(crate) mod quotas;
+mod request_rates;
+
+use std::sync::Arc;
+
+use hikyaku_aws::error::AwsError;
+use hikyaku_cluster::{BodyMemory, BodyPermit};
+use hikyaku_metadata::TenantId;
+use tokio::time::Instant;
+
+use self::connections::ConnectionLimits;
+use self::pre_auth_memory::PreAuthMemory;
+use self::request_rates::{RequestRates, TooManyRequests};
+use crate::config::GatewayLimits;
+
+/// The current use of each limit that this node tracks itself.
+pub(crate) struct Limiter {
+    pub(crate) connections: Arc<ConnectionLimits>,
+    /// Memory for requests that are not authenticated yet.
+    pub(crate) pre_auth_memory: PreAuthMemory,
+    /// Memory for the bodies of requests and responses in progress.
+    pub(crate) bodies: BodyMemory,
+    request_rates: RequestRates,
+}
+
+impl Limiter {
+    pub(crate) fn new(limits: &GatewayLimits) -> Self {
+        Self {
+            connections: Arc::new(ConnectionLimits::new(limits)),
+            pre_auth_memory: PreAuthMemory::new(limits.unproved_bytes),
+            bodies: BodyMemory::new(limits.bodies_bytes, limits.wire_bytes()),
+            request_rates: RequestRates::new(limits.tenant_requests_per_second),
+        }
+    }
+
+    /// Reserves memory for a request body of up to this size.
+    pub(crate) fn reserve_body(&self, bytes: usize) -> Result<BodyPermit, AwsError> {
+        self.bodies.take(bytes).ok_or_else(AwsError::throttled)
+    }
+
+    /// Reduces a reservation to the size of the body. One without a `Content-Length` reserved the maximum.
+    pub(crate) fn shrink_body(&self, reserved: BodyPermit, bytes: usize) -> BodyPermit {
+        if bytes < reserved.bytes() {
+            self.bodies.count(bytes)
+        } else {
+            reserved
+        }
+    }
+
+    /// Counts a request towards its tenant's rate limit.
+    pub(crate) fn admit_request(&self, tenant: TenantId) -> Result<(), AwsError> {
+        let counted = self.request_rates.count(tenant, Instant::now());
+        counted.map_err(|TooManyRequests| AwsError::throttled())
+    }
+}

@@ -1,0 +1,412 @@
+//! The request pipeline, which is the same for every service.
+//!
+//! 1. **Authenticate.** The body is read only if the head has valid credentials.
+//! 2. **Limit** the tenant's request rate. This follows authentication, so that no client can use up another tenant's
+//!    rate, and precedes parsing, so that malformed requests count too. Actions check the quotas: see [`crate::limits`].
+//! 3. **Select** the service, by `X-Amz-Target` or by the parameters of the form.
+//! 4. **Parse**, **authorise** and **run** the request, through the [`Service`].
+//! 5. **Meter** it: every outcome is counted, timed, logged and added to its span.
+//!
+//! The first stage that fails determines the error, so clients can observe this order.
+
+use std::borrow::Cow;
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use hikyaku_aws::action::{ActionTable, ApiAction};
+use hikyaku_aws::arn::Regions;
+use hikyaku_aws::error::{AwsError, CommonCode, ServiceError};
+use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
+use hikyaku_aws::protocol::query::Form;
+use hikyaku_aws::protocol::{self, Input, Protocol, Reply};
+use hikyaku_cluster::{BodyPermit, Entropy, Node, SystemEntropy};
+use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
+use http::request::Parts;
+use http_body_util::Full;
+use opentelemetry::trace::FutureExt;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::auth::authenticate::Caller;
+use crate::context::RequestContext;
+use crate::gateway::{Gateway, NO_HOST};
+use crate::http::action_output::ActionOutput;
+use crate::http::client::Client;
+use crate::http::connection::{BodyError, RequestBody, Response};
+use crate::http::cors;
+use crate::http::responses::{response_of, success};
+use crate::http::route::Route;
+use crate::ids::draw_uuid;
+use crate::metrics::{SUCCESS, UNKNOWN_ACTION};
+use crate::services::{ActionId, Service, ServiceId};
+use crate::trace;
+
+/// One HTTP request on its way through the pipeline.
+pub(crate) struct Pipeline<'a> {
+    pub(crate) gateway: &'a Gateway,
+    pub(crate) head: &'a Parts,
+    pub(crate) client: Client<'a>,
+    /// Becomes true when the server shuts down.
+    pub(crate) stop: &'a watch::Receiver<bool>,
+}
+
+/// What is known so far about the request. It determines how an error is written and counted.
+#[derive(Clone, Copy)]
+pub(crate) struct Target {
+    protocol: Protocol,
+    service: ServiceId,
+    /// JSON requests name it in their head. That of a Query request is unknown until its form is parsed.
+    action: Option<ActionId>,
+}
+
+/// A request that is authenticated and within its rate limit, and whose service is selected.
+pub(crate) struct Admitted<'a> {
+    target: Target,
+    node: &'a Node,
+    caller: &'a Caller,
+    input: Input<'a>,
+}
+
+/// The response to a request, and what is recorded about it.
+pub(crate) struct Outcome {
+    response: Response,
+    request_id: String,
+    action: Option<ActionId>,
+    /// The name of the error, if the request failed.
+    error: Option<&'static str>,
+}
+
+impl Target {
+    fn new(protocol: Protocol, action: Option<ActionId>) -> Self {
+        let service = action.map_or(ServiceId::DEFAULT, |action| action.service);
+        Self {
+            protocol,
+            service,
+            action,
+        }
+    }
+}
+
+impl Pipeline<'_> {
+    /// Handles an API request, in a span of its own if it is traced.
+    pub(crate) async fn handle(
+        &self,
+        protocol: Protocol,
+        action: Option<ActionId>,
+        body: RequestBody,
+    ) -> Response {
+        let begun = Instant::now();
+        let traced = self.gateway.config.traced_ratio;
+        let span = traced.and_then(|ratio| trace::begin(&self.head.headers, ratio, self.entropy()));
+        let mut target = Target::new(protocol, action);
+        let running = self.admit_and_serve(&mut target, body);
+        let served = match &span {
+            None => running.await,
+            // Boxed, so that requests without a span take no memory for it.
+            Some(span) => Box::pin(running.with_context(span.clone())).await,
+        };
+        let outcome = served.unwrap_or_else(|error| self.reject(target, error));
+        self.meter(&outcome, begun);
+        if let Some(span) = span {
+            trace::finish(&span, outcome.action, outcome.error, &outcome.response);
+        }
+        outcome.response
+    }
+
+    /// Rejects an `X-Amz-Target` that no service has. Authentication and the rate limit still come first.
+    pub(crate) async fn reject_target(&self, name: &str, body: RequestBody) -> Response {
+        let begun = Instant::now();
+        let authenticated = self.authenticate(body).await;
+        let error = match authenticated.and_then(|(caller, ..)| self.limit(&caller)) {
+            Ok(()) => unknown_target(name),
+            Err(error) => error,
+        };
+        let outcome = self.reject(Target::new(Protocol::Json, None), error);
+        self.meter(&outcome, begun);
+        outcome.response
+    }
+
+    /// Rejects a request that is in neither protocol, without reading it.
+    pub(crate) fn reject_route(&self) -> Response {
+        let protocol = match self.header(CONTENT_TYPE.as_str()) {
+            Some(JSON_CONTENT_TYPE) => Protocol::Json,
+            Some(_) | None => Protocol::Query,
+        };
+        let error = AwsError::new(CommonCode::UnknownOperation, "");
+        let outcome = self.reject(Target::new(protocol, None), error);
+        self.gateway.metrics.requests.count(None, outcome.error);
+        outcome.response
+    }
+
+    /// Runs the stages up to the selection of the service, and then the service. Updates `target` on the way.
+    async fn admit_and_serve(
+        &self,
+        target: &mut Target,
+        body: RequestBody,
+    ) -> Result<Outcome, AwsError> {
+        let (caller, body, _memory) = self.authenticate(body).await?;
+        self.limit(&caller)?;
+        self.gateway.startup_gate.wait().await?;
+        let node = self
+            .gateway
+            .node
+            .get()
+            .ok_or_else(AwsError::service_unavailable)?;
+        if target.action.is_some()
+            && let Some(query) = Route::protocol_of_form(self.head, &body)
+        {
+            *target = Target::new(query, None);
+        }
+        let form;
+        let input = if target.action.is_some() {
+            Input::Json(&body)
+        } else {
+            form = Form::parse(self.head.uri.query().unwrap_or_default(), &body)?;
+            target.service = ServiceId::of_form(&form);
+            Input::Query(&form)
+        };
+        let request = Admitted {
+            target: *target,
+            node,
+            caller: &caller,
+            input,
+        };
+        Ok(target.service.serve(self, &request).await)
+    }
+
+    /// Verifies the signature. Returns the caller, the body, and the memory that is reserved for the body.
+    async fn authenticate(
+        &self,
+        body: RequestBody,
+    ) -> Result<(Caller, Bytes, BodyPermit), AwsError> {
+        let (gateway, outer_host) = (self.gateway, self.client.outer_host);
+        let check_head = || {
+            let node = gateway.node.get().map(|node| &**node);
+            gateway.access().check_head(self.head, outer_host, node)
+        };
+        // Stored access keys are unknown during startup. Other requests wait after their body is read, when no read timeout runs.
+        if !gateway.startup_gate.is_open()
+            && check_head().is_err_and(|it| it.code == CommonCode::ServiceUnavailable)
+        {
+            gateway.startup_gate.wait().await?;
+        }
+        let checked = check_head()?;
+        let (origins, headers) = (&gateway.config.cors_origins, &self.head.headers);
+        let is_signed = checked.is_signed() || cors::has_signature_header(headers);
+        if !is_signed && cors::is_from_foreign_page(origins, headers, outer_host) {
+            return Err(cross_site_request());
+        }
+        let memory = gateway.limiter.reserve_body(body.most_bytes())?;
+        let phase = body.phase();
+        let body = body.read().await.map_err(body_error)?;
+        let memory = gateway.limiter.shrink_body(memory, body.len());
+        let caller = checked.verify(&body)?;
+        if caller.is_known() {
+            phase.authenticated();
+        }
+        Ok((caller, body, memory))
+    }
+
+    fn limit(&self, caller: &Caller) -> Result<(), AwsError> {
+        self.gateway.limiter.admit_request(caller.tenant().id)
+    }
+
+    /// Runs a request of the service `S`, and writes its response.
+    pub(crate) async fn serve<S: Service>(&self, request: &Admitted<'_>) -> Outcome {
+        let mut target = request.target;
+        let action = match self.action::<S>(request) {
+            Ok(action) => action,
+            Err(error) => return self.reject(target, error),
+        };
+        target.action = S::LABELS_ACTIONS.then(|| ActionId {
+            service: target.service,
+            index: action.index(),
+        });
+        match self.execute::<S>(action, request).await {
+            Ok(output) => self.succeeded::<S>(target, action, output),
+            Err(error) => self.failed::<S>(target, &error),
+        }
+    }
+
+    /// The action of a request, if the request is signed for its service.
+    fn action<S: Service>(&self, request: &Admitted<'_>) -> Result<S::Action, AwsError> {
+        request.caller.check_scope(S::Action::SERVICE)?;
+        match request.input {
+            Input::Query(form) => form.action(self.head.uri.path()),
+            Input::Json(_) => {
+                let action = request.target.action;
+                Ok(action
+                    .expect("the head of a JSON request names its action")
+                    .of::<S>())
+            }
+        }
+    }
+
+    /// Parses, authorises and runs a request.
+    async fn execute<S: Service>(
+        &self,
+        action: S::Action,
+        request: &Admitted<'_>,
+    ) -> Result<ActionOutput, S::Error> {
+        let (gateway, caller) = (self.gateway, request.caller);
+        let access = gateway.access();
+        let regions = Regions {
+            configured: &gateway.config.region,
+            signed: caller.signed_region(self.head),
+        };
+        let signed_region = regions.signed.filter(|_| access.uses_signed_region());
+        // A policy that denies a user agent must also see one that is not ASCII.
+        let user_agent = self.head.headers.get(USER_AGENT);
+        let user_agent = user_agent.map(|it| String::from_utf8_lossy(it.as_bytes()));
+        let mut context = RequestContext::<S> {
+            node: request.node,
+            access: &access,
+            action,
+            protocol: request.target.protocol,
+            tenant: caller.tenant(),
+            granted: None,
+            source: self.client.source,
+            path: self.head.uri.path(),
+            trace_header: self.header("x-amzn-trace-id"),
+            user_agent: user_agent.as_deref(),
+            access_key: caller.access_key_id(),
+            policies: &gateway.policies,
+            limits: &gateway.config.limits,
+            base_url: &self.base_url(),
+            accepted_regions: Some(regions),
+            region: signed_region.unwrap_or(regions.configured),
+            metrics: &gateway.metrics,
+            stop: self.stop,
+            permits: Mutex::default(),
+        };
+        let parsed = S::parse(request.input, &context)?;
+        trace::describe(context.tenant, S::destination(&parsed));
+        context.granted = S::authorise(&parsed, &context).await?;
+        let body = S::run(parsed, &context).await?;
+        let permits = context.permits.into_inner();
+        let permits = permits.expect("no panic under this lock");
+        Ok(ActionOutput { body, permits })
+    }
+
+    fn succeeded<S: Service>(
+        &self,
+        target: Target,
+        action: S::Action,
+        output: ActionOutput,
+    ) -> Outcome {
+        let request_id = self.request_id();
+        let memory = &self.gateway.limiter.bodies;
+        let response = if target.protocol == Protocol::Json {
+            success(&request_id, output.into_bytes(memory))
+        } else {
+            let mut reply = S::reply(target.protocol, &request_id, action, output.body);
+            let body = std::mem::take(&mut reply.body);
+            let output = ActionOutput {
+                body,
+                permits: output.permits,
+            };
+            let mut response = response_of(reply);
+            *response.body_mut() = Full::new(output.into_bytes(memory));
+            response
+        };
+        Outcome {
+            response,
+            request_id,
+            action: target.action,
+            error: None,
+        }
+    }
+
+    /// Writes an error of the service `S`.
+    pub(crate) fn failed<S: Service>(&self, target: Target, error: &S::Error) -> Outcome {
+        let request_id = self.request_id();
+        if let Some(detail) = error.detail() {
+            tracing::info!(request_id, %error, detail, "request refused");
+        }
+        Outcome {
+            response: response_of(Reply::error(target.protocol, &request_id, error)),
+            request_id,
+            action: target.action,
+            error: Some(error.shape().name),
+        }
+    }
+
+    fn reject(&self, target: Target, error: AwsError) -> Outcome {
+        target.service.reject(self, target, error)
+    }
+
+    /// Counts, times and logs a request.
+    fn meter(&self, outcome: &Outcome, begun: Instant) {
+        let took = begun.elapsed();
+        self.gateway
+            .metrics
+            .requests
+            .count(outcome.action, outcome.error);
+        if let Some(action) = outcome.action {
+            self.gateway.metrics.requests.time(action, took);
+        }
+        tracing::debug!(
+            action = outcome.action.map_or(UNKNOWN_ACTION, ActionId::name),
+            code = outcome.error.unwrap_or(SUCCESS),
+            request_id = outcome.request_id,
+            ms = took.as_millis(),
+            "request"
+        );
+    }
+
+    fn request_id(&self) -> String {
+        protocol::request_id(draw_uuid(self.entropy()))
+    }
+
+    fn entropy(&self) -> &dyn Entropy {
+        let entropy = self.gateway.node.get().map(|node| node.entropy());
+        entropy.unwrap_or(&SystemEntropy)
+    }
+
+    fn base_url(&self) -> Cow<'_, str> {
+        if let Some(url) = &self.gateway.config.public_url {
+            return Cow::Borrowed(url);
+        }
+        let host = self
+            .client
+            .outer_host
+            .or_else(|| self.header(HOST.as_str()));
+        let host = host.or_else(|| {
+            self.head
+                .uri
+                .authority()
+                .map(|authority| authority.as_str())
+        });
+        let scheme = if self.client.source.encrypted {
+            "https"
+        } else {
+            "http"
+        };
+        Cow::Owned(format!("{scheme}://{}", host.unwrap_or(NO_HOST)))
+    }
+
+    fn header(&self, name: &str) -> Option<&str> {
+        self.head.headers.get(name)?.to_str().ok()
+    }
+}
+
+/// The error for an `X-Amz-Target` that names no action.
+pub(crate) fn unknown_target(target: &str) -> AwsError {
+    let message = format!("The target {target} is none of this service.");
+    AwsError::new(CommonCode::UnknownOperation, message)
+}
+
+fn cross_site_request() -> AwsError {
+    let message =
+        "Unsigned cross-site requests are rejected. Add the origin of the page to cors_origins.";
+    AwsError::new(CommonCode::AccessDenied, message)
+}
+
+fn body_error(error: BodyError) -> AwsError {
+    match error {
+        BodyError::TooLong { limit_bytes } => AwsError::request_too_large(limit_bytes),
+        BodyError::OutOfPreAuthMemory => AwsError::throttled(),
+        // The connection is closed, so no client reads this response.
+        BodyError::Broken => AwsError::new(CommonCode::Serialization, "the request ended early"),
+    }
+}

@@ -1,0 +1,81 @@
+//! `CreateQueue`: creates a queue, or finds one with the same name and attributes.
+//!
+//! The metadata compares attributes as texts, but AWS compares policies as JSON. So an existing queue is compared
+//! here, also when the metadata reports that it is different.
+
+use std::sync::Arc;
+
+use hikyaku_aws::sigv4::refusal::Refusal;
+use hikyaku_cluster::ControlError;
+use hikyaku_metadata::{self as metadata, CreateQueueError, QueueRecord};
+use hikyaku_sqs::actions::create_queue::{CreateQueue, CreateQueueResponse};
+use hikyaku_sqs::error::SqsError;
+
+use crate::limits::quotas;
+use crate::services::sqs::actions::{attributes, dead_letter_target, queue_policy};
+use crate::services::sqs::call::Call;
+use crate::services::sqs::errors;
+
+pub(super) async fn run(request: CreateQueue, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
+    let (tenant, name) = (call.tenant.id, request.name.as_str());
+    // Looked up first, so that clients that create their queue at every start cause no log entry.
+    let known = call.node.catalogue().find(tenant, name).is_some();
+    let existing = if known {
+        read(&request, call).await?
+    } else {
+        None
+    };
+    match existing {
+        Some(existing) => check(&request, &existing, call)?,
+        None => create(&request, call).await?,
+    }
+    let queue_url = call.queue_url(&request.name);
+    Ok(call.answer(&CreateQueueResponse { queue_url }))
+}
+
+async fn read(
+    request: &CreateQueue,
+    call: &Call<'_>,
+) -> Result<Option<Arc<QueueRecord>>, SqsError> {
+    let found = call.node.read_queue(call.tenant.id, request.name.as_str());
+    found.await.map_err(errors::of_control)
+}
+
+/// Refuses an existing queue with other attributes or tags.
+fn check(request: &CreateQueue, existing: &QueueRecord, call: &Call<'_>) -> Result<(), SqsError> {
+    let current = attributes::of_record(existing);
+    request.check_existing(&current, &existing.tags)?;
+    dead_letter_target::check_regions(call, &request.asked, Some(&current))
+}
+
+async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> {
+    quotas::admit_queue(call)?;
+    queue_policy::check(call, &request.asked)?;
+    dead_letter_target::check(call, &request.name, &request.asked, None).await?;
+    let command = metadata::CreateQueue {
+        tenant: call.tenant.id,
+        name: request.name.as_str().to_owned(),
+        fifo: request.name.is_fifo(),
+        attributes: attributes::to_metadata(&request.asked, &request.attributes.encryption),
+        tags: request.tags.as_map().clone(),
+    };
+    match call.node.create_queue(command).await {
+        // If another request created the queue just now, its tags may differ: the metadata does not compare them.
+        Ok(_) => Ok(()),
+        Err(ControlError::Unavailable(unavailable)) => Err(errors::of_control(unavailable)),
+        Err(ControlError::Refused(refused)) => match refused {
+            CreateQueueError::ExistsWithDifferent(attribute) => {
+                let different = SqsError::queue_name_exists(&attribute.to_string());
+                let existing = read(request, call).await?.ok_or(different)?;
+                check(request, &existing, call)
+            }
+            CreateQueueError::DeletedRecently { wait_ms: _ } => {
+                Err(SqsError::queue_deleted_recently())
+            }
+            CreateQueueError::Attributes(error) => Err(attributes::refusal(error)),
+            CreateQueueError::NotFounded => Err(SqsError::service_unavailable()),
+            // This node will soon refuse the tenant's keys as well.
+            CreateQueueError::TenantNotActive => Err(Refusal::InactiveAccessKey.to_error().into()),
+        },
+    }
+}

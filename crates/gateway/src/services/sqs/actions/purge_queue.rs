@@ -1,0 +1,23 @@
+//! `PurgeQueue`: deletes all messages of a queue.
+
+use hikyaku_cluster::ControlError;
+use hikyaku_metadata::PurgeQueueError;
+use hikyaku_sqs::actions::purge_queue::PurgeQueue;
+use hikyaku_sqs::error::SqsError;
+
+use crate::services::sqs::call::{Call, NO_OUTPUT};
+use crate::services::sqs::errors;
+
+pub(super) async fn run(request: PurgeQueue<'_>, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
+    let queue = call.find_queue(&request.queue).await?;
+    match call.node.purge_queue(queue.descriptor.id).await {
+        Ok(()) => Ok(NO_OUTPUT),
+        Err(ControlError::Refused(PurgeQueueError::NoSuchQueue(_))) => {
+            Err(SqsError::queue_does_not_exist())
+        }
+        Err(ControlError::Refused(PurgeQueueError::InProgress { wait_ms: _ })) => {
+            Err(SqsError::purge_queue_in_progress(&queue.name))
+        }
+        Err(ControlError::Unavailable(unavailable)) => Err(errors::of_control(unavailable)),
+    }
+}

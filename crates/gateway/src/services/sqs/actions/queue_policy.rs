@@ -1,0 +1,77 @@
+//! Changes of a queue's policy: the check before one is stored, and edits of its statements.
+
+use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::policy::ResourcePolicy;
+use hikyaku_cluster::ControlError;
+use hikyaku_metadata::{ClusterRecord, Feature, QueueRecord, ReplacePolicy, ReplacePolicyError};
+use hikyaku_sqs::action::Action;
+use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::queue_attributes::changes::{AttributeChanges, Change};
+use hikyaku_sqs::queue_url::QueueRef;
+
+use crate::services::sqs::call::Call;
+use crate::services::sqs::errors;
+
+/// How often an edit is tried before the request is throttled. An attempt fails only when another edit was made in the
+/// meantime, and a policy has at most twenty statements.
+const ATTEMPTS: usize = 32;
+
+/// Refuses a policy that names users of the account that do not exist, or, during an upgrade, one that nodes of the
+/// previous release could not parse.
+pub(super) fn check(call: &Call<'_>, changes: &AttributeChanges) -> Result<(), SqsError> {
+    let Some(Change::Set(text)) = &changes.policy else {
+        return Ok(());
+    };
+    let policy = ResourcePolicy::parse(text)?;
+    if !policy.is_first(Action::SERVICE) && !is_understood(call) {
+        let reason = "a policy that members of the release before could not read";
+        return Err(SqsError::service_unavailable().because(reason));
+    }
+    let account = &call.tenant.account;
+    match policy
+        .users_of(account)
+        .find(|name| !call.access.has_user(call.tenant.id, name))
+    {
+        Some(name) => {
+            let reason = format!("the account has no user {name}");
+            Err(SqsError::invalid_attribute_value("Policy").because(reason))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Whether all nodes parse policies as this one does. Until then SDKs retry the request.
+fn is_understood(call: &Call<'_>) -> bool {
+    let catalogue = call.node.catalogue();
+    let is_alone = |cluster: ClusterRecord| cluster.nodes.len() == 1;
+    catalogue.formats().supports(Feature::ExtendedPolicies)
+        || catalogue.cluster().is_some_and(is_alone)
+}
+
+/// Replaces a queue's policy by what `edit` makes of it; an empty text removes it. If another edit is made at the same
+/// time, this one is repeated on its result.
+pub(super) async fn edit(
+    call: &Call<'_>,
+    queue: &QueueRef,
+    edit: impl Fn(&QueueRecord) -> Result<String, SqsError>,
+) -> Result<(), SqsError> {
+    for _ in 0..ATTEMPTS {
+        let record = call.read_queue(queue).await?;
+        let change = ReplacePolicy {
+            queue: record.descriptor.id,
+            current: record.settings.policy.clone(),
+            policy: edit(&record)?,
+        };
+        match call.node.replace_policy(change).await {
+            Ok(()) => return Ok(()),
+            Err(ControlError::Refused(ReplacePolicyError::Changed)) => {}
+            Err(ControlError::Refused(ReplacePolicyError::NoSuchQueue(_))) => {
+                return Err(SqsError::queue_does_not_exist());
+            }
+            Err(ControlError::Unavailable(unavailable)) => {
+                return Err(errors::of_control(unavailable));
+            }
+        }
+    }
+    Err(SqsError::throttled())
+}

@@ -1,0 +1,81 @@
+//! `SendMessageBatch`: sends up to ten messages to a queue, those of one message group in their order.
+
+use hikyaku_cluster::SendFailure;
+use hikyaku_sqs::actions::send_message_batch::{
+    SendMessageBatch, SendMessageBatchResponse, SendMessageBatchSuccess,
+};
+use hikyaku_sqs::batch::BatchEntry;
+use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::message::CheckedMessage;
+use hikyaku_sqs::message::stored::MessageId;
+
+use super::send_message::{outgoing, refusal};
+use crate::ids::draw_uuids;
+use crate::limits::quotas::QuotaExceeded;
+use crate::services::sqs::actions::attributes::facts_of;
+use crate::services::sqs::actions::storage_quota::{self, size_bytes};
+use crate::services::sqs::call::Call;
+use crate::services::sqs::errors;
+use crate::trace;
+
+pub(super) async fn run(
+    request: SendMessageBatch<'_>,
+    call: &Call<'_>,
+) -> Result<Vec<u8>, SqsError> {
+    let queue = call.find_queue(&request.queue).await?;
+    let mut entries = request.check(facts_of(&queue))?;
+    trace::count_messages(entries.len());
+    let room = storage_quota::admit(call, &queue, &valid(&entries)).await;
+    refuse(&mut entries, room);
+    let valid = valid(&entries).into_iter();
+    let messages = valid
+        .zip(draw_uuids(call.node.entropy(), entries.len()))
+        .map(|(message, id)| outgoing(message, id, call))
+        .collect();
+    let results = call.node.send(&queue, messages).await;
+    if let Some(whole) = errors::of_sends(&results) {
+        return Err(whole);
+    }
+    let mut results = results.into_iter();
+    let mut response = SendMessageBatchResponse::default();
+    for entry in entries {
+        let id = entry.id;
+        let outcome = entry.checked.and_then(|message| {
+            match results.next().expect("one result per message") {
+                Ok(sent) => {
+                    let messages = &call.metrics.messages;
+                    messages.sent(&queue, size_bytes(&message), &sent);
+                    Ok(SendMessageBatchSuccess::new(
+                        id,
+                        MessageId(sent.id.0),
+                        message.digests(),
+                        sent.sequence,
+                    ))
+                }
+                Err(SendFailure::Refused(error)) => Err(refusal(&message, error)),
+                Err(SendFailure::Call(error)) => Err(errors::of_entry_call(error)),
+            }
+        });
+        response.push(id, outcome);
+    }
+    call.count_failed_entries(&response.failed);
+    Ok(call.answer(&response))
+}
+
+type Entry<'a> = BatchEntry<'a, CheckedMessage<'a>>;
+
+/// The messages of the valid entries.
+fn valid<'a>(entries: &'a [Entry<'_>]) -> Vec<&'a CheckedMessage<'a>> {
+    let valid = entries.iter().map(|entry| entry.checked.as_ref());
+    valid.flatten().collect()
+}
+
+/// Refuses the valid entries whose messages exceed the storage quota.
+fn refuse(entries: &mut [Entry<'_>], room: Vec<Result<(), QuotaExceeded>>) {
+    let valid = entries.iter_mut().filter(|entry| entry.checked.is_ok());
+    for (entry, room) in valid.zip(room) {
+        if let Err(full) = room {
+            entry.checked = Err(full.into());
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! `SetQueueAttributes`: changes attributes of a queue, all or none.
+
+use hikyaku_cluster::ControlError;
+use hikyaku_metadata::{SetAttributes, SetAttributesError};
+use hikyaku_sqs::actions::set_queue_attributes::SetQueueAttributes;
+use hikyaku_sqs::error::SqsError;
+
+use crate::services::sqs::actions::{attributes, dead_letter_target, queue_policy};
+use crate::services::sqs::call::{Call, NO_OUTPUT};
+use crate::services::sqs::errors;
+
+pub(super) async fn run(
+    request: SetQueueAttributes<'_>,
+    call: &Call<'_>,
+) -> Result<Vec<u8>, SqsError> {
+    let queue = call.read_queue(&request.queue).await?;
+    let changes = request.changes()?;
+    let current = attributes::of_record(&queue);
+    let changed = current.with(&changes)?;
+    queue_policy::check(call, &changes)?;
+    dead_letter_target::check(call, &request.queue.name, &changes, Some(&current)).await?;
+    let change = SetAttributes {
+        queue: queue.descriptor.id,
+        attributes: attributes::to_metadata(&changes, &changed.encryption),
+    };
+    match call.node.set_attributes(change).await {
+        Ok(()) => Ok(NO_OUTPUT),
+        Err(ControlError::Refused(SetAttributesError::NoSuchQueue(_))) => {
+            Err(SqsError::queue_does_not_exist())
+        }
+        Err(ControlError::Refused(SetAttributesError::Attributes(error))) => {
+            Err(attributes::refusal(error))
+        }
+        Err(ControlError::Unavailable(unavailable)) => Err(errors::of_control(unavailable)),
+    }
+}

@@ -1,0 +1,63 @@
+//! Amazon SQS. Its requests, responses and error codes are in `hikyaku-sqs`.
+
+pub(crate) mod actions;
+pub(crate) mod authorise;
+pub(crate) mod call;
+pub(crate) mod errors;
+
+use std::future::Future;
+
+use hikyaku_aws::protocol::Input;
+use hikyaku_sqs::action::Action;
+use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::queue_name::QueueName;
+use hikyaku_sqs::request::{Envelope, Request};
+
+use self::call::{Call, GrantedQueue};
+use crate::services::{Running, Service};
+
+/// The queue service.
+pub(crate) struct Sqs;
+
+impl Service for Sqs {
+    type Action = Action;
+    type Request<'a> = Request<'a>;
+    type Grant = GrantedQueue;
+    type Error = SqsError;
+
+    fn parse<'a>(input: Input<'a>, call: &Call<'a>) -> Result<Request<'a>, SqsError> {
+        let envelope = Envelope {
+            path: call.path,
+            trace_header: call.trace_header,
+            region: call.accepted_regions,
+        };
+        Request::parse(call.action, input, envelope)
+    }
+
+    fn authorise<'a>(
+        request: &Self::Request<'a>,
+        call: &Call<'a>,
+    ) -> impl Future<Output = Result<Option<GrantedQueue>, SqsError>> + Send {
+        authorise::authorise(request, call)
+    }
+
+    fn run<'a>(request: Request<'a>, call: &'a Call<'a>) -> Running<'a, SqsError> {
+        actions::run(request, call)
+    }
+
+    fn destination<'r>(request: &'r Request<'_>) -> Option<&'r str> {
+        authorise::queue_name(request).map(QueueName::as_str)
+    }
+
+    fn operation_type(action: Action) -> Option<&'static str> {
+        match action {
+            Action::SendMessage | Action::SendMessageBatch => Some("send"),
+            Action::ReceiveMessage => Some("receive"),
+            Action::DeleteMessage | Action::DeleteMessageBatch => Some("settle"),
+            Action::ChangeMessageVisibility | Action::ChangeMessageVisibilityBatch => {
+                Some("settle")
+            }
+            _ => None,
+        }
+    }
+}
