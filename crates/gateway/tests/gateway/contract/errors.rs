@@ -8,7 +8,7 @@ use super::outcome::Outcome;
 use super::{json, query};
 use crate::harness::Answer;
 
-/// The errors that the contract has; `UnknownOperation` has a form of its own, in section 2.
+/// The errors that the contract has; `UnknownOperation` has a form of its own, in `protocols.txt`.
 const CODES: [ErrorCode; 32] = [
     ErrorCode::QueueDoesNotExist,
     ErrorCode::QueueNameExists,

@@ -1,11 +1,11 @@
 //! The contract with clients of SQS, row by row.
 //!
-//! The tables beside this file (`section_4.txt` and so on) have the rows of the contract in its order,
+//! The tables beside this file (`queue_attributes.txt` and so on) have the rows of the contract in its order,
 //! each with the cases that hold it: requests named as in the JSON dialect, and what is answered. The
 //! runner asks them in both dialects and compares everything that comes back: status, headers, error
 //! names, every member. A row without cases says why, or where it is held; how many rows the contract has
-//! in a section stands here, so that none is lost. Section 3, the list of errors, has a table of its own
-//! form, see `errors`.
+//! for a topic stands here, so that none is lost. The list of errors has a table in a different
+//! format, see `errors`.
 //!
 //! The parts know nothing of the crates that they test: `model` has AWS's names as data, `json` and
 //! `query` write requests and read answers by it.
@@ -22,74 +22,81 @@ mod xml;
 
 use runner::hold;
 
-const SECTION_2: &str = include_str!("section_2.txt");
-const SECTION_3: &str = include_str!("section_3.txt");
-const SECTION_4: &str = include_str!("section_4.txt");
-const SECTION_5: &str = include_str!("section_5.txt");
-const SECTION_6: &str = include_str!("section_6.txt");
-const SECTION_7: &str = include_str!("section_7.txt");
-const SECTION_8: &str = include_str!("section_8.txt");
-const SECTION_9: &str = include_str!("section_9.txt");
-const SECTION_10: &str = include_str!("section_10.txt");
-const SECTION_11: &str = include_str!("section_11.txt");
+const PROTOCOLS: &str = include_str!("protocols.txt");
+const ERRORS: &str = include_str!("errors.txt");
+const QUEUE_ATTRIBUTES: &str = include_str!("queue_attributes.txt");
+const QUEUES: &str = include_str!("queues.txt");
+const SENDING: &str = include_str!("sending.txt");
+const RECEIVING: &str = include_str!("receiving.txt");
+const FIFO: &str = include_str!("fifo.txt");
+const DEAD_LETTERS: &str = include_str!("dead_letters.txt");
+const FAIR_QUEUES: &str = include_str!("fair_queues.txt");
+const LIMITS: &str = include_str!("limits.txt");
 
 #[tokio::test(start_paused = true)]
-async fn section_2_protocols() {
-    hold(25, SECTION_2).await;
+async fn protocols() {
+    hold(25, PROTOCOLS).await;
 }
 
 #[test]
-fn section_3_errors() {
-    errors::hold(SECTION_3);
+fn errors() {
+    errors::hold(ERRORS);
 }
 
 #[tokio::test(start_paused = true)]
-async fn section_4_attributes_of_queues() {
-    hold(30, SECTION_4).await;
+async fn queue_attributes() {
+    hold(30, QUEUE_ATTRIBUTES).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn section_5_queues() {
-    hold(22, SECTION_5).await;
+async fn queues() {
+    hold(22, QUEUES).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn section_6_sending() {
-    hold(30, SECTION_6).await;
+async fn sending() {
+    hold(30, SENDING).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn section_7_receiving() {
-    hold(27, SECTION_7).await;
+async fn receiving() {
+    hold(27, RECEIVING).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn section_8_fifo() {
-    hold(17, SECTION_8).await;
+async fn fifo() {
+    hold(17, FIFO).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn section_9_dead_letters() {
-    hold(18, SECTION_9).await;
+async fn dead_letters() {
+    hold(18, DEAD_LETTERS).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn section_10_fair_queues() {
-    hold(5, SECTION_10).await;
+async fn fair_queues() {
+    hold(5, FAIR_QUEUES).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn section_11_limits() {
-    hold(21, SECTION_11).await;
+async fn limits() {
+    hold(21, LIMITS).await;
 }
 
 #[test]
 fn every_name_of_the_model_is_asked_for() {
-    let sections = [
-        SECTION_2, SECTION_4, SECTION_5, SECTION_6, SECTION_7, SECTION_8, SECTION_9, SECTION_10,
-        SECTION_11,
+    let tables = [
+        PROTOCOLS,
+        QUEUE_ATTRIBUTES,
+        QUEUES,
+        SENDING,
+        RECEIVING,
+        FIFO,
+        DEAD_LETTERS,
+        FAIR_QUEUES,
+        LIMITS,
     ];
-    let asked = |name: &str| sections.iter().any(|section| section.contains(name));
+    let asked = |name: &str| tables.iter().any(|table| table.contains(name));
     let model = model::model();
     for operation in model.operations.keys() {
         assert!(asked(&format!("> {operation} {{")), "{operation}");
