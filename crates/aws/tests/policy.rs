@@ -87,8 +87,8 @@ fn every_part_that_is_not_known_refuses_the_whole() {
         with("Condition", json!({ operator: { key: value } }))
     };
     for (text, reason) in [
-        ("no JSON".to_owned(), "cannot be read"),
-        ("[]".to_owned(), "cannot be read"),
+        ("no JSON".to_owned(), "malformed policy document"),
+        ("[]".to_owned(), "malformed policy document"),
         ("{}".to_owned(), "missing field `Statement`"),
         (
             r#"{"Statement":[],"Foo":1}"#.to_owned(),
@@ -96,11 +96,11 @@ fn every_part_that_is_not_known_refuses_the_whole() {
         ),
         (
             r#"{"Statement":[],"Statement":[]}"#.to_owned(),
-            "Statement stands twice",
+            "duplicate key Statement",
         ),
         (
             r#"{"Statement":[],"Version":"2020-01-01"}"#.to_owned(),
-            "no version 2020-01-01",
+            "unsupported version 2020-01-01",
         ),
         (
             format!(
@@ -108,107 +108,113 @@ fn every_part_that_is_not_known_refuses_the_whole() {
                 "[".repeat(9),
                 "]".repeat(9)
             ),
-            "nests deeper",
+            "nesting exceeds",
         ),
         (with("Foo", json!("bar")), "unknown field `Foo`"),
         (with("effect", json!("Allow")), "unknown field `effect`"),
-        (with("Effect", json!("allow")), "Effect cannot be allow"),
+        (with("Effect", json!("allow")), "invalid Effect: allow"),
         (with("Effect", Value::Null), "missing field `Effect`"),
         (
             with("Principal", Value::Null),
-            "either Principal or NotPrincipal",
+            "exactly one of Principal and NotPrincipal",
         ),
-        (with("Principal", json!("somebody")), "Principal cannot be"),
-        (with("Principal", json!({})), "Principal cannot be"),
+        (with("Principal", json!("somebody")), "invalid Principal:"),
+        (with("Principal", json!({})), "invalid Principal:"),
         (
             with("Principal", json!({ "AWS": [] })),
-            "Principal cannot be",
+            "invalid Principal:",
         ),
         (
             with("Principal", json!({ "AWS": 111_111_111_111_u64 })),
-            "Principal cannot be",
+            "invalid Principal:",
         ),
         (
             with("Principal", json!({ "AWS": "11111111111" })),
-            "Principal cannot be",
+            "invalid Principal:",
         ),
         (
             with(
                 "Principal",
                 json!({ "AWS": "arn:aws:iam::111111111111:user/*" }),
             ),
-            "Principal cannot be",
+            "invalid Principal:",
         ),
         (
             with(
                 "Principal",
                 json!({ "AWS": "arn:aws:iam::111111111111:group/g" }),
             ),
-            "Principal cannot be",
+            "invalid Principal:",
         ),
         (
             with("Principal", json!({ "Aws": "*" })),
-            "Principal cannot be Aws",
+            "invalid Principal: Aws",
         ),
         (
             with("NotPrincipal", json!("*")),
-            "either Principal or NotPrincipal",
+            "exactly one of Principal and NotPrincipal",
         ),
-        (with("Action", Value::Null), "either Action or NotAction"),
-        (with("Action", json!([])), "Action cannot be"),
-        (with("Action", json!("Publish")), "Action cannot be"),
-        (with("NotAction", json!("*")), "either Action or NotAction"),
-        (with("Condition", json!({})), "Condition cannot be"),
+        (
+            with("Action", Value::Null),
+            "exactly one of Action and NotAction",
+        ),
+        (with("Action", json!([])), "invalid Action:"),
+        (with("Action", json!("Publish")), "invalid Action:"),
+        (
+            with("NotAction", json!("*")),
+            "exactly one of Action and NotAction",
+        ),
+        (with("Condition", json!({})), "invalid Condition:"),
         (
             with("Condition", json!({ "Bool": {} })),
-            "Condition cannot be",
+            "invalid Condition:",
         ),
         (
             with(
                 "Condition",
                 json!({ "Bool": { "aws:SecureTransport": null } }),
             ),
-            "Condition cannot be",
+            "invalid Condition:",
         ),
         (
             condition("StringMatches", "aws:username", "a"),
-            "no condition operator StringMatches",
+            "unknown condition operator StringMatches",
         ),
         (
             condition("ForAllValues:ForAnyValue:StringLike", "aws:username", "a"),
-            "no condition operator",
+            "unknown condition operator",
         ),
         (
             condition("NullIfExists", "aws:username", "true"),
-            "no condition operator",
+            "unknown condition operator",
         ),
         (
             condition("StringEquals", "username", "o"),
-            "no condition key username",
+            "invalid condition key username",
         ),
         (
             condition("Null", "aws:username", "maybe"),
-            "Null cannot be maybe",
+            "invalid Null: maybe",
         ),
         (
             condition("Bool", "aws:SecureTransport", "yes"),
-            "Condition cannot be yes",
+            "invalid Condition: yes",
         ),
         (
             condition("IpAddress", "aws:SourceIp", "10.0.0.0/33"),
-            "Condition cannot be",
+            "invalid Condition:",
         ),
         (
             condition("IpAddress", "aws:SourceIp", "10.0.0/8"),
-            "Condition cannot be",
+            "invalid Condition:",
         ),
         (
             condition("DateLessThan", "aws:CurrentTime", "tomorrow"),
-            "Condition cannot be",
+            "invalid Condition:",
         ),
         (
             condition("DateLessThan", "aws:CurrentTime", "2026-02-30"),
-            "Condition cannot be",
+            "invalid Condition:",
         ),
     ] {
         let found = refused(&text);
@@ -220,7 +226,7 @@ fn every_part_that_is_not_known_refuses_the_whole() {
 fn everyone_but_some_cannot_be_let_in() {
     let open = r#"{"Statement":{"Effect":"Allow","NotPrincipal":{"AWS":"111111111111"},
                    "Action":"sqs:*","Resource":"*"}}"#;
-    assert_eq!(refused(open), "NotPrincipal goes with Deny only");
+    assert_eq!(refused(open), "NotPrincipal is only allowed with Deny");
     ResourcePolicy::parse(&open.replace("Allow", "Deny")).unwrap();
 }
 
@@ -231,7 +237,7 @@ fn a_policy_of_a_key_names_nobody() {
     let fault = IdentityPolicy::parse(nowhere).unwrap_err();
     assert_eq!(
         fault.to_string(),
-        "a statement has either Resource or NotResource"
+        "a statement needs exactly one of Resource and NotResource"
     );
     for element in ["Principal", "NotPrincipal"] {
         let text = with("Principal", Value::Null)
@@ -239,7 +245,7 @@ fn a_policy_of_a_key_names_nobody() {
         let fault = IdentityPolicy::parse(&text).unwrap_err();
         assert_eq!(
             fault.to_string(),
-            format!("{element} has no place in this policy")
+            format!("{element} is not allowed in this type of policy")
         );
     }
 }

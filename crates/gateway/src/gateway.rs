@@ -131,7 +131,7 @@ impl Gateway {
         self.draining.store(true, Ordering::Relaxed);
     }
 
-    /// Open connections of clients.
+    /// Open client connections.
     pub fn connections(&self) -> usize {
         self.limiter.connections.count()
     }

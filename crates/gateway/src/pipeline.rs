@@ -321,7 +321,7 @@ impl Pipeline<'_> {
     pub(crate) fn failed<S: Service>(&self, target: Target, error: &S::Error) -> Outcome {
         let request_id = self.request_id();
         if let Some(detail) = error.detail() {
-            tracing::info!(request_id, %error, detail, "request refused");
+            tracing::info!(request_id, %error, detail, "request rejected");
         }
         Outcome {
             response: response_of(Reply::error(target.protocol, &request_id, error)),
@@ -392,7 +392,7 @@ impl Pipeline<'_> {
 
 /// The error for an `X-Amz-Target` that names no action.
 pub(crate) fn unknown_target(target: &str) -> AwsError {
-    let message = format!("The target {target} is none of this service.");
+    let message = format!("The target {target} is not supported by this endpoint.");
     AwsError::new(CommonCode::UnknownOperation, message)
 }
 
@@ -407,6 +407,8 @@ fn body_error(error: BodyError) -> AwsError {
         BodyError::TooLong { limit_bytes } => AwsError::request_too_large(limit_bytes),
         BodyError::OutOfPreAuthMemory => AwsError::throttled(),
         // The connection is closed, so no client reads this response.
-        BodyError::Broken => AwsError::new(CommonCode::Serialization, "the request ended early"),
+        BodyError::Broken => {
+            AwsError::new(CommonCode::Serialization, "the request body is incomplete")
+        }
     }
 }

@@ -86,7 +86,7 @@ pub struct BatchFailure<'a> {
     pub id: BatchEntryId<'a>,
     /// Whether the client is at fault.
     pub sender_fault: bool,
-    /// The query code of the error, in both dialects.
+    /// The query code of the error, in both protocols.
     pub code: &'static str,
     /// The error's text.
     pub message: String,

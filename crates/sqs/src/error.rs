@@ -1,4 +1,4 @@
-//! All refusals that a client can get: the name in each dialect, the status and the text.
+//! All refusals that a client can get: the name in each protocol, the status and the text.
 //!
 //! [`ErrorCode`] is the complete list of kinds; [`SqsError`] is one of them with its text. Texts
 //! that clients or recorded answers compare byte for byte have a constructor here, so that they are
@@ -210,7 +210,7 @@ macro_rules! refusals {
 refusals! {
     /// No queue has this name or URL.
     ///
-    /// The text is that of JSON; the Query dialect adds " for this wsdl version".
+    /// The text is that of JSON; the Query protocol adds " for this wsdl version".
     queue_does_not_exist() => QueueDoesNotExist
         "The specified queue does not exist.";
 
@@ -253,12 +253,12 @@ refusals! {
 
     /// The account has as many queues as it may have. AWS knows no such limit, but the code for it.
     too_many_queues(most: usize) => OverLimit
-        "The account may have {most} queues and has as many.";
+        "The account has reached its quota of {most} queues.";
 
     /// The owner of the queue would have stored more than it may. AWS knows no such limit, but the code
     /// for it.
     too_many_stored_bytes(most: u64) => OverLimit
-        "The queue's owner may have stored {most} bytes, and has no room for this message: receive and delete \
+        "The message would exceed the queue owner's storage quota of {most} bytes. Receive and delete \
          messages.";
 
     /// A FIFO queue without content-based deduplication got a message without a deduplication id.
@@ -308,7 +308,7 @@ refusals! {
 
     /// The account has as many active move tasks as it may. The limit is AWS's, the text is not recorded.
     too_many_move_tasks(most: usize) => OverLimit
-        "The account may have {most} active message move tasks and has as many.";
+        "The account has reached its limit of {most} active message move tasks.";
 
     /// The text is no task handle.
     invalid_task_handle() => InvalidParameterValue

@@ -246,7 +246,7 @@ fn read(text: &str) -> Result<WireDocument, PolicyFault> {
     let form = |error: serde_json::Error| PolicyFault::Form(error.to_string());
     Limited::Bytes.check(text.len())?;
     if json_depth(text.as_bytes()) > MAX_DEPTH {
-        let deep = format!("it nests deeper than {MAX_DEPTH} levels");
+        let deep = format!("nesting exceeds {MAX_DEPTH} levels");
         return Err(PolicyFault::Form(deep));
     }
     serde_json::from_str::<DistinctKeys>(text).map_err(form)?;
@@ -441,7 +441,7 @@ impl<'de> Deserialize<'de> for DistinctKeys {
                 while let Some((key, DistinctKeys)) = map.next_entry::<String, _>()? {
                     if let Some(twice) = seen.replace(key) {
                         return Err(serde::de::Error::custom(format_args!(
-                            "{twice} stands twice"
+                            "duplicate key {twice}"
                         )));
                     }
                 }

@@ -7,22 +7,22 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyFault {
     /// It is no JSON, or not of this form; what the reader says.
-    #[error("the document cannot be read: {0}")]
+    #[error("malformed policy document: {0}")]
     Form(String),
     /// A version that is none of the two.
-    #[error("there is no version {0}")]
+    #[error("unsupported version {0}")]
     Version(String),
     /// A statement has neither of two elements, or both.
-    #[error("a statement has either {0} or Not{0}")]
+    #[error("a statement needs exactly one of {0} and Not{0}")]
     OneOf(&'static str),
     /// An element that this kind of policy does not have.
-    #[error("{0} has no place in this policy")]
+    #[error("{0} is not allowed in this type of policy")]
     Misplaced(&'static str),
     /// `NotPrincipal` would let in everyone else, whoever that is.
-    #[error("NotPrincipal goes with Deny only")]
+    #[error("NotPrincipal is only allowed with Deny")]
     AllowNotPrincipal,
     /// An element has a value that it cannot have.
-    #[error("{element} cannot be {value}")]
+    #[error("invalid {element}: {value}")]
     Value {
         /// The element.
         element: &'static str,
@@ -30,19 +30,19 @@ pub enum PolicyFault {
         value: String,
     },
     /// An operator of conditions that is not known here.
-    #[error("there is no condition operator {0}")]
+    #[error("unknown condition operator {0}")]
     Operator(String),
     /// A key of conditions that is written as none.
-    #[error("there is no condition key {0}")]
+    #[error("invalid condition key {0}")]
     Key(String),
     /// A name that the policy of a resource cannot give to actions.
-    #[error("there is no action {0}")]
+    #[error("unknown action {0}")]
     Action(String),
     /// There is nothing in it.
-    #[error("there is no statement")]
+    #[error("the policy has no statements")]
     Empty,
     /// Two statements have the same id.
-    #[error("there are two statements with the Sid {0}")]
+    #[error("duplicate Sid {0}")]
     Repeated(String),
     /// More of something than a policy may have.
     #[error("{found} {what} were found, maximum allowed is {most}")]

@@ -34,7 +34,7 @@ struct SigningKey {
 
 /// An access key id that no client could send.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("an access key id has 1 to 128 letters, digits and underscores, unlike {0:?}")]
+#[error("invalid access key id {0:?}: expected 1 to 128 letters, digits and underscores")]
 pub struct InvalidAccessKeyId(pub String);
 
 impl AccessKey {

@@ -40,16 +40,16 @@ pub enum PayloadMode {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// There is no signature at all.
-    #[error("the request carries no credentials")]
+    #[error("the request has no credentials")]
     NoCredentials,
     /// Credentials are in two places.
-    #[error("the request carries authentication in more than one form")]
+    #[error("the request uses more than one authentication method")]
     TwoForms,
     /// The signature is of a kind that is not accepted.
-    #[error("a signature of the scheme {0:?} is not accepted")]
+    #[error("signature scheme {0:?} is not supported")]
     Scheme(Scheme),
     /// The body is not under the signature in the way that is accepted.
-    #[error("a payload of the mode {0:?} is not accepted")]
+    #[error("payload signing mode {0:?} is not supported")]
     Payload(PayloadMode),
     /// A part of the signature is missing.
     #[error("the signature lacks {0}")]
@@ -58,25 +58,25 @@ pub enum Refusal {
     #[error("the signature has a malformed {0}")]
     Malformed(&'static str),
     /// A header that must be unique is there twice.
-    #[error("the header {0} is there more than once")]
+    #[error("the header {0} occurs more than once")]
     DuplicateHeader(String),
     /// A header that must be signed is not.
     #[error("the header {0} is not signed")]
     UnsignedHeader(String),
     /// A header that was signed is not there.
-    #[error("the signed header {0} is absent")]
+    #[error("the signed header {0} is missing")]
     AbsentHeader(String),
     /// The query is not in the one form that can be signed.
-    #[error("the query is not in its canonical form")]
+    #[error("the query string is not in canonical form")]
     QueryForm,
     /// The path is not in the one form that can be signed.
-    #[error("the path is not in its normal form")]
+    #[error("the path is not normalised")]
     PathForm,
     /// The lifetime of a presigned request is no number from 1 to 604,800.
-    #[error("X-Amz-Expires is not from 1 to 604800 seconds")]
+    #[error("X-Amz-Expires must be between 1 and 604800 seconds")]
     Expires,
     /// The signature has expired.
-    #[error("the signature was good until {end}, and it is {now}")]
+    #[error("the signature expired at {end}; the server time is {now}")]
     Expired {
         /// Its last moment.
         end: String,
@@ -84,7 +84,7 @@ pub enum Refusal {
         now: String,
     },
     /// The signature's date is in the future.
-    #[error("the signature is of {signed}, and it is {now}")]
+    #[error("the signature is dated {signed}, in the future; the server time is {now}")]
     NotYetCurrent {
         /// Its date.
         signed: String,
@@ -92,7 +92,7 @@ pub enum Refusal {
         now: String,
     },
     /// The scope is of another day than the signature.
-    #[error("the scope is of {day}, the signature of {timestamp}")]
+    #[error("the credential scope's date {day} does not match the request time {timestamp}")]
     ScopeDay {
         /// The scope's day.
         day: String,
@@ -100,28 +100,28 @@ pub enum Refusal {
         timestamp: String,
     },
     /// The scope has no region, or another one than the served region.
-    #[error("the scope is of a region that is not served")]
+    #[error("the credential scope has the wrong region")]
     ScopeRegion,
     /// The scope is of another service.
-    #[error("the scope is of a service that is not served")]
+    #[error("the credential scope has the wrong service")]
     ScopeService,
     /// The scope does not end with `aws4_request`.
-    #[error("the scope does not end with aws4_request")]
+    #[error("the credential scope does not end with aws4_request")]
     ScopeTerminator,
     /// No access key has this id.
     #[error("the access key is unknown")]
     UnknownAccessKey,
     /// The key is disabled, or its account is suspended or deleted.
-    #[error("the access key is not active, or its account is not")]
+    #[error("the access key or its account is inactive")]
     InactiveAccessKey,
     /// The session token is not the key's, or there should be one, or none.
-    #[error("the session token is not that of the access key")]
+    #[error("the session token does not match the access key")]
     SessionToken,
     /// The body is not the one whose hash is declared.
-    #[error("the body is not the one that the request declares")]
+    #[error("the body does not match x-amz-content-sha256")]
     BodyHash,
     /// The signature is not that of the key for this request.
-    #[error("the signature is not that of the request")]
+    #[error("the signature does not match the request")]
     Signature,
 }
 

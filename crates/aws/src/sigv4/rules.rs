@@ -10,7 +10,7 @@ use crate::protocol::json::JSON_CONTENT_TYPE;
 /// A signed header: its name in lower case, and its value.
 pub(super) type SignedHeader<'a> = (&'a str, &'a [u8]);
 
-/// Content types of the Query dialect that a client need not sign.
+/// Content types of the Query protocol that a client need not sign.
 const FORM_CONTENT_TYPES: [&str; 2] = [
     "application/x-www-form-urlencoded",
     "application/x-www-form-urlencoded; charset=utf-8",

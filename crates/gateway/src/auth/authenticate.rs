@@ -253,7 +253,7 @@ impl Keys {
             if owner.is_some() {
                 tracing::debug!(
                     key = id,
-                    "no sealing key here: a client cannot be authenticated"
+                    "cannot authenticate a client: this node has no sealing key"
                 );
                 return Err(KeyError::Unknown);
             }
@@ -269,7 +269,7 @@ impl Keys {
         }
         let secret = sealing.open(owner.tenant, id, &key.sealed);
         let secret = secret.map_err(|error| {
-            tracing::warn!(key = id, %error, "the secret of an access key stays sealed");
+            tracing::warn!(key = id, %error, "failed to decrypt the secret of an access key");
             KeyError::Unknown
         })?;
         let key = AccessKey::new(id, secret).map_err(|_| Refusal::UnknownAccessKey)?;
@@ -303,7 +303,7 @@ impl CheckedHead {
             Some(_) | None => proved,
         };
         if let Err(refusal) = proved {
-            tracing::debug!(%refusal, "not authenticated");
+            tracing::debug!(%refusal, "authentication failed");
             // A client behind a proxy signs the host that it asked for.
             let claim = self.outer_claim.as_ref().or(self.claim.as_ref());
             return Err(
@@ -353,6 +353,6 @@ impl Caller {
 
 /// The answer to a refused request. It names parts of the request, and no secrets.
 fn refused(refusal: &Refusal) -> AwsError {
-    tracing::debug!(%refusal, "not authenticated");
+    tracing::debug!(%refusal, "authentication failed");
     refusal.to_error()
 }

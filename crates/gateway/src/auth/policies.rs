@@ -49,12 +49,12 @@ impl PolicyCache {
                 // Logged once for each text, since the parsed policy is cached.
                 for key in policy.undecidable(self.organisation.is_some()) {
                     let queue = &record.name;
-                    tracing::warn!(%queue, key, "a condition of a policy can never be met here");
+                    tracing::warn!(%queue, key, "policy condition uses a key that cannot be evaluated");
                 }
                 Arc::new(policy)
             }
             Err(fault) => {
-                tracing::warn!(%fault, queue = record.name, "a stored policy says nothing");
+                tracing::warn!(%fault, queue = record.name, "ignoring an invalid stored policy");
                 return None;
             }
         };

@@ -76,7 +76,10 @@ impl Gateway {
         match self.node.get() {
             _ if !self.config.serves_metrics => text(404, "metrics are on the admin port\n"),
             Some(node) => text(200, self.metrics_page(node)),
-            None => text(503, "no metrics before the node is part of a cluster\n"),
+            None => text(
+                503,
+                "metrics are unavailable until the node joins a cluster\n",
+            ),
         }
     }
 }

@@ -79,7 +79,7 @@ impl Gateway {
                     tracing::debug!(?too_many, "connection refused");
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection");
+                    tracing::warn!(%error, "failed to accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -155,7 +155,7 @@ impl Gateway {
             Ok(stream) => Box::pin(self.serve_stream(stream, address, phase, stop)).await,
             Err(error) => {
                 self.metrics.count_failed_handshake();
-                tracing::debug!(%error, "no TLS handshake");
+                tracing::debug!(%error, "TLS handshake failed");
             }
         }
     }
@@ -193,12 +193,12 @@ impl Gateway {
     fn count_out_of_pre_auth_memory(&self) {
         self.metrics
             .count_refused_connection(RefusedConnection::PreAuthMemory);
-        tracing::debug!("connection closed: unauthenticated requests take too much memory");
+        tracing::debug!("connection closed: unauthenticated requests exceed their memory limit");
     }
 }
 
 fn report(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended {
-        tracing::error!(%error, "a connection's task died");
+        tracing::error!(%error, "connection task failed");
     }
 }

@@ -40,9 +40,9 @@ pub(crate) struct RequestBody {
 pub(crate) enum BodyError {
     #[error("the body is longer than {limit_bytes} bytes")]
     TooLong { limit_bytes: usize },
-    #[error("requests that are not authenticated yet take too much memory")]
+    #[error("unauthenticated requests exceed their memory limit")]
     OutOfPreAuthMemory,
-    #[error("the connection ended inside the body")]
+    #[error("the connection closed before the body was complete")]
     Broken,
 }
 
@@ -201,7 +201,7 @@ where
             match tokio::time::timeout(limits.drain_timeout, connection).await {
                 Ok(outcome) => outcome,
                 Err(_) => {
-                    tracing::warn!("a request outlasted the orderly stop");
+                    tracing::warn!("request still in progress at the end of graceful shutdown");
                     return ConnectionEnd::Closed;
                 }
             }

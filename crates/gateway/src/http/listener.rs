@@ -95,7 +95,7 @@ impl Listener for TcpPort {
         let (stream, peer) = self.0.accept().await?;
         // An answer is written at once; waiting for more to send would only delay it.
         if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "a connection ended before it was served");
+            tracing::debug!(%error, "connection closed before it was served");
         }
         Ok((stream, peer.ip().to_canonical()))
     }

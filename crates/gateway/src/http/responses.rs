@@ -8,7 +8,7 @@ use http_body_util::Full;
 
 use crate::http::connection::Response;
 
-/// The response of an action that succeeded, in the JSON dialect.
+/// The response of an action that succeeded, in the JSON protocol.
 pub(crate) fn success(request_id: &str, body: Bytes) -> Response {
     let mut response = Response::new(Full::new(body));
     let headers = response.headers_mut();

@@ -15,7 +15,7 @@ use tokio_rustls::server::TlsStream;
 /// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
-    #[error("the client took longer than {} ms", .0.as_millis())]
+    #[error("timed out after {} ms", .0.as_millis())]
     TooSlow(Duration),
     #[error(transparent)]
     Failed(#[from] io::Error),

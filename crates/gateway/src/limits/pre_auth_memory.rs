@@ -31,7 +31,7 @@ pub(crate) struct MemoryPermit {
 
 /// The limit is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("requests that are not authenticated yet take too much memory")]
+#[error("unauthenticated requests exceed their memory limit")]
 pub(crate) struct OutOfPreAuthMemory;
 
 impl PreAuthMemory {

@@ -59,32 +59,32 @@ type Family<T> = (&'static str, &'static str, fn(&T) -> u64);
 const COUNTERS: [Family<Traffic>; 6] = [
     (
         "hikyaku_messages_sent_total",
-        "Messages sent to queues, duplicates apart.",
+        "Messages sent, excluding duplicates.",
         |traffic| traffic.sent.load(Ordering::Relaxed),
     ),
     (
         "hikyaku_messages_sent_bytes_total",
-        "Bytes of the bodies and attributes of messages sent.",
+        "Size of the bodies and attributes of sent messages, in bytes.",
         |traffic| traffic.sent_bytes.load(Ordering::Relaxed),
     ),
     (
         "hikyaku_messages_deduplicated_total",
-        "Messages sent to FIFO queues that were there already.",
+        "Messages sent to FIFO queues and discarded as duplicates.",
         |traffic| traffic.deduplicated.load(Ordering::Relaxed),
     ),
     (
         "hikyaku_messages_received_total",
-        "Messages handed out.",
+        "Messages delivered to consumers.",
         |traffic| traffic.received.load(Ordering::Relaxed),
     ),
     (
         "hikyaku_empty_receives_total",
-        "Receives that were answered without a message.",
+        "Receive requests that returned no message.",
         |traffic| traffic.empty_receives.load(Ordering::Relaxed),
     ),
     (
         "hikyaku_messages_deleted_total",
-        "Deletes that succeeded.",
+        "Successful message deletions.",
         |traffic| traffic.deleted.load(Ordering::Relaxed),
     ),
 ];
@@ -92,7 +92,7 @@ const COUNTERS: [Family<Traffic>; 6] = [
 const GAUGES: [Family<Stored>; 7] = [
     (
         "hikyaku_messages_visible",
-        "Messages to receive.",
+        "Messages available to receive.",
         |stored| stored.counts.visible,
     ),
     (
@@ -102,27 +102,27 @@ const GAUGES: [Family<Stored>; 7] = [
     ),
     (
         "hikyaku_messages_delayed",
-        "Messages whose delay is not over.",
+        "Delayed messages that are not yet available.",
         |stored| stored.counts.delayed,
     ),
     (
         "hikyaku_noisy_groups",
-        "Message groups of standard queues that take too much, in each partition for itself.",
+        "Noisy message groups of standard queues, counted per partition.",
         |stored| stored.counts.noisy_groups,
     ),
     (
         "hikyaku_quiet_messages_visible",
-        "Messages to receive that are in no noisy group.",
+        "Available messages, excluding noisy groups.",
         |stored| stored.counts.quiet.visible,
     ),
     (
         "hikyaku_quiet_messages_in_flight",
-        "Messages in flight that are in no noisy group.",
+        "Messages in flight, excluding noisy groups.",
         |stored| stored.counts.quiet.in_flight,
     ),
     (
         "hikyaku_quiet_messages_delayed",
-        "Delayed messages that are in no noisy group.",
+        "Delayed messages, excluding noisy groups.",
         |stored| stored.counts.quiet.delayed,
     ),
 ];
@@ -130,12 +130,12 @@ const GAUGES: [Family<Stored>; 7] = [
 const AGES: [Family<Stored>; 2] = [
     (
         "hikyaku_oldest_message_age_seconds",
-        "Age of the oldest message that was received less than three times.",
+        "Age of the oldest message that was received fewer than three times.",
         |stored| stored.oldest_ms,
     ),
     (
         "hikyaku_quiet_oldest_message_age_seconds",
-        "Age of the oldest message that is in no noisy group, approximately.",
+        "Approximate age of the oldest message, excluding noisy groups.",
         |stored| stored.oldest_quiet_ms,
     ),
 ];

@@ -116,23 +116,22 @@ impl Metrics {
         let refused_sends = Shortage::ALL.map(|of| (of.name(), node.refusals().of(of)));
         write_metrics! { &mut page;
             counter hikyaku_connections_refused_total[limit]
-                "Connections closed for the sake of others, by the limit that was reached." => refused;
-            gauge hikyaku_connections "Open connections of clients." => connections;
-            counter hikyaku_tls_handshakes_failed_total "Connections that did not become encrypted ones." =>
+                "Connections closed because a limit was reached, by limit." => refused;
+            gauge hikyaku_connections "Open client connections." => connections;
+            counter hikyaku_tls_handshakes_failed_total "Failed TLS handshakes of client connections." =>
                 self.handshakes_failed.load(Ordering::Relaxed);
             gauge hikyaku_ready "Whether /readyz reports this node or router as ready." => u8::from(is_ready);
             gauge hikyaku_condition[kind] "Whether a health condition is raised on this node or router, by kind." =>
                 conditions;
             gauge hikyaku_queues "Queues in the cluster." => node.catalogue().queue_count();
-            gauge hikyaku_state_bytes "Memory that this node holds for the state of queues." => node.state_bytes();
-            gauge hikyaku_body_memory_bytes "Memory for message bodies of requests and answers under way." =>
+            gauge hikyaku_state_bytes "Memory used by queue state on this node." => node.state_bytes();
+            gauge hikyaku_body_memory_bytes "Memory used by message bodies of requests and responses in progress." =>
                 node.body_memory_bytes();
             gauge hikyaku_state_bytes_max
-                "Memory for the state of queues, limits.memory_bytes; sends are throttled beyond it." =>
+                "Memory limit for queue state (limits.memory_bytes); sends are throttled above it." =>
                 node.state_bytes_max();
             counter hikyaku_sends_refused_total[shortage]
-                "Sends that this node refused as a leader, by what there is not enough of: space on the disks, or \
-                 memory for the state of queues." => refused_sends;
+                "Sends rejected by this node as leader, by the exhausted resource: disk space or memory." => refused_sends;
         }
         self.messages.write(&mut page, node);
         write_membership(&mut page, node);
@@ -157,7 +156,7 @@ fn write_membership(page: &mut String, node: &Node) {
     write_metrics! { page;
         gauge hikyaku_nodes "Storage nodes of the cluster, up or down. A node and its replacement count once." =>
             addresses.len();
-        gauge hikyaku_replication_factor "Replicas that each group has, given enough nodes." => cluster.replication;
+        gauge hikyaku_replication_factor "Configured replication factor." => cluster.replication;
     }
 }
 
@@ -172,15 +171,15 @@ fn write_partitions(page: &mut String, node: &Node) {
         numbers.collect::<Vec<_>>()
     };
     write_metrics! { page;
-        gauge hikyaku_replicas "Replicas that the metadata place on this node." =>
+        gauge hikyaku_replicas "Replicas assigned to this node." =>
             node.catalogue().replicas_on(node.id()).len();
-        gauge hikyaku_moves "Groups of the cluster with a move of a replica under way." => node.catalogue().moves();
+        gauge hikyaku_moves "Raft groups in the cluster with a replica move in progress." => node.catalogue().moves();
         gauge hikyaku_raft_applied_index[partition] "Last log index applied by this node's replica." =>
             each(&|it| it.applied_index());
-        gauge hikyaku_raft_leader[partition] "Whether this node leads the partition, and a majority hears it." =>
+        gauge hikyaku_raft_leader[partition] "Whether this node leads the partition and can reach a quorum." =>
             each(&leads);
         gauge hikyaku_raft_term[partition]
-            "Term that this node's replica is in: it rises with each change of the leader." =>
+            "Current Raft term of this node's replica; increases with each election." =>
             each(&|it| it.leadership().term);
     }
 }

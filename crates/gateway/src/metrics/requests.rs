@@ -124,7 +124,7 @@ impl RequestMetrics {
         let failed = self.failed.lock().expect("no panic under this lock");
         let failed = failed.iter().map(|(labels, count)| (*labels, *count));
         let name = "hikyaku_requests_total";
-        let help = "Answered requests by action and error code.";
+        let help = "Completed requests, by action and error code.";
         let counts = succeeded.chain(failed).map(by_action_and_code);
         write_family(page, ("counter", name, help), counts);
     }
@@ -134,14 +134,14 @@ impl RequestMetrics {
         let counts = counts.expect("no panic under this lock");
         let counts = counts.iter().map(|(labels, count)| (*labels, *count));
         let name = "hikyaku_batch_entries_failed_total";
-        let help = "Entries that failed in batches that were answered, by action and error code.";
+        let help = "Failed entries of successful batch requests, by action and error code.";
         let counts = counts.map(by_action_and_code);
         write_family(page, ("counter", name, help), counts);
     }
 
     fn write_durations(&self, page: &mut String) {
         let name = "hikyaku_request_duration_seconds";
-        let help = "From a request's head to its answer, by action; long polls include their wait.";
+        let help = "Time from the request headers to the response, by action; includes the wait of long polls.";
         write_family(page, ("histogram", name, help), [("", ""); 0]);
         for action in all_actions() {
             self.of(action).durations.write(page, name, action.name());
@@ -203,7 +203,7 @@ mod tests {
         let mut page = String::new();
         metrics.write_requests(&mut page);
         let expected = "\
-# HELP hikyaku_requests_total Answered requests by action and error code.
+# HELP hikyaku_requests_total Completed requests, by action and error code.
 # TYPE hikyaku_requests_total counter
 hikyaku_requests_total{action=\"SendMessage\",code=\"OK\"} 2
 hikyaku_requests_total{action=\"SendMessage\",code=\"QueueDoesNotExist\"} 1

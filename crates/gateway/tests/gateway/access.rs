@@ -256,7 +256,7 @@ async fn secrets_are_in_no_log_metric_or_answer() {
     }
     told.push_str(&client.get("/metrics").await.body);
     let logged = String::from_utf8(logged.0.lock().unwrap().clone()).unwrap();
-    assert!(logged.contains("not authenticated"), "{logged}");
+    assert!(logged.contains("authentication failed"), "{logged}");
     let planted = [ALICE.secret, BOB.secret, BOB.token.unwrap()];
     for planted in planted
         .into_iter()

@@ -215,7 +215,7 @@ mod tests {
         ));
         std::fs::write(&policy_file, open.replace("Allow", "Permit")).unwrap();
         let refusal = access(user("ann")).unwrap().to_string();
-        assert!(refusal.ends_with("Effect cannot be Permit"), "{refusal}");
+        assert!(refusal.ends_with("invalid Effect: Permit"), "{refusal}");
     }
 
     #[test]

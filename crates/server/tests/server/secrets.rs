@@ -168,7 +168,7 @@ async fn planted_secrets_are_found_nowhere() {
     drop(stopped);
     let logged = logged.0.lock().unwrap();
     for event in [
-        &b"not authenticated"[..],
+        &b"authentication failed"[..],
         b"failed to reload the certificate",
         b"reloaded the certificate",
     ] {

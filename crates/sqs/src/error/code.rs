@@ -84,8 +84,8 @@ impl ErrorCode {
             Self::BatchRequestTooLong => modelled("BatchRequestTooLong", "AWS.SimpleQueueService.BatchRequestTooLong", 400),
             Self::MessageNotInflight => modelled("MessageNotInflight", "AWS.SimpleQueueService.MessageNotInflight", 400),
             Self::UnsupportedOperation => modelled("UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation", 400),
-            // 404 in both dialects: AWS's model of the JSON dialect says so, and its model of the
-            // Query dialect says nothing.
+            // 404 in both protocols: AWS's model of the JSON protocol says so, and its model of the
+            // Query protocol says nothing.
             Self::ReceiptHandleIsInvalid => modelled("ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", 404),
             Self::InvalidAddress => modelled("InvalidAddress", "InvalidAddress", 404),
             Self::ResourceNotFound => modelled("ResourceNotFoundException", "ResourceNotFoundException", 404),

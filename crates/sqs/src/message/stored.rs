@@ -73,22 +73,22 @@ pub struct StoredMessage<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// Written by a later program.
-    #[error("stored message has version {0}, newest known is {VERSION}")]
+    #[error("stored message has version {0}; the latest supported version is {VERSION}")]
     UnknownVersion(u8),
     /// The bytes end too early.
-    #[error("stored message ends early")]
+    #[error("stored message is truncated")]
     Truncated,
     /// The bytes go on after the end.
-    #[error("stored message has {0} bytes too many")]
+    #[error("stored message has {0} trailing bytes")]
     TooLong(usize),
     /// A text is not UTF-8.
-    #[error("stored message has text that is not UTF-8")]
+    #[error("stored message contains invalid UTF-8")]
     NotUtf8,
     /// A flag or kind that version 1 does not have.
     #[error("stored message has unknown tag {0}")]
     UnknownTag(u8),
     /// An attribute's name occurs twice.
-    #[error("stored message has an attribute name twice")]
+    #[error("stored message has a duplicate attribute name")]
     RepeatedAttribute,
 }
 

@@ -105,7 +105,7 @@ fn a_policy_has_its_limits() {
         assert_eq!(error.message, what);
     }
     let twice = json!({ "Statement": [statement(), statement()] }).to_string();
-    assert_eq!(refused(&twice), "there are two statements with the Sid s");
+    assert_eq!(refused(&twice), "duplicate Sid s");
 }
 
 #[test]

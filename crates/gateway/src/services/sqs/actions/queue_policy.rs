@@ -24,7 +24,7 @@ pub(super) fn check(call: &Call<'_>, changes: &AttributeChanges) -> Result<(), S
     };
     let policy = ResourcePolicy::parse(text)?;
     if !policy.is_first(Action::SERVICE) && !is_understood(call) {
-        let reason = "a policy that members of the release before could not read";
+        let reason = "the policy uses features that nodes of the previous release do not support";
         return Err(SqsError::service_unavailable().because(reason));
     }
     let account = &call.tenant.account;

@@ -110,7 +110,7 @@ fn present<'m>(
     let mut stored = match StoredMessage::decode(&message.body) {
         Ok(stored) => stored,
         Err(error) => {
-            tracing::error!(%error, "a stored message cannot be read");
+            tracing::error!(%error, "failed to decode a stored message");
             return None;
         }
     };
