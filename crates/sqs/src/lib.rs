@@ -1,4 +1,4 @@
-//! The SQS protocol: bytes in, bytes out.
+//! The SQS API: its actions, their validation, and its errors.
 //!
 //! A request passes through this crate in three steps, in the order in which AWS reports errors:
 //!
@@ -11,7 +11,7 @@
 //!    types that are always valid, and words each refusal as AWS does.
 //!
 //! The response is a struct beside its request (one file per action under [`actions`]), and every
-//! error is an [`error::SqsError`]. [`message::stored::StoredMessage`] is the only stored format: what is kept of a message.
+//! error is an [`error::SqsError`]. [`message::stored::StoredMessage`] is the only stored format.
 //!
 //! Signatures, the policy language and the wire protocols are in [`hikyaku_aws`].
 //!

@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use hikyaku_cluster::{ConditionKind, Node, PartitionHandle, Shortage};
-use messages::MessageMetrics;
-use requests::RequestMetrics;
-pub(crate) use requests::{SUCCESS, UNKNOWN_ACTION};
 
+use self::messages::MessageMetrics;
+use self::requests::RequestMetrics;
+pub(crate) use self::requests::{SUCCESS, UNKNOWN_ACTION};
+pub use self::text::write_family;
 use crate::config::ShownQueue;
 use crate::limits::connections::TooManyConnections;
 use crate::write_metrics;
-pub use text::write_family;
 
 /// Adds metrics of another part of the server to the page, in Prometheus's text format.
 pub type MetricsSource = Arc<dyn Fn(&mut String) + Send + Sync>;
