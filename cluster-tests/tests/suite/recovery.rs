@@ -76,7 +76,7 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
     let half = ["cluster", "recover", "--lost", first, "--yes"];
     let refused = operate(&admin, &half).await?;
     assert_eq!(refused.code, 1, "{refused:?}");
-    assert!(refused.said.contains("or name it as lost"), "{refused:?}");
+    assert!(refused.said.contains("or declare it lost"), "{refused:?}");
 
     let recovered = operate(&admin, &[&recover[..], &["--yes"]].concat()).await?;
     let recovered = recovered.well()?;

@@ -111,7 +111,7 @@ fn quorum_loss(survey: &wire::Survey, lost: &[&wire::Group]) -> String {
         .unzip();
     format!(
         "quorum is lost for {groups} (unreachable nodes: {}): start or reconnect these nodes; if their volumes are \
-         permanently lost, begin with `hikyaku cluster recover {} --plan`",
+         permanently lost, begin with `hikyaku cluster recover {} --dry-run`",
         nodes.join(", "),
         flags.join(" ")
     )
@@ -359,7 +359,7 @@ mod tests {
         let [problem] = problems(&survey).try_into().unwrap();
         for part in [
             "quorum is lost for the metadata and 32 of 32 partitions",
-            "`hikyaku cluster recover --lost 0000000000000002 --lost 0000000000000003 --plan`",
+            "`hikyaku cluster recover --lost 0000000000000002 --lost 0000000000000003 --dry-run`",
         ] {
             assert!(problem.contains(part), "{problem}");
         }

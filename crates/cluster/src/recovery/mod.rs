@@ -71,33 +71,37 @@ pub struct RecoveredGroup {
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// This node does not know its cluster yet.
-    #[error("this node knows of no cluster yet")]
+    #[error("this node has no cluster metadata yet")]
     Unfounded,
     /// This node still opens its replicas.
-    #[error("this node still opens its replicas")]
+    #[error("this node is still opening its replicas")]
     Opening,
     /// A lost node is no member.
     #[error("there is no node {0:016x}")]
     NoSuchNode(u64),
     /// A node that was named as lost is there.
-    #[error("node {0:016x} answers: it is not lost")]
+    #[error("node {0:016x} is reachable, so it cannot be declared lost")]
     NotLost(u64),
     /// A node that may have the most complete copy of a group does not say what it has.
     #[error(
-        "{0}; this node may have the most complete copy of a group: start it with this release, or name it as lost"
+        "{0}; that node may hold the most complete replica of a group: start it with this release, or declare it lost"
     )]
     Silent(PeerError),
     /// All replicas of the metadata are gone.
-    #[error("no replica of the metadata is left; only a backup of the volumes can bring them back")]
+    #[error(
+        "no metadata replica survives; the cluster can only be restored from a backup of its volumes"
+    )]
     MetadataLost,
     /// A group has no replica left, and the operator did not say that it may start without messages.
-    #[error("no replica of {0} is left; its messages are lost, and it can only start anew, empty")]
+    #[error(
+        "no replica of {0} survives; its messages are lost, and it can only be recreated empty"
+    )]
     NothingLeft(GroupKey),
     /// No node can take a replica of the group.
-    #[error("no node can take a replica of {0}")]
+    #[error("no node can host a replica of {0}")]
     NoPlace(GroupKey),
     /// A replica could not be made the only voter of its group.
-    #[error("{group} does not go on yet: {reason}")]
+    #[error("{group} has not recovered yet: {reason}")]
     Replica {
         /// The group.
         group: GroupKey,
@@ -105,10 +109,10 @@ pub enum RecoveryError {
         reason: String,
     },
     /// The metadata have no leader, or none for long enough.
-    #[error("the metadata do not answer yet")]
+    #[error("the metadata group is not available yet")]
     Metadata,
     /// The metadata refused a step.
-    #[error("the metadata refused a step of {group}: {reason}")]
+    #[error("the metadata leader rejected a recovery step for {group}: {reason}")]
     Refused {
         /// The group.
         group: GroupKey,
@@ -324,7 +328,7 @@ impl Node {
                 return if is_kept {
                     Ok(())
                 } else {
-                    let reason = "they know of no whole replica".to_owned();
+                    let reason = "the metadata lists no intact replica".to_owned();
                     Err(RecoveryError::Refused { group, reason })
                 };
             };
@@ -379,7 +383,7 @@ impl Node {
         group: GroupKey,
         (replica, node): (ReplicaId, u64),
     ) -> Result<(), RecoveryError> {
-        tracing::warn!(%group, "no replica is left: the group starts anew, without messages");
+        tracing::warn!(%group, "no replica survives; recreating the group empty");
         let number = group_number(group);
         let deadline = Instant::now() + SETTLE_LIMIT;
         // The node opens the replica when it hears of it.
