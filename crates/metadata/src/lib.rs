@@ -31,7 +31,6 @@ mod requests;
 mod state;
 
 pub use codec::DecodeError;
-pub use command::Command;
 pub use command::cluster::change_settings::{ChangeSettings, ChangeSettingsError};
 pub use command::cluster::found::{Found, FoundError};
 pub use command::cluster::housekeep::{HOUSEKEEP_LIMIT, QUEUES_DROPPED_LIMIT};
@@ -65,6 +64,7 @@ pub use command::tenant::change_access_key::{ChangeAccessKey, ChangeAccessKeyErr
 pub use command::tenant::create_access_key::{CreateAccessKey, CreateAccessKeyError};
 pub use command::tenant::create_tenant::{CreateTenant, CreateTenantError};
 pub use command::tenant::set_tenant_state::{SetTenantState, SetTenantStateError};
+pub use command::{Command, TypedCommand};
 pub use entry::{Envelope, decode_entry, encode_entry};
 pub use hikyaku_queue::{Feature, FormatLevel};
 pub use machine::{Metadata, Outcome};

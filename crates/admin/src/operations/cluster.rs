@@ -2,7 +2,7 @@
 
 use hikyaku_cluster::{ControlUnavailable, FinalizeError, RecoveryError, RecoveryOrder};
 use hikyaku_metadata::{
-    Command, Reply, SetNodeState, SetNodeStateError, SetReplication, SetReplicationError,
+    SetNodeState, SetNodeStateError, SetReplication, SetReplicationError, TypedCommand,
 };
 use hikyaku_proto::admin as wire;
 use tokio::sync::oneshot;
@@ -31,10 +31,7 @@ pub(super) async fn set_node_state(
     let state = state.ok_or_else(|| Status::invalid_argument("unknown node state"))?;
     call.audit.record("node", format_args!("{node:016x}"));
     call.audit.record("state", state);
-    let command = Command::SetNodeState(SetNodeState { node, state });
-    let Reply::NodeStateSet(set) = execute(call, command).await? else {
-        return Err(unexpected_reply());
-    };
+    let set = execute(call, SetNodeState { node, state }).await?;
     let now = set.map_err(|error| state_refused(&error))?;
     Ok(wire::SetNodeStateResponse {
         state: responses::state(now).into(),
@@ -49,10 +46,7 @@ pub(super) async fn set_replication(
     let too_high =
         |_| Status::invalid_argument(format!("replication factor {replication} is too high"));
     let replication = u8::try_from(replication).map_err(too_high)?;
-    let command = Command::SetReplication(SetReplication { replication });
-    let Reply::ReplicationSet(set) = execute(call, command).await? else {
-        return Err(unexpected_reply());
-    };
+    let set = execute(call, SetReplication { replication }).await?;
     set.map_err(|error| replication_refused(&error))?;
     Ok(wire::SetReplicationResponse {})
 }
@@ -139,12 +133,10 @@ pub(super) async fn stop(
 }
 
 /// Runs a command on the metadata leader.
-async fn execute(call: &Call<'_>, command: Command) -> Result<Reply, Status> {
-    match call.service.node()?.control().execute(command).await {
-        Ok(executed) => Ok(executed.reply),
-        // The command may have taken effect. All of these commands are idempotent.
-        Err(error @ ControlUnavailable) => Err(Status::unavailable(error.to_string())),
-    }
+async fn execute<C: TypedCommand>(call: &Call<'_>, command: C) -> Result<C::Reply, Status> {
+    let reply = call.service.node()?.control().execute(command).await;
+    // The command may have taken effect. All of these commands are idempotent.
+    reply.map_err(|error: ControlUnavailable| Status::unavailable(error.to_string()))
 }
 
 fn recovery_failed(error: &RecoveryError) -> Status {
@@ -181,9 +173,4 @@ fn replication_refused(error: &SetReplicationError) -> Status {
         SetReplicationError::NotFounded => Status::unavailable(text),
         SetReplicationError::OutOfRange(_) => Status::invalid_argument(text),
     }
-}
-
-/// A bug, which is reported to the operator instead of a panic.
-fn unexpected_reply() -> Status {
-    Status::internal("the metadata leader returned the reply of another command")
 }

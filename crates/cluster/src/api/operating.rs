@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use hikyaku_metadata::{
-    AcceptTransfers, Command, Feature, PauseQueue, PauseQueueError, QueueRecord, Reply,
+    AcceptTransfers, Feature, FormatLevel, PauseQueue, PauseQueueError, QueueRecord,
 };
 use hikyaku_queue::{ChosenMessage, Operation, PartitionId, QueueId, Reply as PartitionReply};
 use tokio::time::Instant;
 
-use super::queues::{ControlError, execute, unexpected};
+use super::queues::ControlError;
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::node::Node;
 use crate::router::CallError;
@@ -50,7 +50,7 @@ impl Node {
     pub async fn pause_queue(&self, change: PauseQueue) -> Result<(), OperateError> {
         self.wait_for_feature(Feature::Pause).await?;
         let queue = change.queue;
-        let version = execute!(self, PauseQueue(change) => QueuePaused)?;
+        let version = self.execute(change).await?;
         Ok(self.control().wait_delivered(queue, version).await?)
     }
 
@@ -98,24 +98,27 @@ impl Node {
         partition: PartitionId,
     ) -> Result<(), OperateError> {
         let accept = AcceptTransfers { queue, partition };
-        let executed = self.control().execute(Command::AcceptTransfers(accept));
-        match executed.await?.reply {
-            Reply::TransfersAccepted(Some(version)) => {
-                Ok(self.control().wait_delivered(queue, version).await?)
-            }
-            Reply::TransfersAccepted(None) => Err(CallError::QueueGone.into()),
-            reply => Err(unexpected::<PauseQueueError>(&reply).into()),
-        }
+        let version = self.control().execute(accept).await?;
+        let version = version.ok_or(CallError::QueueGone)?;
+        Ok(self.control().wait_delivered(queue, version).await?)
     }
 
     async fn wait_for_feature(&self, feature: Feature) -> Result<(), OperateError> {
+        let is_supported = self.wait_for_level(feature.level()).await;
+        is_supported
+            .then_some(())
+            .ok_or(OperateError::EarlierMember)
+    }
+
+    /// Whether the cluster has this format level, or reaches it within [`FORMATS_WAIT`].
+    pub(super) async fn wait_for_level(&self, level: FormatLevel) -> bool {
         let until = Instant::now() + FORMATS_WAIT;
-        while !self.catalogue().formats().supports(feature) {
+        while self.catalogue().formats() < level {
             if Instant::now() >= until {
-                return Err(OperateError::EarlierMember);
+                return false;
             }
             tokio::time::sleep(FORMATS_PAUSE).await;
         }
-        Ok(())
+        true
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use hikyaku_metadata::{
     CancelMoveTask, CancelMoveTaskError, CreateQueue, CreateQueueError, DeleteQueue,
     DeleteQueueError, PurgeQueue, PurgeQueueError, QueueRecord, ReplacePolicy, ReplacePolicyError,
-    Reply, SetAttributes, SetAttributesError, StartMoveTask, StartMoveTaskError, TagQueue,
-    TagQueueError, TenantId, UntagQueue, UntagQueueError,
+    SetAttributes, SetAttributesError, StartMoveTask, StartMoveTaskError, TagQueue, TagQueueError,
+    TenantId, TypedCommand, UntagQueue, UntagQueueError,
 };
 use hikyaku_queue::QueueId;
 
@@ -30,21 +30,16 @@ impl<E: std::error::Error> From<ControlUnavailable> for ControlError<E> {
     }
 }
 
-/// Runs a command and takes its result out of the reply, which must be of this variant.
-macro_rules! execute {
-    ($node:ident, $command:ident($change:expr) => $reply:ident) => {{
-        let command = hikyaku_metadata::Command::$command($change);
-        match $node.control().execute(command).await?.reply {
-            hikyaku_metadata::Reply::$reply(result) => {
-                result.map_err($crate::api::queues::ControlError::Refused)
-            }
-            reply => Err($crate::api::queues::unexpected(&reply)),
-        }
-    }};
-}
-pub(super) use execute;
-
 impl Node {
+    /// Runs a command that the metadata may reject.
+    pub(super) async fn execute<T, E: std::error::Error>(
+        &self,
+        command: impl TypedCommand<Reply = Result<T, E>>,
+    ) -> Result<T, ControlError<E>> {
+        let result = self.control().execute(command).await?;
+        result.map_err(ControlError::Refused)
+    }
+
     /// The queue of that name, for operations on messages. The metadata leader is asked only when this node's
     /// copy lacks it.
     pub async fn find_queue(
@@ -86,19 +81,19 @@ impl Node {
         &self,
         queue: CreateQueue,
     ) -> Result<QueueId, ControlError<CreateQueueError>> {
-        let created = execute!(self, CreateQueue(queue) => QueueCreated)?;
+        let created = self.execute(queue).await?;
         Ok(created.queue)
     }
 
     /// Deletes a queue. Returns when no partition serves it any more.
     pub async fn delete_queue(&self, queue: QueueId) -> Result<(), ControlError<DeleteQueueError>> {
-        let version = execute!(self, DeleteQueue(DeleteQueue { queue }) => QueueDeleted)?;
+        let version = self.execute(DeleteQueue { queue }).await?;
         Ok(self.control().wait_delivered(queue, version).await?)
     }
 
     /// Removes all messages that were sent before the call. Messages sent meanwhile may be removed too.
     pub async fn purge_queue(&self, queue: QueueId) -> Result<(), ControlError<PurgeQueueError>> {
-        let version = execute!(self, PurgeQueue(PurgeQueue { queue }) => QueuePurged)?;
+        let version = self.execute(PurgeQueue { queue }).await?;
         Ok(self.control().wait_delivered(queue, version).await?)
     }
 
@@ -108,7 +103,7 @@ impl Node {
         change: SetAttributes,
     ) -> Result<(), ControlError<SetAttributesError>> {
         let queue = change.queue;
-        let version = execute!(self, SetAttributes(change) => AttributesSet)?;
+        let version = self.execute(change).await?;
         Ok(self.control().wait_delivered(queue, version).await?)
     }
 
@@ -117,7 +112,7 @@ impl Node {
         &self,
         change: ReplacePolicy,
     ) -> Result<(), ControlError<ReplacePolicyError>> {
-        execute!(self, ReplacePolicy(change) => PolicyReplaced)
+        self.execute(change).await
     }
 
     /// Starts to move dead letters back. Returns when every partition knows which messages to move: later
@@ -126,7 +121,7 @@ impl Node {
         &self,
         start: StartMoveTask,
     ) -> Result<(), ControlError<StartMoveTaskError>> {
-        let version = execute!(self, StartMoveTask(start) => MoveTaskStarted)?;
+        let version = self.execute(start).await?;
         Ok(self.control().wait_delivered(start.queue, version).await?)
     }
 
@@ -135,12 +130,12 @@ impl Node {
         &self,
         cancel: CancelMoveTask,
     ) -> Result<u64, ControlError<CancelMoveTaskError>> {
-        execute!(self, CancelMoveTask(cancel) => MoveTaskCancelled)
+        self.execute(cancel).await
     }
 
     /// Adds tags to a queue.
     pub async fn tag_queue(&self, change: TagQueue) -> Result<(), ControlError<TagQueueError>> {
-        execute!(self, TagQueue(change) => Tagged)
+        self.execute(change).await
     }
 
     /// Takes tags off a queue.
@@ -148,14 +143,6 @@ impl Node {
         &self,
         change: UntagQueue,
     ) -> Result<(), ControlError<UntagQueueError>> {
-        execute!(self, UntagQueue(change) => Untagged)
+        self.execute(change).await
     }
-}
-
-pub(crate) fn unexpected<E: std::error::Error>(reply: &Reply) -> ControlError<E> {
-    tracing::error!(
-        ?reply,
-        "the metadata's reply does not belong to the command"
-    );
-    ControlError::Unavailable(ControlUnavailable)
 }

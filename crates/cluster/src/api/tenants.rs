@@ -7,7 +7,7 @@ use hikyaku_metadata::{
     CreateTenantError, SetTenantState, SetTenantStateError, TenantRecord, TenantState,
 };
 
-use crate::api::queues::{ControlError, execute};
+use crate::api::queues::ControlError;
 use crate::metadata::catalogue_check::TRUSTED_FOR;
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::node::Node;
@@ -33,7 +33,7 @@ impl Node {
         &self,
         create: CreateTenant,
     ) -> Result<bool, ControlError<CreateTenantError>> {
-        execute!(self, CreateTenant(create) => TenantCreated)
+        self.execute(create).await
     }
 
     /// Sets a tenant's state, and returns the new one.
@@ -41,7 +41,7 @@ impl Node {
         &self,
         set: SetTenantState,
     ) -> Result<TenantState, ControlError<SetTenantStateError>> {
-        execute!(self, SetTenantState(set) => TenantStateSet)
+        self.execute(set).await
     }
 
     /// Adds an access key.
@@ -49,7 +49,7 @@ impl Node {
         &self,
         create: CreateAccessKey,
     ) -> Result<(), ControlError<CreateAccessKeyError>> {
-        execute!(self, CreateAccessKey(create) => AccessKeyCreated)
+        self.execute(create).await
     }
 
     /// Enables, disables or deletes an access key.
@@ -57,6 +57,6 @@ impl Node {
         &self,
         change: ChangeAccessKey,
     ) -> Result<(), ControlError<ChangeAccessKeyError>> {
-        execute!(self, ChangeAccessKey(change) => AccessKeyChanged)
+        self.execute(change).await
     }
 }

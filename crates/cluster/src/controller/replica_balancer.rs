@@ -12,8 +12,8 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::{
     AbandonMove, Command, FormatLevel, GroupKey, Metadata, NodeState, Observed, PlacementLimits,
-    ReplicaId, ReplicaPromoted, ReplicaRemoved, Replicas, Reply, Role, SetNodeState, StartMove,
-    Step, plan,
+    ReplicaId, ReplicaPromoted, ReplicaRemoved, Replicas, Role, SetNodeState, StartMove, Step,
+    plan,
 };
 use hikyaku_proto::node as wire;
 use tokio::time::Instant;
@@ -302,9 +302,8 @@ impl ReplicaBalancer {
     }
 
     async fn execute(&self, command: Command) {
-        let executed = self.view.control.execute(command).await;
-        match executed.map(|executed| executed.reply) {
-            Ok(Reply::Late) | Err(_) => tracing::debug!("a replica move step was not confirmed"),
+        match self.view.control.execute(command).await {
+            Err(_) => tracing::debug!("a replica move step was not confirmed"),
             Ok(reply) => tracing::debug!(?reply, "completed a replica move step"),
         }
     }

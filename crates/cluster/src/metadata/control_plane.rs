@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_metadata::{Command, Envelope, Metadata, Reply, SetTimeOfDay, encode_entry};
+use hikyaku_metadata::{
+    Command, Envelope, Metadata, Reply, SetTimeOfDay, TypedCommand, encode_entry,
+};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Descriptor, Feature, FormatLevel, QueueId, RequestId};
 use hikyaku_raft::{Group, Peers, ProposeError};
@@ -195,7 +197,18 @@ impl ControlPlane {
     }
 
     /// Runs a command at the leader, wherever that is. Returns when this node's copy shows its effect.
-    pub async fn execute(&self, command: Command) -> Result<Executed, ControlUnavailable> {
+    pub async fn execute<C: TypedCommand>(
+        &self,
+        command: C,
+    ) -> Result<C::Reply, ControlUnavailable> {
+        let reply = self.execute_untyped(command.into()).await?;
+        C::extract(reply).ok_or_else(|| {
+            tracing::error!(?reply, "the metadata response does not match the command");
+            ControlUnavailable
+        })
+    }
+
+    async fn execute_untyped(&self, command: Command) -> Result<Reply, ControlUnavailable> {
         let deadline = Instant::now() + self.budget;
         let request_id = RequestId(self.entropy.draw_u128());
         let mut envelope = None;
@@ -217,7 +230,7 @@ impl ControlPlane {
                     return Err(ControlUnavailable);
                 }
                 self.wait_synced(executed.index, deadline).await?;
-                return Ok(executed);
+                return Ok(executed.reply);
             }
             if Instant::now() + pause >= deadline {
                 return Err(ControlUnavailable);

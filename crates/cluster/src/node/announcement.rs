@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_metadata::{Command, JoinNode, JoinNodeError, Joined, NodeState, Reply};
+use hikyaku_metadata::{JoinNode, JoinNodeError, Joined, NodeState};
 use tokio::sync::watch;
 
 use crate::metadata::catalogue::Catalogue;
@@ -63,16 +63,9 @@ pub async fn announce(
 
 async fn join(control: &ControlPlane, place: &JoinNode) -> Result<Joined, JoinNodeError> {
     loop {
-        let executed = control.execute(Command::JoinNode(place.clone())).await;
-        match executed.map(|executed| executed.reply) {
-            Ok(Reply::NodeJoined(Err(JoinNodeError::NotFounded))) | Err(_) => {}
-            Ok(Reply::NodeJoined(answer)) => return answer,
-            Ok(reply) => {
-                tracing::error!(
-                    ?reply,
-                    "the metadata's reply does not belong to the command"
-                );
-            }
+        match control.execute(place.clone()).await {
+            Ok(Err(JoinNodeError::NotFounded)) | Err(_) => {}
+            Ok(result) => return result,
         }
         tokio::time::sleep(ANNOUNCE_PAUSE).await;
     }

@@ -14,9 +14,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_metadata::{
-    Command, GroupKey, Metadata, NodeRecord, ReplicaDamaged, ReplicaId, Reply, Role,
-};
+use hikyaku_metadata::{GroupKey, Metadata, NodeRecord, ReplicaDamaged, ReplicaId, Role};
 use hikyaku_queue::{Partition, PartitionId};
 use hikyaku_raft::{Group, GroupSpec, OtherCluster, RaftNode};
 use tokio::sync::{Mutex, mpsc, watch};
@@ -282,11 +280,8 @@ impl LocalReplicas {
         }
         // The group goes on without one that only joins, even if that is half of its replicas.
         let counted = known.is_some_and(|(_, role)| *role != Role::Joining);
-        let damaged = Command::ReplicaDamaged(ReplicaDamaged { group, replica });
-        let reported = match self.view.control.execute(damaged).await {
-            Ok(executed) => matches!(executed.reply, Reply::MoveStepped(Ok(_))),
-            Err(_) => false,
-        };
+        let damaged = ReplicaDamaged { group, replica };
+        let reported = matches!(self.view.control.execute(damaged).await, Ok(Ok(_)));
         if !reported {
             tracing::warn!(
                 %group, %replica, what,

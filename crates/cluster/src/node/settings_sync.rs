@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hikyaku_metadata::{ChangeSettings, ClusterSettings, Command, Reply};
+use hikyaku_metadata::{ChangeSettings, ClusterSettings};
 
 use crate::metadata::control_plane::{ControlPlane, ControlUnavailable};
 
@@ -55,20 +55,17 @@ async fn propose(control: &ControlPlane, cooldown_ms: u64) -> Result<(), Control
         return Ok(());
     }
     let settings = ClusterSettings { cooldown_ms };
-    let command = Command::ChangeSettings(ChangeSettings(settings));
-    match control.execute(command).await?.reply {
-        Reply::SettingsChanged(Ok(())) => {
+    match control.execute(ChangeSettings(settings)).await? {
+        Ok(()) => {
             tracing::info!(
                 before,
                 cooldown_ms,
                 "applied cluster.cooldown_ms to the whole cluster"
             );
         }
-        refused => tracing::error!(
-            ?refused,
-            cooldown_ms,
-            "the cluster rejected cluster.cooldown_ms"
-        ),
+        Err(error) => {
+            tracing::error!(%error, cooldown_ms, "the cluster rejected cluster.cooldown_ms");
+        }
     }
     Ok(())
 }

@@ -17,7 +17,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use hikyaku_metadata::{
     ClusterRecord, Command, GroupKey, MoveStepError, NodeState, ReplicaDamaged, ReplicaId,
-    Replicas, Reply, Role, SetNodeState, SetNodeStateError, StartMoveError, next_recovery_step,
+    Replicas, Reply, Role, SetNodeState, SetNodeStateError, StartMoveError, TypedCommand,
+    next_recovery_step,
 };
 use hikyaku_raft::PeerError;
 use tokio::time::Instant;
@@ -422,10 +423,8 @@ impl Node {
     async fn decommission(&self, nodes: &BTreeSet<u64>) -> Result<(), RecoveryError> {
         for node in nodes {
             let state = NodeState::Decommissioning;
-            let set = Command::SetNodeState(SetNodeState { node: *node, state });
-            if let Reply::NodeStateSet(set) = self.ask_metadata(set).await? {
-                set?;
-            }
+            self.ask_metadata(SetNodeState { node: *node, state })
+                .await??;
         }
         Ok(())
     }
@@ -452,10 +451,8 @@ impl Node {
         Err(RecoveryError::Refused { group, reason })
     }
 
-    async fn ask_metadata(&self, command: Command) -> Result<Reply, RecoveryError> {
-        let executed = self.control().execute(command).await;
-        executed
-            .map(|executed| executed.reply)
-            .map_err(|_| RecoveryError::Metadata)
+    async fn ask_metadata<C: TypedCommand>(&self, command: C) -> Result<C::Reply, RecoveryError> {
+        let reply = self.control().execute(command).await;
+        reply.map_err(|_| RecoveryError::Metadata)
     }
 }

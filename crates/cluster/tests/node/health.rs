@@ -65,7 +65,7 @@ async fn a_joining_replica_is_reported_while_it_makes_no_progress() {
         remove: None,
     });
     let started = nodes[0].control().execute(start).await.expect("executed");
-    assert!(matches!(started.reply, Reply::MoveStarted(Ok(_))));
+    assert!(matches!(started, Reply::MoveStarted(Ok(_))));
 
     let kind = ConditionKind::JoinStalled;
     sleep(Duration::from_secs(10)).await;

@@ -78,7 +78,7 @@ pub async fn wait_for_record(node: &Node, of: u64, good: impl Fn(NodeState) -> b
 
 async fn set_state(node: &Node, of: u64, state: NodeState) -> Reply {
     let set = Command::SetNodeState(SetNodeState { node: of, state });
-    node.control().execute(set).await.expect("answered").reply
+    node.control().execute(set).await.expect("answered")
 }
 
 #[tokio::test(start_paused = true)]

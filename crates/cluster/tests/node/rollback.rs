@@ -61,13 +61,7 @@ impl Cluster {
 
     async fn set_state(&self, node: u64, state: NodeState) {
         let set = Command::SetNodeState(SetNodeState { node, state });
-        let reply = self
-            .any()
-            .control()
-            .execute(set)
-            .await
-            .expect("executed")
-            .reply;
+        let reply = self.any().control().execute(set).await.expect("executed");
         assert!(matches!(reply, Reply::NodeStateSet(Ok(_))), "{reply:?}");
     }
 

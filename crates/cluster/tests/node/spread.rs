@@ -384,7 +384,7 @@ async fn join_another(node: &Node) {
     };
     let joined = node.control().execute(Command::JoinNode(join)).await;
     let expected = Reply::NodeJoined(Ok(Joined::New));
-    assert_eq!(joined.expect("answered").reply, expected);
+    assert_eq!(joined.expect("answered"), expected);
 }
 
 /// A cluster that began with one node gives its queues more partitions once there are more nodes, without a

@@ -12,108 +12,165 @@ use crate::codec::{DecodeError, Reader};
 use crate::coded::variants;
 use crate::reply::Reply;
 use crate::state::ClusterState;
-use cluster::change_settings::ChangeSettings;
-use cluster::found::Found;
-use cluster::join_node::JoinNode;
-use cluster::raise_formats::RaiseFormats;
-use cluster::set_node_state::SetNodeState;
-use cluster::set_replication::SetReplication;
-use cluster::set_time_of_day::SetTimeOfDay;
-use move_task::cancel_move_task::CancelMoveTask;
-use move_task::move_task_blocked::MoveTaskBlocked;
-use move_task::move_task_reported::MoveTaskReported;
-use move_task::start_move_task::StartMoveTask;
-use queue::accept_transfers::AcceptTransfers;
-use queue::create_queue::CreateQueue;
-use queue::delete_queue::DeleteQueue;
-use queue::descriptor_delivered::DescriptorDelivered;
-use queue::partition_emptied::PartitionEmptied;
-use queue::pause_queue::PauseQueue;
-use queue::purge_queue::PurgeQueue;
-use queue::replace_policy::ReplacePolicy;
-use queue::set_attributes::SetAttributes;
-use queue::tag_queue::TagQueue;
-use queue::untag_queue::UntagQueue;
-use queue::widen_spread::WidenSpread;
-use replica::abandon_move::AbandonMove;
-use replica::replica_damaged::ReplicaDamaged;
-use replica::replica_promoted::ReplicaPromoted;
-use replica::replica_removed::ReplicaRemoved;
-use replica::start_move::StartMove;
-use tenant::change_access_key::ChangeAccessKey;
-use tenant::create_access_key::CreateAccessKey;
-use tenant::create_tenant::CreateTenant;
-use tenant::set_tenant_state::SetTenantState;
+use crate::{
+    AbandonMove, AcceptTransfers, CancelMoveTask, CancelMoveTaskError, ChangeAccessKey,
+    ChangeAccessKeyError, ChangeSettings, ChangeSettingsError, CreateAccessKey,
+    CreateAccessKeyError, CreateQueue, CreateQueueError, CreateTenant, CreateTenantError, Created,
+    DeleteQueue, DeleteQueueError, DescriptorDelivered, Found, FoundError, JoinNode, JoinNodeError,
+    Joined, MoveStepError, MoveTaskBlocked, MoveTaskReported, NodeState, PartitionEmptied,
+    PauseQueue, PauseQueueError, PurgeQueue, PurgeQueueError, RaiseFormats, ReplacePolicy,
+    ReplacePolicyError, ReplicaDamaged, ReplicaPromoted, ReplicaRemoved, SetAttributes,
+    SetAttributesError, SetNodeState, SetNodeStateError, SetReplication, SetReplicationError,
+    SetTenantState, SetTenantStateError, SetTimeOfDay, StartMove, StartMoveError, StartMoveTask,
+    StartMoveTaskError, TagQueue, TagQueueError, TenantState, UntagQueue, UntagQueueError,
+    WidenSpread,
+};
 
-/// One change of the metadata.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Command {
-    /// Founds the cluster, once.
-    Found(Found),
+/// A command together with the type of its reply.
+pub trait TypedCommand: Into<Command> {
+    /// The result of applying it.
+    type Reply;
+
+    /// Extracts the result. `None` if the reply belongs to another command, or is [`Reply::Late`].
+    fn extract(reply: Reply) -> Option<Self::Reply>;
+}
+
+/// Declares [`Command`], its encoding, and the reply of each command. A row is the stored number, which is never
+/// reused, the command's type, and its variant of [`Reply`].
+macro_rules! commands {
+    ($($(#[$doc:meta])+ $number:literal $command:ident -> $reply:ident $(($result:ty))?,)+) => {
+        /// One change of the metadata.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Command {
+            /// Drops expired state.
+            Housekeep,
+            $($(#[$doc])+ $command($command),)+
+        }
+
+        variants!(Command, "command", {
+            // The oldest format bootstraps a cluster with every group on every node.
+            read 1 => found_everywhere,
+            9 => Housekeep,
+            $($number => $command(command),)+
+        });
+
+        impl Command {
+            pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
+                match self {
+                    Self::Housekeep => commands!(@wrap cluster::housekeep::apply(state), Housekept),
+                    $(Self::$command(command) => commands!(@wrap command.apply(state), $reply $($result)?),)+
+                }
+            }
+        }
+
+        $(impl From<$command> for Command {
+            fn from(command: $command) -> Self {
+                Self::$command(command)
+            }
+        }
+
+        impl TypedCommand for $command {
+            commands!(@extract $reply $($result)?);
+        })+
+    };
+    (@wrap $applied:expr, $reply:ident) => {{
+        let () = $applied;
+        Reply::$reply
+    }};
+    (@wrap $applied:expr, $reply:ident $result:ty) => { Reply::$reply($applied) };
+    (@extract $reply:ident) => {
+        type Reply = ();
+
+        fn extract(reply: Reply) -> Option<()> {
+            (reply == Reply::$reply).then_some(())
+        }
+    };
+    (@extract $reply:ident $result:ty) => {
+        type Reply = $result;
+
+        fn extract(reply: Reply) -> Option<$result> {
+            match reply {
+                Reply::$reply(result) => Some(result),
+                _ => None,
+            }
+        }
+    };
+}
+
+commands! {
     /// Creates a queue, or finds the one of that name.
-    CreateQueue(CreateQueue),
+    2 CreateQueue -> QueueCreated(Result<Created, CreateQueueError>),
     /// Deletes a queue.
-    DeleteQueue(DeleteQueue),
+    3 DeleteQueue -> QueueDeleted(Result<u64, DeleteQueueError>),
     /// Empties a queue.
-    PurgeQueue(PurgeQueue),
+    4 PurgeQueue -> QueuePurged(Result<u64, PurgeQueueError>),
     /// Sets some attributes of a queue.
-    SetAttributes(SetAttributes),
+    5 SetAttributes -> AttributesSet(Result<u64, SetAttributesError>),
     /// Adds tags to a queue.
-    TagQueue(TagQueue),
+    6 TagQueue -> Tagged(Result<(), TagQueueError>),
     /// Removes tags of a queue.
-    UntagQueue(UntagQueue),
+    7 UntagQueue -> Untagged(Result<(), UntagQueueError>),
     /// A partition has applied a version of a descriptor.
-    DescriptorDelivered(DescriptorDelivered),
-    /// Drops expired things.
-    Housekeep,
+    8 DescriptorDelivered -> DescriptorDelivered,
     /// Changes settings of the whole cluster.
-    ChangeSettings(ChangeSettings),
+    10 ChangeSettings -> SettingsChanged(Result<(), ChangeSettingsError>),
     /// A draining partition is empty.
-    PartitionEmptied(PartitionEmptied),
+    11 PartitionEmptied -> PartitionEmptied,
     /// A queue needs more partitions.
-    WidenSpread(WidenSpread),
+    12 WidenSpread -> SpreadWidened,
+    /// Bootstraps the cluster, once.
+    13 Found -> Founded(Result<(), FoundError>),
     /// A node joins, or reports a new address.
-    JoinNode(JoinNode),
+    14 JoinNode -> NodeJoined(Result<Joined, JoinNodeError>),
     /// Changes the state that an operator wants for a node.
-    SetNodeState(SetNodeState),
+    15 SetNodeState -> NodeStateSet(Result<NodeState, SetNodeStateError>),
     /// Changes how many replicas each group is to have.
-    SetReplication(SetReplication),
+    16 SetReplication -> ReplicationSet(Result<(), SetReplicationError>),
     /// Starts a move of a group.
-    StartMove(StartMove),
+    17 StartMove -> MoveStarted(Result<u64, StartMoveError>),
     /// A joining replica votes.
-    ReplicaPromoted(ReplicaPromoted),
+    18 ReplicaPromoted -> MoveStepped(Result<u64, MoveStepError>),
     /// A replica was removed from its group.
-    ReplicaRemoved(ReplicaRemoved),
+    19 ReplicaRemoved -> MoveStepped(Result<u64, MoveStepError>),
     /// A move is abandoned.
-    AbandonMove(AbandonMove),
+    20 AbandonMove -> MoveStepped(Result<u64, MoveStepError>),
     /// Replaces a queue's access policy if it has not changed.
-    ReplacePolicy(ReplacePolicy),
-    /// A replica is damaged.
-    ReplicaDamaged(ReplicaDamaged),
-    /// Creates a tenant.
-    CreateTenant(CreateTenant),
-    /// Suspends, resumes or deletes a tenant.
-    SetTenantState(SetTenantState),
-    /// Gives a tenant an access key.
-    CreateAccessKey(CreateAccessKey),
-    /// Enables, disables or deletes an access key.
-    ChangeAccessKey(ChangeAccessKey),
+    21 ReplacePolicy -> PolicyReplaced(Result<(), ReplacePolicyError>),
+    /// A replica is corrupted.
+    22 ReplicaDamaged -> MoveStepped(Result<u64, MoveStepError>),
     /// Starts to move the messages of a dead-letter queue back.
-    StartMoveTask(StartMoveTask),
+    23 StartMoveTask -> MoveTaskStarted(Result<u64, StartMoveTaskError>),
     /// Stops a move task.
-    CancelMoveTask(CancelMoveTask),
+    24 CancelMoveTask -> MoveTaskCancelled(Result<u64, CancelMoveTaskError>),
     /// Partitions have moved messages.
-    MoveTaskReported(MoveTaskReported),
+    25 MoveTaskReported -> MoveTaskAdvanced,
     /// A partition cannot move the next message of a move task.
-    MoveTaskBlocked(MoveTaskBlocked),
-    /// Every member knows a higher format level.
-    RaiseFormats(RaiseFormats),
-    /// Sets the time of day.
-    SetTimeOfDay(SetTimeOfDay),
-    /// Stops receives from a queue or a message group, or lets them go on.
-    PauseQueue(PauseQueue),
+    26 MoveTaskBlocked -> MoveTaskAdvanced,
+    /// Raises the format level.
+    27 RaiseFormats -> FormatsRaised,
+    /// Sets the wall-clock time.
+    28 SetTimeOfDay -> TimeOfDaySet,
+    /// Pauses or resumes delivery from a queue or a message group.
+    29 PauseQueue -> QueuePaused(Result<u64, PauseQueueError>),
+    /// Creates a tenant.
+    30 CreateTenant -> TenantCreated(Result<bool, CreateTenantError>),
+    /// Suspends, resumes or deletes a tenant.
+    31 SetTenantState -> TenantStateSet(Result<TenantState, SetTenantStateError>),
+    /// Gives a tenant an access key.
+    32 CreateAccessKey -> AccessKeyCreated(Result<(), CreateAccessKeyError>),
+    /// Enables, disables or deletes an access key.
+    33 ChangeAccessKey -> AccessKeyChanged(Result<(), ChangeAccessKeyError>),
     /// Lets a partition accept messages that move to a queue.
-    AcceptTransfers(AcceptTransfers),
+    34 AcceptTransfers -> TransfersAccepted(Option<u64>),
+}
+
+/// For callers that choose the command at run time.
+impl TypedCommand for Command {
+    type Reply = Reply;
+
+    fn extract(reply: Reply) -> Option<Reply> {
+        (reply != Reply::Late).then_some(reply)
+    }
 }
 
 impl Command {
@@ -136,83 +193,7 @@ impl Command {
                 | Self::AcceptTransfers(_)
         )
     }
-
-    pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
-        match self {
-            Self::Found(command) => Reply::Founded(command.apply(state)),
-            Self::CreateQueue(command) => Reply::QueueCreated(command.apply(state)),
-            Self::DeleteQueue(command) => Reply::QueueDeleted(command.apply(state)),
-            Self::PurgeQueue(command) => Reply::QueuePurged(command.apply(state)),
-            Self::SetAttributes(command) => Reply::AttributesSet(command.apply(state)),
-            Self::TagQueue(command) => Reply::Tagged(command.apply(state)),
-            Self::UntagQueue(command) => Reply::Untagged(command.apply(state)),
-            Self::DescriptorDelivered(command) => command.apply(state),
-            Self::Housekeep => cluster::housekeep::apply(state),
-            Self::ChangeSettings(command) => Reply::SettingsChanged(command.apply(state)),
-            Self::PartitionEmptied(command) => command.apply(state),
-            Self::WidenSpread(command) => command.apply(state),
-            Self::JoinNode(command) => Reply::NodeJoined(command.apply(state)),
-            Self::SetNodeState(command) => Reply::NodeStateSet(command.apply(state)),
-            Self::SetReplication(command) => Reply::ReplicationSet(command.apply(state)),
-            Self::StartMove(command) => Reply::MoveStarted(command.apply(state)),
-            Self::ReplicaPromoted(command) => Reply::MoveStepped(command.apply(state)),
-            Self::ReplicaRemoved(command) => Reply::MoveStepped(command.apply(state)),
-            Self::AbandonMove(command) => Reply::MoveStepped(command.apply(state)),
-            Self::ReplacePolicy(command) => Reply::PolicyReplaced(command.apply(state)),
-            Self::ReplicaDamaged(command) => Reply::MoveStepped(command.apply(state)),
-            Self::CreateTenant(command) => Reply::TenantCreated(command.apply(state)),
-            Self::SetTenantState(command) => Reply::TenantStateSet(command.apply(state)),
-            Self::CreateAccessKey(command) => Reply::AccessKeyCreated(command.apply(state)),
-            Self::ChangeAccessKey(command) => Reply::AccessKeyChanged(command.apply(state)),
-            Self::StartMoveTask(command) => Reply::MoveTaskStarted(command.apply(state)),
-            Self::CancelMoveTask(command) => Reply::MoveTaskCancelled(command.apply(state)),
-            Self::MoveTaskReported(command) => command.apply(state),
-            Self::MoveTaskBlocked(command) => command.apply(state),
-            Self::RaiseFormats(command) => command.apply(state),
-            Self::SetTimeOfDay(command) => command.apply(state),
-            Self::PauseQueue(command) => Reply::QueuePaused(command.apply(state)),
-            Self::AcceptTransfers(command) => Reply::TransfersAccepted(command.apply(state)),
-        }
-    }
 }
-
-variants!(Command, "command", {
-    // The oldest form founds a cluster with every group on every node.
-    read 1 => found_everywhere,
-    2 => CreateQueue(command),
-    3 => DeleteQueue(command),
-    4 => PurgeQueue(command),
-    5 => SetAttributes(command),
-    6 => TagQueue(command),
-    7 => UntagQueue(command),
-    8 => DescriptorDelivered(command),
-    9 => Housekeep,
-    10 => ChangeSettings(command),
-    11 => PartitionEmptied(command),
-    12 => WidenSpread(command),
-    13 => Found(command),
-    14 => JoinNode(command),
-    15 => SetNodeState(command),
-    16 => SetReplication(command),
-    17 => StartMove(command),
-    18 => ReplicaPromoted(command),
-    19 => ReplicaRemoved(command),
-    20 => AbandonMove(command),
-    21 => ReplacePolicy(command),
-    22 => ReplicaDamaged(command),
-    23 => StartMoveTask(command),
-    24 => CancelMoveTask(command),
-    25 => MoveTaskReported(command),
-    26 => MoveTaskBlocked(command),
-    27 => RaiseFormats(command),
-    28 => SetTimeOfDay(command),
-    29 => PauseQueue(command),
-    30 => CreateTenant(command),
-    31 => SetTenantState(command),
-    32 => CreateAccessKey(command),
-    33 => ChangeAccessKey(command),
-    34 => AcceptTransfers(command),
-});
 
 fn found_everywhere(reader: &mut Reader<'_>) -> Result<Command, DecodeError> {
     Found::read_1(reader).map(Command::Found)

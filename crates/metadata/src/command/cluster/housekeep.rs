@@ -1,6 +1,5 @@
 //! Housekeep: drops expired things, a bounded number per entry.
 
-use crate::reply::Reply;
 use crate::state::ClusterState;
 use hikyaku_queue::Feature;
 
@@ -27,8 +26,7 @@ fn part(state: &ClusterState) -> usize {
 }
 
 /// Drops expired parts of the state. The caller drops expired answers to requests.
-pub(crate) fn apply(state: &mut ClusterState) -> Reply {
+pub(crate) fn apply(state: &mut ClusterState) {
     state.drop_expired(item_limit(state));
     state.drop_queues_of_deleted(QUEUES_DROPPED_LIMIT / part(state));
-    Reply::Housekept
 }

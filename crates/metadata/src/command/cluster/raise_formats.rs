@@ -1,7 +1,6 @@
 //! RaiseFormats: every member knows a higher format level.
 
 use crate::coded::fields;
-use crate::reply::Reply;
 use crate::state::ClusterState;
 use hikyaku_queue::FormatLevel;
 
@@ -16,14 +15,13 @@ pub struct RaiseFormats {
 }
 
 impl RaiseFormats {
-    pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
+    pub(crate) fn apply(self, state: &mut ClusterState) {
         let known = |node: &u64| self.known_by.contains(node);
         if state.members().all(|node| known(&node)) && self.formats > state.formats {
             state.formats = self.formats;
             // Some changes of queues had to wait until all partitions understand them.
             state.find_outdated();
         }
-        Reply::FormatsRaised
     }
 }
 

@@ -1,7 +1,6 @@
 //! SetTimeOfDay: how far the wall clocks are from the group's time.
 
 use crate::coded::fields;
-use crate::reply::Reply;
 use crate::state::ClusterState;
 use hikyaku_queue::Feature;
 
@@ -15,12 +14,11 @@ pub struct SetTimeOfDay {
 }
 
 impl SetTimeOfDay {
-    pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
+    pub(crate) fn apply(self, state: &mut ClusterState) {
         // A checkpoint of the first format level cannot store it.
         if state.formats.supports(Feature::WallClockTime) {
             state.day_offset_ms = self.offset_ms;
         }
-        Reply::TimeOfDaySet
     }
 }
 

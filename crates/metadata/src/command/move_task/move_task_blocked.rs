@@ -3,7 +3,6 @@
 use crate::coded::{fields, variants};
 use crate::record::move_task::{MoveFailure, MoveStatus};
 use crate::record::queue::QueueRecord;
-use crate::reply::Reply;
 use crate::state::ClusterState;
 use hikyaku_queue::{MoveObstacle, MoveTaskId, PartitionId, QueueId};
 
@@ -22,13 +21,13 @@ pub struct MoveTaskBlocked {
 }
 
 impl MoveTaskBlocked {
-    pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
+    pub(crate) fn apply(self, state: &mut ClusterState) {
         let runs = |record: &&QueueRecord| {
             let task = record.active_move().filter(|it| it.id == self.task);
             task.is_some_and(|it| it.status == MoveStatus::Running)
         };
         let Some(record) = state.queue(self.queue).filter(runs) else {
-            return Reply::MoveTaskAdvanced;
+            return;
         };
         match self.target(state, record) {
             Ok(target) => self.make_place(state, target),
@@ -38,7 +37,6 @@ impl MoveTaskBlocked {
                 state.change(record);
             }
         }
-        Reply::MoveTaskAdvanced
     }
 
     /// The queue that the message has to go to.

@@ -2,7 +2,6 @@
 
 use crate::coded::fields;
 use crate::record::move_task::{MOVE_TASK_LIFE_MS, MoveFailure, MoveProgress, MoveStatus};
-use crate::reply::Reply;
 use crate::state::ClusterState;
 use hikyaku_queue::{MoveTaskId, PartitionId, QueueId};
 
@@ -20,7 +19,7 @@ pub struct MoveTaskReported {
 }
 
 impl MoveTaskReported {
-    pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
+    pub(crate) fn apply(self, state: &mut ClusterState) {
         let now = state.now();
         let record = state.queue(self.queue);
         if let Some(mut record) = record.cloned()
@@ -37,7 +36,6 @@ impl MoveTaskReported {
             record.end_move_when_done();
             state.change(record);
         }
-        Reply::MoveTaskAdvanced
     }
 }
 

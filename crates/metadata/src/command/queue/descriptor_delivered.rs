@@ -1,7 +1,6 @@
 //! DescriptorDelivered: a partition has applied a version of a queue's descriptor.
 
 use crate::coded::fields;
-use crate::reply::Reply;
 use crate::state::ClusterState;
 use hikyaku_queue::{PartitionId, QueueId};
 
@@ -17,9 +16,8 @@ pub struct DescriptorDelivered {
 }
 
 impl DescriptorDelivered {
-    pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
+    pub(crate) fn apply(self, state: &mut ClusterState) {
         state.confirm(self.queue, self.version, self.partition);
-        Reply::DescriptorDelivered
     }
 }
 

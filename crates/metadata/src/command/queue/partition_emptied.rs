@@ -1,7 +1,6 @@
 //! PartitionEmptied: a draining partition has no message of the queue left.
 
 use crate::coded::fields;
-use crate::reply::Reply;
 use crate::state::ClusterState;
 use hikyaku_queue::{PartitionId, QueueId};
 
@@ -19,7 +18,7 @@ pub struct PartitionEmptied {
 }
 
 impl PartitionEmptied {
-    pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
+    pub(crate) fn apply(self, state: &mut ClusterState) {
         let record = state.queue(self.queue);
         if let Some(record) = record.filter(|it| it.descriptor.version == self.version) {
             let mut record = record.clone();
@@ -29,7 +28,6 @@ impl PartitionEmptied {
                 .retain(|partition| *partition != self.partition);
             state.change(record);
         }
-        Reply::PartitionEmptied
     }
 }
 

@@ -2,7 +2,6 @@
 
 use crate::coded::fields;
 use crate::placement::spread::{SPREAD_MAX, respread};
-use crate::reply::Reply;
 use crate::state::ClusterState;
 use hikyaku_queue::{QueueId, QueueKind};
 
@@ -18,7 +17,7 @@ pub struct WidenSpread {
 }
 
 impl WidenSpread {
-    pub(crate) fn apply(self, state: &mut ClusterState) -> Reply {
+    pub(crate) fn apply(self, state: &mut ClusterState) {
         let record = state.queue(self.queue).filter(|record| {
             record.descriptor.version == self.version
                 && record.descriptor.kind == QueueKind::Standard
@@ -31,7 +30,6 @@ impl WidenSpread {
             respread(&mut record.descriptor, partitions, width.min(SPREAD_MAX));
             state.change(record);
         }
-        Reply::SpreadWidened
     }
 }
 
