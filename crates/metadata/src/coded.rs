@@ -3,7 +3,8 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 use hikyaku_queue::{
-    DeduplicationScope, Descriptor, FormatLevel, MoveTaskId, PartitionId, QueueId, RequestId,
+    DeduplicationScope, Descriptor, Extensions, FormatLevel, MoveTaskId, PartitionId, QueueId,
+    RequestId,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -180,6 +181,16 @@ impl Coded for Descriptor {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self::decode(reader.bytes()?)?)
+    }
+}
+
+impl Coded for Extensions {
+    fn write(&self, writer: &mut Writer) {
+        writer.bytes(&self.encode());
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Self::decode(reader.bytes()?).map_err(DecodeError::Extensions)
     }
 }
 

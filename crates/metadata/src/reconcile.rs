@@ -123,7 +123,7 @@ impl ClusterState {
                 tenant: lost.tenant,
                 name: lost.name.clone(),
                 fifo: lost.is_fifo(),
-                attributes: Attributes::of(lost),
+                attributes: Attributes::of(lost, self.formats),
                 tags: lost.tags.clone(),
             })
         })

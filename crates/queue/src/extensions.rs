@@ -36,6 +36,11 @@ impl ExtensionTag {
         );
         Self { level, number }
     }
+
+    /// The lowest level that supports the field.
+    pub const fn level(self) -> FormatLevel {
+        self.level
+    }
 }
 
 impl Extensions {
@@ -48,6 +53,11 @@ impl Extensions {
     pub fn get(&self, tag: ExtensionTag) -> Option<&[u8]> {
         let (_, value) = self.0.iter().find(|(other, _)| *other == tag)?;
         Some(value)
+    }
+
+    /// All fields, by tag.
+    pub fn iter(&self) -> impl Iterator<Item = (ExtensionTag, &[u8])> {
+        self.0.iter().map(|(tag, value)| (*tag, &**value))
     }
 
     /// Sets a field, or removes it.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    CancelMoveTask, CancelMoveTaskError, CreateQueue, CreateQueueError, DeleteQueue,
-    DeleteQueueError, PurgeQueue, PurgeQueueError, QueueRecord, ReplacePolicy, ReplacePolicyError,
-    SetAttributes, SetAttributesError, StartMoveTask, StartMoveTaskError, TagQueue, TagQueueError,
-    TenantId, TypedCommand, UntagQueue, UntagQueueError,
+    AttributeError, Attributes, CancelMoveTask, CancelMoveTaskError, CreateQueue, CreateQueueError,
+    DeleteQueue, DeleteQueueError, PurgeQueue, PurgeQueueError, QueueRecord, ReplacePolicy,
+    ReplacePolicyError, SetAttributes, SetAttributesError, StartMoveTask, StartMoveTaskError,
+    TagQueue, TagQueueError, TenantId, TypedCommand, UntagQueue, UntagQueueError,
 };
 use hikyaku_queue::QueueId;
 
@@ -38,6 +38,15 @@ impl Node {
     ) -> Result<T, ControlError<E>> {
         let result = self.control().execute(command).await?;
         result.map_err(ControlError::Refused)
+    }
+
+    /// Keeps attributes out of the log while some member could not decode them.
+    async fn check_level(&self, attributes: &Attributes) -> Result<(), AttributeError> {
+        let level = attributes.tagged.required_level();
+        match self.wait_for_level(level).await {
+            true => Ok(()),
+            false => Err(AttributeError::RequiresLevel(level)),
+        }
     }
 
     /// The queue of that name, for operations on messages. The metadata leader is asked only when this node's
@@ -81,6 +90,8 @@ impl Node {
         &self,
         queue: CreateQueue,
     ) -> Result<QueueId, ControlError<CreateQueueError>> {
+        let supported = self.check_level(&queue.attributes).await;
+        supported.map_err(|error| ControlError::Refused(error.into()))?;
         let created = self.execute(queue).await?;
         Ok(created.queue)
     }
@@ -102,6 +113,8 @@ impl Node {
         &self,
         change: SetAttributes,
     ) -> Result<(), ControlError<SetAttributesError>> {
+        let supported = self.check_level(&change.attributes).await;
+        supported.map_err(|error| ControlError::Refused(error.into()))?;
         let queue = change.queue;
         let version = self.execute(change).await?;
         Ok(self.control().wait_delivered(queue, version).await?)

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::Node;
+use hikyaku_cluster::{ControlError, Node};
 use hikyaku_metadata::{self as metadata, Envelope, JoinNode, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Command, ExtensionTag, Feature, FormatLevel, Operation, RequestId};
+use hikyaku_queue::{Command, ExtensionTag, Feature, FormatLevel, Operation, QueueId, RequestId};
 use hikyaku_raft::{Identity, Peers};
 use tokio::time::sleep;
 
@@ -69,6 +69,15 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let checked = late.finalize(true).await.expect("has a leader");
     assert_eq!((checked.level, checked.blockers), (held, vec![]));
     assert!(level_after_send(&nodes[0]).await <= held);
+
+    // Rejected before it is logged: the state machine would report the missing queue.
+    let tag = ExtensionTag::new(Feature::Extensions, 1);
+    let mut attributes = metadata::Attributes::default();
+    attributes.tagged.set(tag, Some(vec![1]));
+    let queue = QueueId(99);
+    let set = late.set_attributes(metadata::SetAttributes { queue, attributes });
+    let rejected = metadata::AttributeError::RequiresLevel(tag.level());
+    assert_eq!(set.await, Err(ControlError::Refused(rejected.into())));
 
     for previous in [held, FormatLevel::LATEST] {
         let done = late.finalize(false).await.expect("has a leader");

@@ -7,7 +7,7 @@
 use crate::codec::{DecodeError, Reader, Writer, unknown};
 use crate::coded::{Coded, variants};
 use crate::record::queue::{FifoThroughputLimit, QueueRecord, RedriveTarget, Settings};
-use hikyaku_queue::{DeduplicationScope, Descriptor};
+use hikyaku_queue::{DeduplicationScope, Descriptor, Extensions, FormatLevel};
 use std::fmt;
 
 /// The attributes given in one request; `None` was not given, an empty text removes.
@@ -45,6 +45,9 @@ pub struct Attributes {
     pub spread_width: Option<u32>,
     /// See [`Settings::redrive_target`]; goes with the redrive policy, and is not compared.
     pub redrive_target: Option<Option<RedriveTarget>>,
+    /// Fields to set in the descriptor's extension block; an empty value removes one. All new attributes go here.
+    /// Must be empty unless the cluster supports their level, since older nodes cannot decode them.
+    pub tagged: Extensions,
 }
 
 /// An attribute by SQS's name; the numbers are persisted.
@@ -72,6 +75,8 @@ pub enum AttributeName {
     FifoQueue = 15,
     Spread = 16,
     RedriveTarget = 17,
+    /// Any of [`Attributes::tagged`].
+    Tagged = 18,
 }
 
 /// Why attributes do not go with the queue, or with each other.
@@ -89,11 +94,16 @@ pub enum AttributeError {
     /// The throughput limit would be per message group while deduplication is per queue.
     #[error("FifoThroughputLimit perMessageGroupId needs DeduplicationScope messageGroup")]
     ThroughputLimitNeedsMessageGroupScope,
+    /// A tagged attribute requires this format level, and the cluster's is lower.
+    #[error(
+        "an attribute requires format level {0}: upgrade all nodes, then run `hikyaku cluster finalize`"
+    )]
+    RequiresLevel(FormatLevel),
 }
 
 impl AttributeName {
     /// Every attribute, in the order of its number.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::VisibilityTimeout,
         Self::DelaySeconds,
         Self::MessageRetentionPeriod,
@@ -111,6 +121,7 @@ impl AttributeName {
         Self::FifoQueue,
         Self::Spread,
         Self::RedriveTarget,
+        Self::Tagged,
     ];
 }
 
@@ -139,9 +150,10 @@ impl fmt::Display for AttributeName {
 }
 
 impl Attributes {
-    /// The attributes that create a queue like this one.
-    pub(crate) fn of(record: &QueueRecord) -> Self {
-        let all = Self::all(&record.settings, &record.descriptor);
+    /// The attributes that create a queue like this one, as far as the level supports them.
+    pub(crate) fn of(record: &QueueRecord, level: FormatLevel) -> Self {
+        let mut all = Self::all(&record.settings, &record.descriptor);
+        all.tagged.downgrade(level);
         if record.is_fifo() {
             return Self {
                 spread_width: None,
@@ -156,8 +168,17 @@ impl Attributes {
         }
     }
 
-    /// Checks the given attributes against each other and against the queue's current ones.
-    pub(crate) fn check(&self, fifo: bool, current: &Settings) -> Result<(), AttributeError> {
+    /// Checks the given attributes against each other, the queue's current ones, and the format level.
+    pub(crate) fn check(
+        &self,
+        fifo: bool,
+        current: &Settings,
+        level: FormatLevel,
+    ) -> Result<(), AttributeError> {
+        let required = self.tagged.required_level();
+        if required > level {
+            return Err(AttributeError::RequiresLevel(required));
+        }
         if !fifo && let Some(name) = self.first_fifo_attribute() {
             return Err(AttributeError::FifoOnly(name));
         }
@@ -205,14 +226,17 @@ impl Attributes {
     }
 }
 
-/// What is done with each attribute that can be set. A row has its name, and the field of [`Settings`] or of the
+/// The attributes that predate the extension block; no row is added. A row has its name, and the field of [`Settings`] or of the
 /// descriptor with its current value; the field of [`Attributes`] is called the same.
 macro_rules! attributes {
     (($settings:ident, $descriptor:ident), $($name:ident: $current:ident.$field:ident,)+) => {
         impl Attributes {
             /// All attributes, with their current values.
             fn all($settings: &Settings, $descriptor: &Descriptor) -> Self {
-                Self { $($field: Some($current.$field.clone())),+ }
+                Self {
+                    $($field: Some($current.$field.clone()),)+
+                    tagged: $descriptor.extensions.clone(),
+                }
             }
 
             /// Sets the given attributes. The caller has checked them, and adapts the spread to the
@@ -222,6 +246,9 @@ macro_rules! attributes {
                     $current.$field.clone_from(given);
                 })+
                 self.apply_encryption($settings);
+                for (tag, value) in self.tagged.iter() {
+                    $descriptor.extensions.set(tag, (!value.is_empty()).then(|| value.to_vec()));
+                }
             }
 
             /// Finds the first given attribute, in the order of the numbers, whose value is not the current.
@@ -236,18 +263,27 @@ macro_rules! attributes {
                 )),+];
                 // The target of the redrive policy is not compared, the policy is.
                 let compared = differs.iter().filter(|it| it.0 != AttributeName::RedriveTarget);
-                compared.filter(|it| it.1).map(|it| it.0).next()
+                compared.filter(|it| it.1).map(|it| it.0).next().or_else(|| {
+                    let current = |tag| $descriptor.extensions.get(tag).unwrap_or_default();
+                    let differs = self.tagged.iter().any(|(tag, value)| value != current(tag));
+                    differs.then_some(AttributeName::Tagged)
+                })
             }
         }
 
         /// On the wire: how many were given, then number and value of each, in the order of the numbers.
         impl Coded for Attributes {
             fn write(&self, writer: &mut Writer) {
-                writer.u8(0 $(+ u8::from(self.$field.is_some()))+);
+                let has_tagged = !self.tagged.is_empty();
+                writer.u8(u8::from(has_tagged) $(+ u8::from(self.$field.is_some()))+);
                 $(if let Some(given) = &self.$field {
                     AttributeName::$name.write(writer);
                     given.write(writer);
                 })+
+                if has_tagged {
+                    AttributeName::Tagged.write(writer);
+                    self.tagged.write(writer);
+                }
             }
 
             fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -255,6 +291,7 @@ macro_rules! attributes {
                 for _ in 0..reader.u8()? {
                     match AttributeName::read(reader)? {
                         $(AttributeName::$name => given.$field = Some(Coded::read(reader)?),)+
+                        AttributeName::Tagged => given.tagged = Coded::read(reader)?,
                         name @ AttributeName::FifoQueue => {
                             return Err(unknown("attribute that can be set", name as u8));
                         }
@@ -291,4 +328,5 @@ variants!(AttributeError, "attribute error", {
     2 => TwoEncryptions,
     3 => ThroughputLimitNeedsMessageGroupScope,
     4 => StandardOnly(name),
+    5 => RequiresLevel(level),
 });

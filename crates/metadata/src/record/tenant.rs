@@ -172,7 +172,7 @@ impl TenantRecord {
         self.keys.write(writer);
         self.revision.write(writer);
         if extended {
-            writer.bytes(&self.extensions.encode());
+            self.extensions.write(writer);
         }
     }
 
@@ -185,7 +185,7 @@ impl TenantRecord {
             keys: Coded::read(reader)?,
             revision: Coded::read(reader)?,
             extensions: match extended {
-                true => Extensions::decode(reader.bytes()?).map_err(DecodeError::Extensions)?,
+                true => Coded::read(reader)?,
                 false => Extensions::default(),
             },
         })

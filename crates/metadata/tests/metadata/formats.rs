@@ -3,9 +3,9 @@
 use crate::harness::{Cluster, SECOND, create};
 use crate::samples::{cluster, queues};
 use hikyaku_metadata::{
-    Attributes, Command, DecodeError, Feature, FormatLevel, Found, JoinNode, Metadata, NodeState,
-    RaiseFormats, Reply, SetNodeState, SetTimeOfDay, TenantId, TenantRecord, TenantState,
-    encode_entry,
+    AttributeError, AttributeName, Attributes, Command, CreateQueueError, DecodeError, Feature,
+    FormatLevel, Found, JoinNode, Metadata, NodeState, RaiseFormats, Reply, SetAttributesError,
+    SetNodeState, SetTimeOfDay, TenantId, TenantRecord, TenantState, encode_entry,
 };
 use hikyaku_queue::{ExtensionTag, Extensions};
 
@@ -164,4 +164,79 @@ fn a_tenant_is_downgraded_to_the_layout_that_a_router_reads() {
         assert_eq!(record.encode(), bytes);
         assert_eq!(TenantRecord::decode(&bytes).as_ref(), Ok(&record));
     }
+}
+
+const TAG: ExtensionTag = ExtensionTag::new(Feature::Extensions, 1);
+
+fn tagged(value: &[u8]) -> Attributes {
+    let mut attributes = Attributes::default();
+    attributes.tagged.set(TAG, Some(value.to_vec()));
+    attributes
+}
+
+#[test]
+fn a_tagged_attribute_is_rejected_below_its_level() {
+    let mut cluster = Cluster::founded();
+    let queue = cluster.create(1, "orders");
+    let error = AttributeError::RequiresLevel(TAG.level());
+    assert_eq!(
+        cluster.set(2, queue, tagged(b"7")),
+        Reply::AttributesSet(Err(SetAttributesError::Attributes(error)))
+    );
+    assert_eq!(
+        cluster.ask(3, create("other", tagged(b"7"))),
+        Reply::QueueCreated(Err(CreateQueueError::Attributes(error)))
+    );
+    assert!(cluster.record(queue).descriptor.extensions.is_empty());
+    assert_eq!(
+        Metadata::decode(&cluster.metadata.encode()),
+        Ok(cluster.metadata)
+    );
+}
+
+#[test]
+fn a_tagged_attribute_is_stored_compared_and_removed() {
+    let mut cluster = Cluster::founded();
+    let members: Vec<u64> = cluster.metadata.members().collect();
+    cluster.ask(1, raise(&members));
+    let queue = cluster.create(2, "orders");
+    assert_eq!(
+        cluster.set(3, queue, tagged(b"7")),
+        Reply::AttributesSet(Ok(2))
+    );
+    cluster.metadata = Metadata::decode(&cluster.metadata.encode()).unwrap();
+    assert_eq!(
+        cluster.record(queue).descriptor.extensions.get(TAG),
+        Some(&b"7"[..])
+    );
+
+    let same = cluster.ask(4, create("orders", tagged(b"7")));
+    assert!(matches!(same, Reply::QueueCreated(Ok(_))), "{same:?}");
+    let different = CreateQueueError::ExistsWithDifferent(AttributeName::Tagged);
+    for value in [&b"8"[..], b""] {
+        let reply = cluster.ask(5, create("orders", tagged(value)));
+        assert_eq!(reply, Reply::QueueCreated(Err(different)));
+    }
+
+    assert_eq!(
+        cluster.set(6, queue, tagged(b"")),
+        Reply::AttributesSet(Ok(3))
+    );
+    assert!(cluster.record(queue).descriptor.extensions.is_empty());
+}
+
+#[test]
+fn a_restored_queue_keeps_the_tagged_attributes_that_the_level_supports() {
+    let mut lost = Cluster::founded();
+    let members: Vec<u64> = lost.metadata.members().collect();
+    lost.ask(1, raise(&members));
+    let finalized = lost.metadata.clone();
+    let queue = lost.create(2, "orders");
+    lost.set(3, queue, tagged(b"7"));
+    let restored = |metadata: &Metadata| match metadata.plan_restore(lost.record(queue)) {
+        Some(Command::CreateQueue(create)) => create.attributes.tagged,
+        other => panic!("not restored: {other:?}"),
+    };
+    assert_eq!(restored(&finalized), tagged(b"7").tagged);
+    assert!(restored(&Cluster::founded().metadata).is_empty());
 }

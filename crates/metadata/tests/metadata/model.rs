@@ -373,7 +373,7 @@ fn default_attributes() -> Texts {
     let settable = AttributeName::ALL.into_iter().filter(|name| {
         !matches!(
             name,
-            AttributeName::FifoQueue | AttributeName::RedriveTarget
+            AttributeName::FifoQueue | AttributeName::RedriveTarget | AttributeName::Tagged
         )
     });
     settable

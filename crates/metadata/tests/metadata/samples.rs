@@ -81,8 +81,7 @@ fn attributes() -> Attributes {
         kms_master_key_id: Some("k".to_owned()),
         kms_data_key_reuse_seconds: Some(6),
         sqs_managed_sse: Some(false),
-        spread_width: None,
-        redrive_target: None,
+        ..Attributes::default()
     }
 }
 

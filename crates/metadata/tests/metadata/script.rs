@@ -36,7 +36,7 @@ pub fn value(name: AttributeName, choice: u8) -> &'static str {
         AttributeName::KmsDataKeyReusePeriodSeconds => ["300", "60", "70"],
         AttributeName::SqsManagedSseEnabled => ["true", "false", "true"],
         AttributeName::Spread => ["0", "1", "3"],
-        AttributeName::FifoQueue | AttributeName::RedriveTarget => {
+        AttributeName::FifoQueue | AttributeName::RedriveTarget | AttributeName::Tagged => {
             unreachable!("it is not an attribute that a client sets")
         }
     };
@@ -70,7 +70,7 @@ pub fn attributes(texts: &Texts) -> Attributes {
             .map(|t| t.parse().unwrap()),
         sqs_managed_sse: flag(AttributeName::SqsManagedSseEnabled),
         spread_width: text(AttributeName::Spread).map(|t| t.parse().unwrap()),
-        redrive_target: None,
+        ..Attributes::default()
     }
 }
 
@@ -271,7 +271,7 @@ fn given() -> impl Strategy<Value = Texts> {
     let settable = settable.filter(|name| {
         !matches!(
             name,
-            AttributeName::FifoQueue | AttributeName::RedriveTarget
+            AttributeName::FifoQueue | AttributeName::RedriveTarget | AttributeName::Tagged
         )
     });
     let name = select(settable.collect::<Vec<_>>());

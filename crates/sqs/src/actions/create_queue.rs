@@ -9,7 +9,7 @@ use crate::envelope::Envelope;
 use crate::error::SqsError;
 use crate::queue_attributes::QueueAttributes;
 use crate::queue_attributes::changes::AttributeChanges;
-use crate::queue_attributes::names::QueueAttributeName;
+use crate::queue_attributes::table::QueueAttributeName;
 use crate::queue_name::QueueName;
 use crate::tags::Tags;
 use crate::target::{ActionRequest, Target};

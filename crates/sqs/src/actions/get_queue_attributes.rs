@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::error::SqsError;
 use crate::queue_attributes::description::AttributeSelection;
-use crate::queue_attributes::names::QueueAttributeName;
+use crate::queue_attributes::table::QueueAttributeName;
 use crate::target::{OnQueue, has_queue_url};
 
 /// The members of the request.

@@ -24,6 +24,7 @@ use wire::WireMessage;
 
 use crate::error::SqsError;
 use crate::quantities::DelaySeconds;
+use crate::queue_attributes::table::QueueAttributeName;
 use crate::queue_attributes::{MAX_MESSAGE_BYTES, QueueAttributes};
 
 /// What a queue must tell before a message can be checked.
@@ -39,12 +40,12 @@ pub struct QueueFacts {
 
 impl From<&QueueAttributes> for QueueFacts {
     fn from(attributes: &QueueAttributes) -> Self {
+        let size = attributes.integer(QueueAttributeName::MaximumMessageSize);
+        let by_content = attributes.boolean(QueueAttributeName::ContentBasedDeduplication);
         Self {
-            maximum_message_size: attributes.maximum_message_size,
-            fifo: attributes.fifo.is_some(),
-            content_based_deduplication: attributes
-                .fifo
-                .is_some_and(|fifo| fifo.content_based_deduplication),
+            maximum_message_size: size.expect("every queue has a maximum message size"),
+            fifo: attributes.is_fifo(),
+            content_based_deduplication: by_content == Some(true),
         }
     }
 }

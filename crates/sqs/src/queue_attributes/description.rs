@@ -1,7 +1,7 @@
 //! The description of a queue: its attributes, and what other parts of the service know of it.
 
 use super::QueueAttributes;
-use super::names::QueueAttributeName;
+use super::table::QueueAttributeName;
 use crate::arn::QueueArn;
 use crate::error::SqsError;
 

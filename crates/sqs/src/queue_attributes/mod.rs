@@ -1,157 +1,126 @@
-//! The typed attributes of a queue.
+//! The typed attributes of a queue, which [`table`] declares.
 //!
-//! [`changes::AttributeChanges`] are the changes that a client asked for. [`QueueAttributes`] are
-//! the current values. They can only be made by applying changes to the defaults or to earlier
-//! values, so they are always consistent. [`description::QueueDescription`] answers
-//! `GetQueueAttributes`.
+//! [`changes::AttributeChanges`] are the changes in a request, and [`QueueAttributes`] the current values.
+//! [`description::QueueDescription`] is the source of a `GetQueueAttributes` response. This file has the rules that
+//! involve several attributes.
 //!
 //! Invariants: a queue has FIFO attributes exactly if it is a FIFO queue; `perMessageGroupId` comes
 //! only with the deduplication scope `messageGroup`; a KMS key and SSE-SQS exclude each other.
 
 pub mod changes;
+pub mod definition;
 pub mod description;
-pub mod names;
 pub mod redrive;
-mod values;
+pub mod table;
+pub mod values;
+
+use std::ops::Deref;
 
 use crate::error::{ErrorCode, SqsError};
 use crate::queue_name::QueueName;
 
-use changes::{AttributeChanges, Change};
-use names::QueueAttributeName;
+use changes::AttributeChanges;
 use redrive::{RedriveAllowPolicy, RedrivePolicy};
-pub use values::{DeduplicationScope, FifoThroughputLimit, MAX_MESSAGE_BYTES, MAX_SPREAD};
+use table::QueueAttributeName as Name;
+pub use values::{MAX_MESSAGE_BYTES, MAX_SPREAD};
+use values::{PER_MESSAGE_GROUP, SCOPE_MESSAGE_GROUP, Value, Values};
 
-/// For how long KMS data keys are reused unless the queue says otherwise, in seconds.
-const DEFAULT_KMS_REUSE_SECONDS: u32 = 300;
-
-/// What only FIFO queues have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FifoAttributes {
-    /// Whether a message without a deduplication id gets the hash of its body.
-    pub content_based_deduplication: bool,
-    /// The scope as it reads back; deduplication itself keeps to the scope at creation.
-    pub deduplication_scope: DeduplicationScope,
-    /// The throughput limit as it reads back.
-    pub throughput_limit: FifoThroughputLimit,
-}
-
-/// How stored messages are said to be encrypted.
+/// The settable attributes of a queue, including those at their defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Encryption {
-    /// The KMS key, if one is set.
-    pub kms_master_key_id: Option<String>,
-    /// For how long a data key is reused, in seconds.
-    pub kms_data_key_reuse_period_seconds: u32,
-    /// Whether SSE-SQS is on.
-    pub sqs_managed_sse_enabled: bool,
-}
+pub struct QueueAttributes(Values);
 
-/// The settable attributes of a queue.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QueueAttributes {
-    /// How long a received message stays hidden unless the receive says otherwise.
-    pub visibility_timeout_seconds: u32,
-    /// How long a sent message stays hidden unless the send says otherwise.
-    pub delay_seconds: u32,
-    /// The largest message, in bytes.
-    pub maximum_message_size: u32,
-    /// How long a message is kept.
-    pub message_retention_period_seconds: u32,
-    /// How long a receive waits unless it says otherwise.
-    pub receive_message_wait_time_seconds: u32,
-    /// The access policy: a JSON object, as the client wrote it.
-    pub policy: Option<String>,
-    /// Where messages go that are received too often.
-    pub redrive_policy: Option<RedrivePolicy>,
-    /// Which queues may use this one as their dead-letter queue.
-    pub redrive_allow_policy: Option<RedriveAllowPolicy>,
-    /// How stored messages are said to be encrypted.
-    pub encryption: Encryption,
-    /// What only FIFO queues have.
-    pub fifo: Option<FifoAttributes>,
-    /// On how many partitions a standard queue is, if its owner set a number. Not an attribute of
-    /// AWS.
-    pub spread: Option<u32>,
+impl Deref for QueueAttributes {
+    type Target = Values;
+
+    fn deref(&self) -> &Values {
+        &self.0
+    }
 }
 
 impl QueueAttributes {
     /// The attributes of a new queue.
     pub fn create(name: &QueueName, changes: &AttributeChanges) -> Result<Self, SqsError> {
-        let fifo = match (changes.fifo_queue, name.is_fifo()) {
-            (Some(true), true) => Some(FifoAttributes::default()),
-            (Some(true), false) => return Err(QueueName::fifo_refusal()),
-            (Some(false), _) => {
-                return Err(SqsError::unknown_attribute(
-                    QueueAttributeName::FifoQueue.as_str(),
-                ));
+        match (changes.values().boolean(Name::FifoQueue), name.is_fifo()) {
+            (Some(true), true) | (None, false) => Self::defaults(name.is_fifo()).with(changes),
+            (Some(true), false) => Err(QueueName::fifo_refusal()),
+            (Some(false), _) => Err(SqsError::unknown_attribute(Name::FifoQueue.as_str())),
+            (None, true) => Err(QueueName::refusal()),
+        }
+    }
+
+    /// The attributes of a new queue for which none are given.
+    #[must_use]
+    pub fn defaults(fifo: bool) -> Self {
+        Self::from_stored(fifo, |_| None)
+    }
+
+    /// The attributes of an existing queue. Those without a stored value have their defaults.
+    pub fn from_stored(fifo: bool, stored: impl Fn(Name) -> Option<Value>) -> Self {
+        let mut values = Values::default();
+        for name in Name::ALL {
+            if name.definition().is_settable(fifo) {
+                values.set(name, stored(name).or_else(|| Value::default_of(name)));
             }
-            (None, true) => return Err(QueueName::refusal()),
-            (None, false) => None,
-        };
-        Self::defaults(fifo).with(changes)
-    }
-
-    fn defaults(fifo: Option<FifoAttributes>) -> Self {
-        Self {
-            visibility_timeout_seconds: 30,
-            delay_seconds: 0,
-            maximum_message_size: MAX_MESSAGE_BYTES,
-            message_retention_period_seconds: 345_600,
-            receive_message_wait_time_seconds: 0,
-            policy: None,
-            redrive_policy: None,
-            redrive_allow_policy: None,
-            encryption: Encryption {
-                kms_master_key_id: None,
-                kms_data_key_reuse_period_seconds: DEFAULT_KMS_REUSE_SECONDS,
-                sqs_managed_sse_enabled: true,
-            },
-            fifo,
-            spread: None,
         }
+        Self(values)
     }
 
-    /// These attributes with the changes made, or the refusal if the result is not allowed.
+    /// Whether they belong to a FIFO queue.
+    #[must_use]
+    pub fn is_fifo(&self) -> bool {
+        self.get(Name::FifoQueue).is_some()
+    }
+
+    /// These attributes after the changes, or an error if the result is not allowed.
     pub fn with(&self, changes: &AttributeChanges) -> Result<Self, SqsError> {
-        let set = |change: Option<u32>, held: u32| change.unwrap_or(held);
-        Ok(Self {
-            visibility_timeout_seconds: set(
-                changes.visibility_timeout_seconds,
-                self.visibility_timeout_seconds,
-            ),
-            delay_seconds: set(changes.delay_seconds, self.delay_seconds),
-            maximum_message_size: set(changes.maximum_message_size, self.maximum_message_size),
-            message_retention_period_seconds: set(
-                changes.message_retention_period_seconds,
-                self.message_retention_period_seconds,
-            ),
-            receive_message_wait_time_seconds: set(
-                changes.receive_message_wait_time_seconds,
-                self.receive_message_wait_time_seconds,
-            ),
-            policy: Change::apply(changes.policy.as_ref(), self.policy.as_ref()),
-            redrive_policy: Change::apply(
-                changes.redrive_policy.as_ref(),
-                self.redrive_policy.as_ref(),
-            ),
-            redrive_allow_policy: Change::apply(
-                changes.redrive_allow_policy.as_ref(),
-                self.redrive_allow_policy.as_ref(),
-            ),
-            encryption: self.encryption.with(changes)?,
-            fifo: fifo_with(self.fifo, changes)?,
-            spread: self.spread_with(changes)?,
-        })
+        let mut changed = self.clone();
+        for name in changes.mentioned.iter().copied() {
+            changed.0.set(name, changes.values().get(name).cloned());
+        }
+        changed.replace_encryption(changes.values())?;
+        let fifo = self.is_fifo();
+        if fifo {
+            changed.check_fifo()?;
+        }
+        let mut mentioned = changes.mentioned.iter();
+        match mentioned.find(|name| !name.definition().is_settable(fifo)) {
+            Some(name) if fifo => Err(SqsError::attribute_is_for_standard(name.as_str())),
+            Some(name) => Err(SqsError::attribute_is_for_fifo(name.as_str())),
+            None => Ok(changed),
+        }
     }
 
-    /// A FIFO queue's partitions are fixed at its creation.
-    fn spread_with(&self, changes: &AttributeChanges) -> Result<Option<u32>, SqsError> {
-        if self.fifo.is_some() && changes.spread.is_some() {
-            let name = QueueAttributeName::Spread.as_str();
-            return Err(SqsError::attribute_is_for_standard(name));
+    /// Setting one kind removes the other: a key turns SSE-SQS off, and SSE-SQS removes the key and
+    /// its settings. Removing a key does not turn SSE-SQS on again.
+    fn replace_encryption(&mut self, given: &Values) -> Result<(), SqsError> {
+        if given.boolean(Name::SqsManagedSseEnabled) == Some(true) {
+            if given.get(Name::KmsMasterKeyId).is_some() {
+                return Err(SqsError::two_encryptions());
+            }
+            self.0.set(Name::KmsMasterKeyId, None);
         }
-        Ok(Change::apply(changes.spread.as_ref(), self.spread.as_ref()))
+        if self.get(Name::KmsMasterKeyId).is_some() {
+            let off = Value::Boolean(false);
+            self.0.set(Name::SqsManagedSseEnabled, Some(off));
+        } else {
+            let period = Name::KmsDataKeyReusePeriodSeconds;
+            self.0.set(period, Value::default_of(period));
+        }
+        Ok(())
+    }
+
+    fn check_fifo(&self) -> Result<(), SqsError> {
+        if self.boolean(Name::FifoQueue) == Some(false) {
+            let text = "Invalid value for the parameter FifoQueue. Reason: Modifying queue type is not \
+                        supported.";
+            return Err(SqsError::new(ErrorCode::InvalidAttributeValue, text));
+        }
+        if self.string(Name::FifoThroughputLimit) == Some(PER_MESSAGE_GROUP)
+            && self.string(Name::DeduplicationScope) != Some(SCOPE_MESSAGE_GROUP)
+        {
+            return Err(SqsError::throughput_limit_needs_message_group_scope());
+        }
+        Ok(())
     }
 
     /// The first given attribute whose value differs from the current one. `wanted` are the
@@ -160,86 +129,37 @@ impl QueueAttributes {
     ///
     /// This decides whether `CreateQueue` for an existing name succeeds.
     #[must_use]
-    pub fn first_difference(
-        &self,
-        wanted: &Self,
-        asked: &AttributeChanges,
-    ) -> Option<QueueAttributeName> {
-        QueueAttributeName::ALL
-            .into_iter()
-            .find(|name| asked.mentions(*name) && !self.agrees(wanted, *name))
+    pub fn first_difference(&self, wanted: &Self, asked: &AttributeChanges) -> Option<Name> {
+        let mut given = asked.mentioned.iter().copied();
+        given.find(|name| !self.agrees(wanted, *name))
     }
 
-    fn agrees(&self, other: &Self, name: QueueAttributeName) -> bool {
+    fn agrees(&self, other: &Self, name: Name) -> bool {
         match name {
-            QueueAttributeName::Policy => {
-                redrive::same_policy(self.policy.as_deref(), other.policy.as_deref())
+            Name::Policy => redrive::same_policy(self.policy(), other.policy()),
+            Name::RedrivePolicy => {
+                RedrivePolicy::agree(self.redrive_policy(), other.redrive_policy())
             }
-            QueueAttributeName::RedrivePolicy => {
-                RedrivePolicy::agree(self.redrive_policy.as_ref(), other.redrive_policy.as_ref())
+            Name::RedriveAllowPolicy => {
+                RedriveAllowPolicy::agree(self.redrive_allow_policy(), other.redrive_allow_policy())
             }
-            QueueAttributeName::RedriveAllowPolicy => RedriveAllowPolicy::agree(
-                self.redrive_allow_policy.as_ref(),
-                other.redrive_allow_policy.as_ref(),
-            ),
             name => self.value(name) == other.value(name),
         }
     }
 
-    /// The value of a settable attribute as text; nothing for one that is not set or not settable.
+    /// The value of a settable attribute as the API returns it; `None` if it is not returned.
     #[must_use]
-    pub fn value(&self, name: QueueAttributeName) -> Option<String> {
-        use QueueAttributeName as Name;
-        let encryption = &self.encryption;
-        match name {
-            Name::VisibilityTimeout => Some(self.visibility_timeout_seconds.to_string()),
-            Name::DelaySeconds => Some(self.delay_seconds.to_string()),
-            Name::MaximumMessageSize => Some(self.maximum_message_size.to_string()),
-            Name::MessageRetentionPeriod => Some(self.message_retention_period_seconds.to_string()),
-            Name::ReceiveMessageWaitTimeSeconds => {
-                Some(self.receive_message_wait_time_seconds.to_string())
-            }
-            Name::Policy => self.policy.clone(),
-            Name::RedrivePolicy => self.redrive_policy.as_ref().map(|p| p.as_str().to_owned()),
-            Name::RedriveAllowPolicy => self
-                .redrive_allow_policy
-                .as_ref()
-                .map(|p| p.as_str().to_owned()),
-            Name::KmsMasterKeyId => encryption.kms_master_key_id.clone(),
-            // Belongs to a KMS key, and is left out without one.
-            Name::KmsDataKeyReusePeriodSeconds => encryption
-                .kms_master_key_id
-                .as_ref()
-                .map(|_| encryption.kms_data_key_reuse_period_seconds.to_string()),
-            Name::SqsManagedSseEnabled => Some(encryption.sqs_managed_sse_enabled.to_string()),
-            Name::FifoQueue => self.fifo.map(|_| true.to_string()),
-            Name::ContentBasedDeduplication => self
-                .fifo
-                .map(|fifo| fifo.content_based_deduplication.to_string()),
-            Name::DeduplicationScope => self
-                .fifo
-                .map(|fifo| fifo.deduplication_scope.as_str().to_owned()),
-            Name::FifoThroughputLimit => self
-                .fifo
-                .map(|fifo| fifo.throughput_limit.as_str().to_owned()),
-            Name::Spread => self.spread.map(|width| width.to_string()),
-            Name::QueueArn
-            | Name::CreatedTimestamp
-            | Name::LastModifiedTimestamp
-            | Name::ApproximateNumberOfMessages
-            | Name::ApproximateNumberOfMessagesNotVisible
-            | Name::ApproximateNumberOfMessagesDelayed => None,
-        }
+    pub fn value(&self, name: Name) -> Option<String> {
+        let shown_with = name.definition().shown_with;
+        let is_shown = shown_with.is_none_or(|other| self.get(other).is_some());
+        self.get(name).filter(|_| is_shown).map(Value::to_string)
     }
 
     /// Every attribute that is set, as text: what [`QueueAttributes::from_pairs`] reads back.
     #[must_use]
-    pub fn to_pairs(&self) -> Vec<(QueueAttributeName, String)> {
+    pub fn to_pairs(&self) -> Vec<(Name, String)> {
         let pair = |name| self.value(name).map(|value| (name, value));
-        QueueAttributeName::ALL
-            .into_iter()
-            .filter_map(pair)
-            .collect()
+        Name::ALL.into_iter().filter_map(pair).collect()
     }
 
     /// Attributes of the queue of that name, from pairs that [`QueueAttributes::to_pairs`] wrote.
@@ -248,87 +168,6 @@ impl QueueAttributes {
         pairs: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, SqsError> {
         Self::create(name, &AttributeChanges::parse(pairs)?)
-    }
-}
-
-impl Default for FifoAttributes {
-    fn default() -> Self {
-        Self {
-            content_based_deduplication: false,
-            deduplication_scope: DeduplicationScope::Queue,
-            throughput_limit: FifoThroughputLimit::PerQueue,
-        }
-    }
-}
-
-impl Encryption {
-    /// Setting one kind removes the other: a key turns SSE-SQS off, and SSE-SQS removes the key and
-    /// its settings. Removing a key does not turn SSE-SQS on again.
-    fn with(&self, changes: &AttributeChanges) -> Result<Self, SqsError> {
-        let managed = changes.sqs_managed_sse_enabled == Some(true);
-        let kms_master_key_id = match &changes.kms_master_key_id {
-            Some(Change::Set(_)) if managed => return Err(SqsError::two_encryptions()),
-            _ if managed => None,
-            change => Change::apply(change.as_ref(), self.kms_master_key_id.as_ref()),
-        };
-        let reuse_seconds = changes.kms_data_key_reuse_period_seconds;
-        let reuse_seconds = reuse_seconds.unwrap_or(self.kms_data_key_reuse_period_seconds);
-        let held = self.sqs_managed_sse_enabled && kms_master_key_id.is_none();
-        Ok(Self {
-            kms_data_key_reuse_period_seconds: match kms_master_key_id {
-                Some(_) => reuse_seconds,
-                None => DEFAULT_KMS_REUSE_SECONDS,
-            },
-            kms_master_key_id,
-            sqs_managed_sse_enabled: changes.sqs_managed_sse_enabled.unwrap_or(held),
-        })
-    }
-}
-
-fn fifo_with(
-    held: Option<FifoAttributes>,
-    changes: &AttributeChanges,
-) -> Result<Option<FifoAttributes>, SqsError> {
-    let Some(held) = held else {
-        refuse_fifo_attributes(changes)?;
-        return Ok(None);
-    };
-    if changes.fifo_queue == Some(false) {
-        let text = "Invalid value for the parameter FifoQueue. Reason: Modifying queue type is not \
-                    supported.";
-        return Err(SqsError::new(ErrorCode::InvalidAttributeValue, text));
-    }
-    let fifo = FifoAttributes {
-        content_based_deduplication: changes
-            .content_based_deduplication
-            .unwrap_or(held.content_based_deduplication),
-        deduplication_scope: changes
-            .deduplication_scope
-            .unwrap_or(held.deduplication_scope),
-        throughput_limit: changes
-            .fifo_throughput_limit
-            .unwrap_or(held.throughput_limit),
-    };
-    if fifo.throughput_limit == FifoThroughputLimit::PerMessageGroupId
-        && fifo.deduplication_scope != DeduplicationScope::MessageGroup
-    {
-        return Err(SqsError::throughput_limit_needs_message_group_scope());
-    }
-    Ok(Some(fifo))
-}
-
-/// A standard queue knows no FIFO attribute.
-fn refuse_fifo_attributes(changes: &AttributeChanges) -> Result<(), SqsError> {
-    use QueueAttributeName as Name;
-    let fifo_only = [
-        Name::FifoQueue,
-        Name::ContentBasedDeduplication,
-        Name::DeduplicationScope,
-        Name::FifoThroughputLimit,
-    ];
-    match fifo_only.into_iter().find(|name| changes.mentions(*name)) {
-        Some(name) => Err(SqsError::attribute_is_for_fifo(name.as_str())),
-        None => Ok(()),
     }
 }
 

@@ -1,10 +1,10 @@
 use proptest::prelude::*;
 
+use super::QueueAttributes;
 use super::changes::AttributeChanges;
 use super::description::{AttributeSelection, MessageCounts, QueueDescription};
-use super::names::QueueAttributeName;
 use super::redrive::RedrivePolicy;
-use super::{DeduplicationScope, FifoThroughputLimit, QueueAttributes};
+use super::table::QueueAttributeName;
 use crate::arn::QueueArn;
 use crate::error::{ErrorCode, SqsError};
 use crate::queue_name::QueueName;
@@ -215,14 +215,13 @@ fn throughput_per_message_group_needs_that_scope() {
     let limit = ("FifoThroughputLimit", "perMessageGroupId");
     assert!(set(&fifo(), &[limit]).is_err());
     let fast = set(&fifo(), &[limit, ("DeduplicationScope", "messageGroup")]).unwrap();
-    let attributes = fast.fifo.unwrap();
     assert_eq!(
-        attributes.deduplication_scope,
-        DeduplicationScope::MessageGroup
+        fast.string(QueueAttributeName::DeduplicationScope),
+        Some("messageGroup")
     );
     assert_eq!(
-        attributes.throughput_limit,
-        FifoThroughputLimit::PerMessageGroupId
+        fast.string(QueueAttributeName::FifoThroughputLimit),
+        Some("perMessageGroupId")
     );
     assert!(set(&fast, &[("DeduplicationScope", "queue")]).is_err());
 }
@@ -238,10 +237,11 @@ fn booleans_read_back_in_lower_case() {
 #[test]
 fn a_kms_key_turns_sqs_encryption_off_for_good() {
     let with_key = set(&standard(), &[("KmsMasterKeyId", "alias/none")]).unwrap();
-    assert!(!with_key.encryption.sqs_managed_sse_enabled);
+    let managed = QueueAttributeName::SqsManagedSseEnabled;
+    assert_eq!(with_key.boolean(managed), Some(false));
     let without_key = set(&with_key, &[("KmsMasterKeyId", "")]).unwrap();
-    assert_eq!(without_key.encryption.kms_master_key_id, None);
-    assert!(!without_key.encryption.sqs_managed_sse_enabled);
+    assert_eq!(without_key.get(QueueAttributeName::KmsMasterKeyId), None);
+    assert_eq!(without_key.boolean(managed), Some(false));
     assert!(set(&without_key, &[("SqsManagedSseEnabled", "true")]).is_ok());
 }
 
@@ -297,7 +297,7 @@ fn a_redrive_policy_takes_the_count_as_number_or_text() {
     for count in ["1000", "\"1000\""] {
         let text = format!(r#"{{"maxReceiveCount":{count},"deadLetterTargetArn":"{ARN}"}}"#);
         let queue = create("orders", &[("RedrivePolicy", &text)]).unwrap();
-        let policy = queue.redrive_policy.unwrap();
+        let policy = queue.redrive_policy().unwrap();
         assert_eq!(policy.max_receive_count(), 1_000);
         assert_eq!(policy.target().to_string(), ARN);
         assert!(policy.as_str().contains(r#""maxReceiveCount":1000"#));
@@ -364,7 +364,7 @@ fn bad_redrive_policies_are_refused_with_their_reason() {
 fn an_allow_policy_says_who_may() {
     let text = format!(r#"{{"redrivePermission":"byQueue","sourceQueueArns":["{ARN}"]}}"#);
     let queue = create("orders", &[("RedriveAllowPolicy", &text)]).unwrap();
-    let policy = queue.redrive_allow_policy.unwrap();
+    let policy = queue.redrive_allow_policy().unwrap();
     assert!(policy.allows(&QueueArn::try_parse(ARN).unwrap()));
     let other = QueueArn::try_parse("arn:aws:sqs:eu-north-1:000000000000:other").unwrap();
     assert!(!policy.allows(&other));

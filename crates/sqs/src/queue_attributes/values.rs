@@ -1,4 +1,12 @@
-//! Values that attributes can have: the words of two of them, and the bounds of two others.
+//! Typed values of attributes.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::definition::ValueType;
+use super::redrive::{RedriveAllowPolicy, RedrivePolicy, policy_text};
+use super::table::QueueAttributeName;
+use crate::error::SqsError;
 
 /// The largest message of a queue unless it asks for less, and the largest sum of a batch, in bytes.
 pub const MAX_MESSAGE_BYTES: u32 = 1_048_576;
@@ -6,42 +14,152 @@ pub const MAX_MESSAGE_BYTES: u32 = 1_048_576;
 /// The most partitions that the owner of a standard queue may ask for.
 pub const MAX_SPREAD: u32 = 32;
 
-/// Within what a deduplication id is unique.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeduplicationScope {
-    /// The whole queue.
-    Queue,
-    /// One message group.
-    MessageGroup,
+/// `DeduplicationScope`: ids are unique in the whole queue.
+pub const SCOPE_QUEUE: &str = "queue";
+
+/// `DeduplicationScope`: ids are unique in each message group.
+pub const SCOPE_MESSAGE_GROUP: &str = "messageGroup";
+
+/// `FifoThroughputLimit`: the quota, which is not enforced, applies to the whole queue.
+pub const PER_QUEUE: &str = "perQueue";
+
+/// `FifoThroughputLimit`: the quota applies to each message group.
+pub const PER_MESSAGE_GROUP: &str = "perMessageGroupId";
+
+/// The value of a settable attribute. It is displayed as the API returns it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Value {
+    /// An integer, in the unit of the API.
+    Integer(u32),
+    /// A flag.
+    Boolean(bool),
+    /// A string, including an access policy.
+    String(String),
+    /// A redrive policy.
+    RedrivePolicy(RedrivePolicy),
+    /// A redrive allow policy.
+    RedriveAllowPolicy(RedriveAllowPolicy),
 }
 
-/// To what the throughput quota of a FIFO queue applies; reported, not enforced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FifoThroughputLimit {
-    /// The whole queue.
-    PerQueue,
-    /// Each message group.
-    PerMessageGroupId,
-}
+/// Values by attribute. An accessor returns `None` if the attribute has no value of that type.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Values(pub(super) BTreeMap<QueueAttributeName, Value>);
 
-impl DeduplicationScope {
-    /// AWS's word for it.
+impl Value {
+    /// Validates a value from a client. `None` if it removes the attribute.
+    pub fn parse(name: QueueAttributeName, text: &str) -> Result<Option<Self>, SqsError> {
+        let definition = name.definition();
+        let Some(value_type) = definition.value_type else {
+            return Err(SqsError::unknown_attribute(name.as_str()));
+        };
+        if text.is_empty() && definition.default.is_none() {
+            return Ok(None);
+        }
+        let invalid = || SqsError::invalid_attribute_value(name.as_str());
+        Ok(Some(match value_type {
+            ValueType::Integer(lowest, highest) => match text.parse() {
+                Ok(number) if (lowest..=highest).contains(&number) => Self::Integer(number),
+                Ok(_) | Err(_) => {
+                    let reason = format!("expected an integer from {lowest} to {highest}");
+                    return Err(invalid().because(reason));
+                }
+            },
+            // Clients in some languages send `True`.
+            ValueType::Boolean => {
+                Self::Boolean(text.to_ascii_lowercase().parse().map_err(|_| invalid())?)
+            }
+            ValueType::OneOf(strings) if !strings.contains(&text) => return Err(invalid()),
+            ValueType::OneOf(_) | ValueType::String => Self::String(text.to_owned()),
+            ValueType::Policy => Self::String(policy_text(text)?),
+            ValueType::RedrivePolicy => Self::RedrivePolicy(RedrivePolicy::parse(text)?),
+            ValueType::RedriveAllowPolicy => {
+                Self::RedriveAllowPolicy(RedriveAllowPolicy::parse(text)?)
+            }
+        }))
+    }
+
+    /// The value of an attribute on a new queue.
     #[must_use]
-    pub const fn as_str(self) -> &'static str {
+    pub fn default_of(name: QueueAttributeName) -> Option<Self> {
+        Self::parse(name, name.definition().default?).expect("the defaults in the table are valid")
+    }
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Queue => "queue",
-            Self::MessageGroup => "messageGroup",
+            Self::Integer(number) => number.fmt(formatter),
+            Self::Boolean(flag) => flag.fmt(formatter),
+            Self::String(text) => text.fmt(formatter),
+            Self::RedrivePolicy(policy) => policy.as_str().fmt(formatter),
+            Self::RedriveAllowPolicy(policy) => policy.as_str().fmt(formatter),
         }
     }
 }
 
-impl FifoThroughputLimit {
-    /// AWS's word for it.
+impl Values {
+    /// The value of an attribute of any type.
     #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::PerQueue => "perQueue",
-            Self::PerMessageGroupId => "perMessageGroupId",
+    pub fn get(&self, name: QueueAttributeName) -> Option<&Value> {
+        self.0.get(&name)
+    }
+
+    /// The value of an integer attribute.
+    #[must_use]
+    pub fn integer(&self, name: QueueAttributeName) -> Option<u32> {
+        match self.get(name)? {
+            Value::Integer(number) => Some(*number),
+            _ => None,
         }
+    }
+
+    /// The value of a boolean attribute.
+    #[must_use]
+    pub fn boolean(&self, name: QueueAttributeName) -> Option<bool> {
+        match self.get(name)? {
+            Value::Boolean(flag) => Some(*flag),
+            _ => None,
+        }
+    }
+
+    /// The value of a string attribute.
+    #[must_use]
+    pub fn string(&self, name: QueueAttributeName) -> Option<&str> {
+        match self.get(name)? {
+            Value::String(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// The access policy, as JSON.
+    #[must_use]
+    pub fn policy(&self) -> Option<&str> {
+        self.string(QueueAttributeName::Policy)
+    }
+
+    /// The redrive policy.
+    #[must_use]
+    pub fn redrive_policy(&self) -> Option<&RedrivePolicy> {
+        match self.get(QueueAttributeName::RedrivePolicy)? {
+            Value::RedrivePolicy(policy) => Some(policy),
+            _ => None,
+        }
+    }
+
+    /// The redrive allow policy.
+    #[must_use]
+    pub fn redrive_allow_policy(&self) -> Option<&RedriveAllowPolicy> {
+        match self.get(QueueAttributeName::RedriveAllowPolicy)? {
+            Value::RedriveAllowPolicy(policy) => Some(policy),
+            _ => None,
+        }
+    }
+
+    /// Sets a value, or removes it.
+    pub(super) fn set(&mut self, name: QueueAttributeName, value: Option<Value>) {
+        match value {
+            Some(value) => self.0.insert(name, value),
+            None => self.0.remove(&name),
+        };
     }
 }

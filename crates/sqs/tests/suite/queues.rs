@@ -12,6 +12,7 @@ use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::description::{MessageCounts, QueueDescription};
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName::{DelaySeconds, VisibilityTimeout};
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
 use hikyaku_sqs::request::{Envelope, Request, Target};
@@ -44,8 +45,8 @@ fn creates_a_queue_with_attributes_and_tags() {
                    "Attributes":{"FifoQueue":"true","VisibilityTimeout":"7"}}"#;
     let request = create(body).unwrap();
     assert_eq!(request.name.as_str(), "orders.fifo");
-    assert_eq!(request.attributes.visibility_timeout_seconds, 7);
-    assert!(request.attributes.fifo.is_some());
+    assert_eq!(request.attributes.integer(VisibilityTimeout), Some(7));
+    assert!(request.attributes.is_fifo());
     assert_eq!(request.tags.as_map()["team"], "a");
     assert_eq!(request.tags.as_map()["empty"], "");
     let url = "http://h/000000000000/orders.fifo".to_owned();
@@ -205,7 +206,12 @@ fn sets_attributes_on_what_holds_now() {
             request.check(&current)
         })
     };
-    assert_eq!(set(r#"{"DelaySeconds":"9"}"#).unwrap().delay_seconds, 9);
+    assert_eq!(
+        set(r#"{"DelaySeconds":"9"}"#)
+            .unwrap()
+            .integer(DelaySeconds),
+        Some(9)
+    );
     assert_eq!(
         set("{}").unwrap_err(),
         SqsError::missing_parameter("Attribute.Name")

@@ -39,7 +39,7 @@ fn answer(action: Action, body: &[u8], facts: QueueFacts) -> Result<(), SqsError
     match Request::from_json(action, body, envelope)? {
         Request::AddPermission(request) => {
             let permission = request.check()?;
-            let policy = attributes.policy.as_deref();
+            let policy = attributes.policy();
             permission.add_to(policy, &arn).map(drop)
         }
         Request::ChangeMessageVisibility(request) => request.check().map(drop),

@@ -2,9 +2,10 @@
 
 use super::state::{QueueState, Strings};
 use crate::operator::queue_file::{Problem, WantedQueue, explain};
+use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
-use hikyaku_sqs::queue_attributes::names::QueueAttributeName as Attribute;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
 use serde_json::Value;
 
@@ -189,13 +190,14 @@ fn validate(
     without("").map_err(|error| {
         // The offending key is one without which this error disappears.
         let is_cause = |key: &&String| !without(key).is_err_and(|it| it.message == error.message);
-        match attributes.keys().find(is_cause).map_or("", String::as_str) {
-            // SQS calls this attribute unknown on a standard queue.
-            key @ "ContentBasedDeduplication" => {
-                Problem::new(queue, key, "only FIFO queues have this attribute")
-            }
-            key => Problem::new(queue, key, explain(error)),
+        let key = attributes.keys().find(is_cause).map_or("", String::as_str);
+        let is_fifo_only =
+            Attribute::from_name(key).is_some_and(|it| !it.definition().is_settable(false));
+        // SQS reports most FIFO attributes as unknown on a standard queue.
+        if is_fifo_only && error == SqsError::unknown_attribute(key) {
+            return Problem::new(queue, key, "only FIFO queues have this attribute");
         }
+        Problem::new(queue, key, explain(error))
     })
 }
 

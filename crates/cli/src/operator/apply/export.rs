@@ -8,7 +8,7 @@ use crate::operator::sqs::TenantQueues;
 use crate::operator::{TenantArgs, block_on};
 use anyhow::{Context, ensure};
 use clap::Args;
-use hikyaku_sqs::queue_attributes::names::QueueAttributeName as Attribute;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
 use std::io::{Write, stdout};
 

@@ -7,10 +7,10 @@ use crate::operator::queue_file::{DEAD_LETTER_QUEUE, Problem, QueueFile, WantedQ
 use anyhow::{Context, ensure};
 use clap::Args;
 use hikyaku_sqs::arn::QueueArn;
-use hikyaku_sqs::queue_attributes::names::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_attributes::redrive::{
     RedriveAllowPolicy, RedrivePermission, RedrivePolicy,
 };
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::FIFO_SUFFIX;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -130,7 +130,7 @@ impl Plan {
         let allow_policy = if file.queues.contains_key(&target) {
             self.queues
                 .get(&target)
-                .and_then(|it| it.result.redrive_allow_policy.clone())
+                .and_then(|it| it.result.redrive_allow_policy().cloned())
         } else {
             let missing =
                 || format!("dead-letter queue {target} does not exist and is not in the file");
@@ -161,7 +161,7 @@ impl Plan {
         others.retain(|name| !file.queues.contains_key(name));
         let mut references = Vec::new();
         for (name, wanted) in &file.queues {
-            let remaining = self.queues[name].result.redrive_policy.as_ref();
+            let remaining = self.queues[name].result.redrive_policy();
             let target =
                 declared_target(wanted).or(remaining.map(|it| it.target().name.to_string()));
             references.extend(target.map(|target| (target, name.clone())));

@@ -8,8 +8,8 @@ use hikyaku_server::LocalTenant;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
-use hikyaku_sqs::queue_attributes::names::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_attributes::redrive::RedrivePolicy;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,34 +86,25 @@ impl QueueState {
 
     /// The typed attributes. Values that only another SQS implementation accepts are skipped.
     pub fn typed(&self, name: &QueueName) -> QueueAttributes {
-        self.attributes
-            .iter()
-            .fold(defaults(name), |typed, (key, value)| {
+        self.attributes.iter().fold(
+            QueueAttributes::defaults(name.is_fifo()),
+            |typed, (key, value)| {
                 let change = AttributeChanges::parse([(&**key, &**value)]);
                 change.and_then(|it| typed.with(&it)).unwrap_or(typed)
-            })
+            },
+        )
     }
 
     /// The settable attributes that differ from those of a new queue, each with the value that resets it.
     pub fn non_default(&self, name: &QueueName) -> Vec<(Attribute, String)> {
-        let defaults = defaults(name);
-        let reuse_seconds = defaults.encryption.kms_data_key_reuse_period_seconds;
         let differs = |attribute: Attribute| {
-            let default = match attribute {
-                Attribute::KmsDataKeyReusePeriodSeconds => reuse_seconds.to_string(),
-                _ => defaults.value(attribute).unwrap_or_default(),
-            };
-            let value = self.value(attribute);
-            let is_settable = AttributeChanges::parse([(attribute.as_str(), &*default)]).is_ok();
-            (is_settable && !value.is_empty() && value != default).then_some((attribute, default))
+            let (definition, value) = (attribute.definition(), self.value(attribute));
+            let default = definition.default.unwrap_or_default();
+            (definition.is_settable(name.is_fifo()) && !value.is_empty() && value != default)
+                .then(|| (attribute, default.to_owned()))
         };
         Attribute::ALL.into_iter().filter_map(differs).collect()
     }
-}
-
-fn defaults(name: &QueueName) -> QueueAttributes {
-    let fifo = name.is_fifo().then_some(("FifoQueue", "true"));
-    QueueAttributes::from_pairs(name, fifo).expect("the default attributes are valid")
 }
 
 pub async fn read_tags(sqs: &mut impl Sqs, name: &str) -> anyhow::Result<Strings> {

@@ -219,7 +219,7 @@ proptest! {
         // Exactly the declared queues and their chains of dead-letter queues remain.
         let mut expected = declared.clone();
         for _ in NAMES {
-            for policy in expected.0.clone().into_values().filter_map(|it| it.0.redrive_policy) {
+            for policy in expected.0.clone().into_values().filter_map(|it| it.0.redrive_policy().cloned()) {
                 let target = policy.target().name.as_str();
                 expected.0.insert(target.to_owned(), tenant.0[target].clone());
             }

@@ -74,7 +74,8 @@ pub enum CreateQueueError {
 
 impl CreateQueue {
     pub(crate) fn apply(self, state: &mut ClusterState) -> Result<Created, CreateQueueError> {
-        self.attributes.check(self.fifo, &Settings::default())?;
+        self.attributes
+            .check(self.fifo, &Settings::default(), state.formats)?;
         if !state.takes_queues(self.tenant) {
             return Err(CreateQueueError::TenantNotActive);
         }

@@ -33,7 +33,8 @@ impl SetAttributes {
         let Some(record) = state.queue(self.queue) else {
             return Err(SetAttributesError::NoSuchQueue(self.queue));
         };
-        self.attributes.check(record.is_fifo(), &record.settings)?;
+        self.attributes
+            .check(record.is_fifo(), &record.settings, state.formats)?;
         let mut record = record.clone();
         self.attributes
             .apply(&mut record.settings, &mut record.descriptor);

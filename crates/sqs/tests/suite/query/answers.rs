@@ -15,7 +15,7 @@ use hikyaku_sqs::actions::send_message_batch::{SendMessageBatchResponse, SendMes
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::message::attributes::{AttributeValue, MessageAttribute, MessageAttributes};
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
-use hikyaku_sqs::queue_attributes::names::QueueAttributeName;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName;
 use hikyaku_sqs::request::{Envelope, Request};
 use hikyaku_sqs::tags::Tags;
 

@@ -1,99 +1,130 @@
-//! Converts attributes of queues between the SQS protocol (seconds, parsed texts) and the metadata (milliseconds,
-//! texts as stored).
+//! Converts queue attributes between the SQS protocol and the metadata.
+//!
+//! Attributes that predate the extension block have fields of their own, and are mapped here by name. All others are
+//! stored under the tag in their definition, as the string that the API returns, and need no code here.
 
-use hikyaku_metadata::{self as metadata, AttributeError, Attributes, QueueRecord, RedriveTarget};
-use hikyaku_queue as queue;
-use hikyaku_sqs::error::SqsError;
+use hikyaku_metadata::{
+    AttributeError, Attributes, FifoThroughputLimit, QueueRecord, RedriveTarget,
+};
+use hikyaku_queue::{DeduplicationScope, Extensions};
+use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::message::QueueFacts;
-use hikyaku_sqs::queue_attributes::changes::{AttributeChanges, Change};
-use hikyaku_sqs::queue_attributes::redrive::{RedriveAllowPolicy, RedrivePolicy};
-use hikyaku_sqs::queue_attributes::{
-    DeduplicationScope, Encryption, FifoAttributes, FifoThroughputLimit, QueueAttributes,
+use hikyaku_sqs::queue_attributes::QueueAttributes;
+use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Name;
+use hikyaku_sqs::queue_attributes::values::{
+    PER_MESSAGE_GROUP, PER_QUEUE, SCOPE_MESSAGE_GROUP, SCOPE_QUEUE, Value,
 };
 
-/// The attributes to set in the metadata for a client's changes. Each kind of encryption replaces the other, so a
-/// change of one of its attributes sets all of them.
-pub(crate) fn to_metadata(changes: &AttributeChanges, encryption: &Encryption) -> Attributes {
-    let AttributeChanges {
-        visibility_timeout_seconds,
-        delay_seconds,
-        maximum_message_size,
-        message_retention_period_seconds,
-        receive_message_wait_time_seconds,
-        policy,
-        redrive_policy,
-        redrive_allow_policy,
-        kms_master_key_id,
-        kms_data_key_reuse_period_seconds,
-        sqs_managed_sse_enabled,
-        // Fixed at creation, by the ending of the name.
-        fifo_queue: _,
-        content_based_deduplication,
-        deduplication_scope,
-        fifo_throughput_limit,
-        spread,
-    } = changes;
-    let encrypts = kms_master_key_id.is_some()
-        || kms_data_key_reuse_period_seconds.is_some()
-        || sqs_managed_sse_enabled.is_some();
-    let encryption = encrypts.then_some(encryption);
+/// Each kind of encryption replaces the other, so a change of one of these sets all of them.
+const ENCRYPTION: [Name; 3] = [
+    Name::KmsMasterKeyId,
+    Name::KmsDataKeyReusePeriodSeconds,
+    Name::SqsManagedSseEnabled,
+];
+
+/// The attributes to set in the metadata for a client's changes. `result` has the queue's attributes after them.
+pub(crate) fn to_metadata(changes: &AttributeChanges, result: &QueueAttributes) -> Attributes {
+    let encrypts = ENCRYPTION.into_iter().any(|name| changes.mentions(name));
+    let is_set = |name| changes.mentions(name) || (encrypts && ENCRYPTION.contains(&name));
+    let integer = |name| is_set(name).then(|| result.integer(name).unwrap_or(0));
+    let boolean = |name| result.boolean(name).filter(|_| is_set(name));
+    // An empty string removes the attribute.
+    let string =
+        |name| is_set(name).then(|| result.get(name).map(Value::to_string).unwrap_or_default());
+    let target = result.redrive_policy().map(|policy| RedriveTarget {
+        queue: policy.target().name.as_str().to_owned(),
+        max_receive_count: policy.max_receive_count(),
+    });
     Attributes {
-        visibility_timeout_ms: visibility_timeout_seconds.map(to_ms),
-        delay_ms: delay_seconds.map(to_ms),
-        retention_ms: message_retention_period_seconds.map(to_ms),
-        max_message_bytes: *maximum_message_size,
-        receive_wait_seconds: *receive_message_wait_time_seconds,
-        content_based_deduplication: *content_based_deduplication,
-        deduplication_scope: deduplication_scope.map(scope_to_metadata),
-        fifo_throughput_limit: fifo_throughput_limit.map(limit_to_metadata),
-        policy: text(policy.as_ref(), String::as_str),
-        redrive_policy: text(redrive_policy.as_ref(), RedrivePolicy::as_str),
-        redrive_allow_policy: text(redrive_allow_policy.as_ref(), RedriveAllowPolicy::as_str),
-        kms_master_key_id: encryption.map(|it| it.kms_master_key_id.clone().unwrap_or_default()),
-        kms_data_key_reuse_seconds: encryption.map(|it| it.kms_data_key_reuse_period_seconds),
-        sqs_managed_sse: encryption.map(|it| it.sqs_managed_sse_enabled),
-        redrive_target: redrive_policy.as_ref().map(|change| match change {
-            Change::Set(policy) => Some(RedriveTarget {
-                queue: policy.target().name.as_str().to_owned(),
-                max_receive_count: policy.max_receive_count(),
-            }),
-            Change::Remove => None,
+        visibility_timeout_ms: integer(Name::VisibilityTimeout).map(to_ms),
+        delay_ms: integer(Name::DelaySeconds).map(to_ms),
+        retention_ms: integer(Name::MessageRetentionPeriod).map(to_ms),
+        max_message_bytes: integer(Name::MaximumMessageSize),
+        receive_wait_seconds: integer(Name::ReceiveMessageWaitTimeSeconds),
+        content_based_deduplication: boolean(Name::ContentBasedDeduplication),
+        deduplication_scope: string(Name::DeduplicationScope).map(|scope| match &*scope {
+            SCOPE_MESSAGE_GROUP => DeduplicationScope::MessageGroup,
+            _ => DeduplicationScope::Queue,
         }),
-        spread_width: spread.as_ref().map(|change| match change {
-            Change::Set(width) => *width,
-            Change::Remove => 0,
+        fifo_throughput_limit: string(Name::FifoThroughputLimit).map(|limit| match &*limit {
+            PER_MESSAGE_GROUP => FifoThroughputLimit::PerMessageGroupId,
+            _ => FifoThroughputLimit::PerQueue,
         }),
+        policy: string(Name::Policy),
+        redrive_policy: string(Name::RedrivePolicy),
+        redrive_allow_policy: string(Name::RedriveAllowPolicy),
+        kms_master_key_id: string(Name::KmsMasterKeyId),
+        kms_data_key_reuse_seconds: integer(Name::KmsDataKeyReusePeriodSeconds),
+        sqs_managed_sse: boolean(Name::SqsManagedSseEnabled),
+        redrive_target: is_set(Name::RedrivePolicy).then_some(target),
+        spread_width: integer(Name::Spread),
+        tagged: tagged(changes),
     }
 }
 
-/// The attributes of a queue in the protocol's form.
-pub(crate) fn of_record(record: &QueueRecord) -> QueueAttributes {
-    let (descriptor, settings) = (&record.descriptor, &record.settings);
-    let fifo = record.is_fifo().then(|| FifoAttributes {
-        content_based_deduplication: settings.content_based_deduplication,
-        deduplication_scope: scope_of_metadata(settings.deduplication_scope),
-        throughput_limit: limit_of_metadata(settings.fifo_throughput_limit),
-    });
-    QueueAttributes {
-        visibility_timeout_seconds: to_seconds(descriptor.visibility_timeout_ms),
-        delay_seconds: to_seconds(descriptor.delay_ms),
-        maximum_message_size: settings.max_message_bytes,
-        message_retention_period_seconds: to_seconds(descriptor.retention_ms),
-        receive_message_wait_time_seconds: settings.receive_wait_seconds,
-        policy: set(&settings.policy).map(str::to_owned),
-        redrive_policy: stored_policy(&settings.redrive_policy, RedrivePolicy::parse),
-        redrive_allow_policy: stored_policy(
-            &settings.redrive_allow_policy,
-            RedriveAllowPolicy::parse,
-        ),
-        encryption: Encryption {
-            kms_master_key_id: set(&settings.kms_master_key_id).map(str::to_owned),
-            kms_data_key_reuse_period_seconds: settings.kms_data_key_reuse_seconds,
-            sqs_managed_sse_enabled: settings.sqs_managed_sse,
-        },
-        fifo,
-        spread: (settings.spread_width > 0).then_some(settings.spread_width),
+/// A default is stored as no field, so that older routers can still serve the queue.
+fn tagged(changes: &AttributeChanges) -> Extensions {
+    let mut tagged = Extensions::default();
+    for (name, tag) in Name::tagged().filter(|(name, _)| changes.mentions(*name)) {
+        let value = changes.values().get(name);
+        let value = value.filter(|value| Some(*value) != Value::default_of(name).as_ref());
+        let text = value.map(Value::to_string).unwrap_or_default();
+        tagged.set(tag, Some(text.into_bytes()));
     }
+    tagged
+}
+
+/// The attributes of a queue in the protocol's types.
+pub(crate) fn of_record(record: &QueueRecord) -> QueueAttributes {
+    QueueAttributes::from_stored(record.is_fifo(), |name| stored(record, name))
+}
+
+fn stored(record: &QueueRecord, name: Name) -> Option<Value> {
+    let (descriptor, settings) = (&record.descriptor, &record.settings);
+    let seconds = |ms| Some(Value::Integer(to_seconds(ms)));
+    let string = |text: &str| (!text.is_empty()).then(|| Value::String(text.to_owned()));
+    match name {
+        Name::VisibilityTimeout => seconds(descriptor.visibility_timeout_ms),
+        Name::DelaySeconds => seconds(descriptor.delay_ms),
+        Name::MessageRetentionPeriod => seconds(descriptor.retention_ms),
+        Name::MaximumMessageSize => Some(Value::Integer(settings.max_message_bytes)),
+        Name::ReceiveMessageWaitTimeSeconds => Some(Value::Integer(settings.receive_wait_seconds)),
+        Name::ContentBasedDeduplication => {
+            Some(Value::Boolean(settings.content_based_deduplication))
+        }
+        Name::DeduplicationScope => string(match settings.deduplication_scope {
+            DeduplicationScope::Queue => SCOPE_QUEUE,
+            DeduplicationScope::MessageGroup => SCOPE_MESSAGE_GROUP,
+        }),
+        Name::FifoThroughputLimit => string(match settings.fifo_throughput_limit {
+            FifoThroughputLimit::PerQueue => PER_QUEUE,
+            FifoThroughputLimit::PerMessageGroupId => PER_MESSAGE_GROUP,
+        }),
+        Name::Policy => string(&settings.policy),
+        Name::RedrivePolicy => parse_stored(name, &settings.redrive_policy),
+        Name::RedriveAllowPolicy => parse_stored(name, &settings.redrive_allow_policy),
+        Name::KmsMasterKeyId => string(&settings.kms_master_key_id),
+        Name::KmsDataKeyReusePeriodSeconds => {
+            Some(Value::Integer(settings.kms_data_key_reuse_seconds))
+        }
+        Name::SqsManagedSseEnabled => Some(Value::Boolean(settings.sqs_managed_sse)),
+        Name::Spread => {
+            (settings.spread_width > 0).then_some(Value::Integer(settings.spread_width))
+        }
+        _ => {
+            let bytes = descriptor.extensions.get(name.definition().tag?)?;
+            parse_stored(name, &String::from_utf8_lossy(bytes))
+        }
+    }
+}
+
+fn parse_stored(name: Name, text: &str) -> Option<Value> {
+    Value::parse(name, text).unwrap_or_else(|error| {
+        let attribute = name.as_str();
+        tracing::error!(attribute, %error, "failed to parse a stored queue attribute; ignoring it");
+        None
+    })
 }
 
 /// The attributes of a queue that messages for it are checked with.
@@ -116,6 +147,13 @@ pub(crate) fn refusal(error: AttributeError) -> SqsError {
         AttributeError::ThroughputLimitNeedsMessageGroupScope => {
             SqsError::throughput_limit_needs_message_group_scope()
         }
+        AttributeError::RequiresLevel(level) => SqsError::new(
+            ErrorCode::UnsupportedOperation,
+            format!(
+                "An attribute in the request requires format level {level}. Upgrade all nodes, then run \
+                 `hikyaku cluster finalize`."
+            ),
+        ),
     }
 }
 
@@ -126,54 +164,6 @@ pub(crate) fn to_ms(seconds: u32) -> u64 {
 
 fn to_seconds(ms: u64) -> u32 {
     u32::try_from(ms / 1_000).expect("durations of queues are at most 14 days")
-}
-
-/// The text to store: an empty one removes the attribute.
-fn text<T>(change: Option<&Change<T>>, as_str: impl Fn(&T) -> &str) -> Option<String> {
-    change.map(|change| match change {
-        Change::Set(value) => as_str(value).to_owned(),
-        Change::Remove => String::new(),
-    })
-}
-
-fn set(stored: &str) -> Option<&str> {
-    (!stored.is_empty()).then_some(stored)
-}
-
-fn stored_policy<T>(stored: &str, parse: impl Fn(&str) -> Result<T, SqsError>) -> Option<T> {
-    let parsed = parse(set(stored)?);
-    if let Err(error) = &parsed {
-        tracing::error!(%error, "a stored policy cannot be read");
-    }
-    parsed.ok()
-}
-
-fn scope_to_metadata(scope: DeduplicationScope) -> queue::DeduplicationScope {
-    match scope {
-        DeduplicationScope::Queue => queue::DeduplicationScope::Queue,
-        DeduplicationScope::MessageGroup => queue::DeduplicationScope::MessageGroup,
-    }
-}
-
-fn scope_of_metadata(scope: queue::DeduplicationScope) -> DeduplicationScope {
-    match scope {
-        queue::DeduplicationScope::Queue => DeduplicationScope::Queue,
-        queue::DeduplicationScope::MessageGroup => DeduplicationScope::MessageGroup,
-    }
-}
-
-fn limit_to_metadata(limit: FifoThroughputLimit) -> metadata::FifoThroughputLimit {
-    match limit {
-        FifoThroughputLimit::PerQueue => metadata::FifoThroughputLimit::PerQueue,
-        FifoThroughputLimit::PerMessageGroupId => metadata::FifoThroughputLimit::PerMessageGroupId,
-    }
-}
-
-fn limit_of_metadata(limit: metadata::FifoThroughputLimit) -> FifoThroughputLimit {
-    match limit {
-        metadata::FifoThroughputLimit::PerQueue => FifoThroughputLimit::PerQueue,
-        metadata::FifoThroughputLimit::PerMessageGroupId => FifoThroughputLimit::PerMessageGroupId,
-    }
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> 
         tenant: call.tenant.id,
         name: request.name.as_str().to_owned(),
         fifo: request.name.is_fifo(),
-        attributes: attributes::to_metadata(&request.asked, &request.attributes.encryption),
+        attributes: attributes::to_metadata(&request.asked, &request.attributes),
         tags: request.tags.as_map().clone(),
     };
     match call.node.create_queue(command).await {

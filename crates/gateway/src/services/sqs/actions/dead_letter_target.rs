@@ -3,7 +3,7 @@
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
-use hikyaku_sqs::queue_attributes::changes::{AttributeChanges, Change};
+use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
 
@@ -19,7 +19,7 @@ pub(crate) async fn check(
     current: Option<&QueueAttributes>,
 ) -> Result<(), SqsError> {
     check_regions(call, changes, current)?;
-    let Some(Change::Set(policy)) = &changes.redrive_policy else {
+    let Some(policy) = changes.values().redrive_policy() else {
         return Ok(());
     };
     let refuse = |reason: &str| {
@@ -43,7 +43,7 @@ pub(crate) async fn check(
         // AWS's text has two full stops.
         return refuse("Dead-letter queue must be same type of queue as the source..");
     }
-    match attributes::of_record(&record).redrive_allow_policy {
+    match attributes::of_record(&record).redrive_allow_policy() {
         Some(allow) if !allow.allows(&call.arn(source)) => {
             let count = policy.max_receive_count();
             let target = policy.target();
@@ -67,14 +67,14 @@ pub(crate) fn check_regions(
     let Some(regions) = call.accepted_regions else {
         return Ok(());
     };
-    let redrive = current.and_then(|it| it.redrive_policy.as_ref());
-    let allow = current.and_then(|it| it.redrive_allow_policy.as_ref());
+    let redrive = current.and_then(|it| it.redrive_policy());
+    let allow = current.and_then(|it| it.redrive_allow_policy());
     let is_accepted = |arn: &QueueArn| {
         regions.contains(&arn.region)
             || redrive.is_some_and(|it| it.target() == arn)
             || allow.is_some_and(|it| it.sources().contains(arn))
     };
-    if let Some(Change::Set(policy)) = &changes.redrive_allow_policy
+    if let Some(policy) = changes.values().redrive_allow_policy()
         && !policy.sources().iter().all(is_accepted)
     {
         let reason = "Amazon SQS can't create the redrive allow policy. All source queue ARNs must \
@@ -82,7 +82,7 @@ pub(crate) fn check_regions(
         let name = "RedriveAllowPolicy";
         return Err(SqsError::invalid_parameter(name, policy.as_str(), reason));
     }
-    if let Some(Change::Set(policy)) = &changes.redrive_policy
+    if let Some(policy) = changes.values().redrive_policy()
         && !is_accepted(policy.target())
     {
         let reason = "Dead-letter target must be in same region as the source.";

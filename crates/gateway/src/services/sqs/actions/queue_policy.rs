@@ -6,7 +6,7 @@ use hikyaku_cluster::ControlError;
 use hikyaku_metadata::{ClusterRecord, Feature, QueueRecord, ReplacePolicy, ReplacePolicyError};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::queue_attributes::changes::{AttributeChanges, Change};
+use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
 use hikyaku_sqs::queue_url::QueueRef;
 
 use crate::services::sqs::call::Call;
@@ -19,7 +19,7 @@ const ATTEMPTS: usize = 32;
 /// Refuses a policy that names users of the account that do not exist, or, during an upgrade, one that nodes of the
 /// previous release could not parse.
 pub(super) fn check(call: &Call<'_>, changes: &AttributeChanges) -> Result<(), SqsError> {
-    let Some(Change::Set(text)) = &changes.policy else {
+    let Some(text) = changes.values().policy() else {
         return Ok(());
     };
     let policy = ResourcePolicy::parse(text)?;

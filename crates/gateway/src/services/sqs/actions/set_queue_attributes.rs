@@ -21,7 +21,7 @@ pub(super) async fn run(
     dead_letter_target::check(call, &request.queue.name, &changes, Some(&current)).await?;
     let change = SetAttributes {
         queue: queue.descriptor.id,
-        attributes: attributes::to_metadata(&changes, &changed.encryption),
+        attributes: attributes::to_metadata(&changes, &changed),
     };
     match call.node.set_attributes(change).await {
         Ok(()) => Ok(NO_OUTPUT),

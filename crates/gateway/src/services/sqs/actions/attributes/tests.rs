@@ -1,13 +1,15 @@
 //! Attributes are the same in the protocol and the metadata, and after a conversion in both directions.
 
 use hikyaku_metadata::{
-    ClusterRecord, Command, CreateQueue, Envelope, Found, Metadata, NodeRecord, Reply,
-    SetAttributes, TenantId, encode_entry,
+    ClusterRecord, Command, CreateQueue, Envelope, FormatLevel, Found, Metadata, NodeRecord,
+    RaiseFormats, Reply, SetAttributes, TenantId, encode_entry,
 };
-use hikyaku_queue::RequestId;
+use hikyaku_queue::{QueueId, RequestId};
 use hikyaku_sqs::message::QueueFacts;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::definition::ValueType;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Name;
 use hikyaku_sqs::queue_name::QueueName;
 use proptest::prelude::*;
 
@@ -52,7 +54,7 @@ const FIFO_VALUES: [(&str, &[&str]); 4] = [
 const STANDARD_VALUES: [(&str, &[&str]); 1] = [("Hikyaku.Spread", &["", "1", "32"])];
 
 /// Some attributes with values of the protocol, and some that only this kind of queue has.
-fn asked(fifo: bool) -> impl Strategy<Value = AttributeChanges> {
+fn asked(fifo: bool, creates: bool) -> impl Strategy<Value = AttributeChanges> {
     let of_kind: &[_] = if fifo { &FIFO_VALUES } else { &STANDARD_VALUES };
     let table = VALUES.iter().chain(of_kind);
     let choices: Vec<_> = table
@@ -61,11 +63,14 @@ fn asked(fifo: bool) -> impl Strategy<Value = AttributeChanges> {
                 .prop_map(|value| value.map(|value| (*name, value)))
         })
         .collect();
-    choices.prop_map(|pairs| AttributeChanges::parse(pairs.into_iter().flatten()).unwrap())
+    let kind = (fifo && creates).then_some(("FifoQueue", "true"));
+    choices.prop_map(move |pairs| {
+        AttributeChanges::parse(pairs.into_iter().flatten().chain(kind)).unwrap()
+    })
 }
 
 fn asked_twice() -> impl Strategy<Value = (bool, AttributeChanges, AttributeChanges)> {
-    any::<bool>().prop_flat_map(|fifo| (Just(fifo), asked(fifo), asked(fifo)))
+    any::<bool>().prop_flat_map(|fifo| (Just(fifo), asked(fifo, true), asked(fifo, false)))
 }
 
 fn ask(metadata: &mut Metadata, index: u64, command: Command) -> Reply {
@@ -97,9 +102,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn what_is_created_and_changed_reads_back((fifo, mut first, second) in asked_twice()) {
+    fn what_is_created_and_changed_reads_back((fifo, first, second) in asked_twice()) {
         let name = if fifo { "orders.fifo" } else { "orders" };
-        first.fifo_queue = fifo.then_some(true);
         let name = QueueName::parse(name).unwrap();
         let created = QueueAttributes::create(&name, &first);
         prop_assume!(created.is_ok());
@@ -110,7 +114,7 @@ proptest! {
             tenant: TenantId::DEFAULT,
             name: name.to_string(),
             fifo,
-            attributes: to_metadata(&first, &created.encryption),
+            attributes: to_metadata(&first, &created),
             tags: [].into(),
         };
         let Reply::QueueCreated(Ok(queue)) = ask(&mut metadata, 2, Command::CreateQueue(create))
@@ -123,7 +127,7 @@ proptest! {
 
         let changed = created.with(&second);
         prop_assume!(changed.is_ok());
-        let attributes = to_metadata(&second, &changed.as_ref().unwrap().encryption);
+        let attributes = to_metadata(&second, changed.as_ref().unwrap());
         let set = SetAttributes { queue: queue.queue, attributes };
         let reply = ask(&mut metadata, 3, Command::SetAttributes(set));
         prop_assert!(matches!(reply, Reply::AttributesSet(Ok(_))), "{:?}", reply);
@@ -137,4 +141,63 @@ fn the_protocol_lets_through_what_the_metadata_can_do() {
         hikyaku_sqs::queue_attributes::MAX_SPREAD,
         hikyaku_metadata::SPREAD_MAX
     );
+}
+
+/// Valid values of a type. Policies are covered above.
+fn samples(value_type: ValueType) -> Vec<String> {
+    match value_type {
+        ValueType::Integer(lowest, highest) => vec![lowest.to_string(), highest.to_string()],
+        ValueType::Boolean => vec!["false".to_owned(), "true".to_owned()],
+        ValueType::OneOf(strings) => strings.iter().map(ToString::to_string).collect(),
+        ValueType::String => vec!["sample".to_owned()],
+        ValueType::Policy | ValueType::RedrivePolicy | ValueType::RedriveAllowPolicy => Vec::new(),
+    }
+}
+
+/// Fails for a new row of the table that has no tag, or the tag of another row.
+#[test]
+fn every_attribute_of_the_table_survives_a_checkpoint() {
+    for fifo in [false, true] {
+        let mut metadata = founded();
+        let raise = RaiseFormats {
+            formats: FormatLevel::LATEST,
+            known_by: vec![1],
+        };
+        ask(&mut metadata, 2, raise.into());
+        let create = CreateQueue {
+            tenant: TenantId::DEFAULT,
+            name: "orders".to_owned(),
+            fifo,
+            attributes: hikyaku_metadata::Attributes::default(),
+            tags: [].into(),
+        };
+        ask(&mut metadata, 3, create.into());
+        let (queue, mut index) = (QueueId(1), 3);
+        let mut expected = QueueAttributes::defaults(fifo);
+        assert_eq!(of_record(metadata.queue(queue).unwrap()), expected);
+
+        let is_changeable =
+            |name: &Name| name.definition().is_settable(fifo) && *name != Name::FifoQueue;
+        for name in Name::ALL.into_iter().filter(is_changeable) {
+            for value in samples(name.definition().value_type.unwrap()) {
+                let changes = AttributeChanges::parse([(name.as_str(), &*value)]).unwrap();
+                expected = expected.with(&changes).unwrap();
+                let attributes = to_metadata(&changes, &expected);
+                index += 1;
+                ask(
+                    &mut metadata,
+                    index,
+                    SetAttributes { queue, attributes }.into(),
+                );
+                metadata = Metadata::decode(&metadata.encode()).unwrap();
+                let read = of_record(metadata.queue(queue).unwrap());
+                assert_eq!(
+                    read.get(name).map(ToString::to_string),
+                    Some(value),
+                    "{name:?}"
+                );
+                assert_eq!(read, expected, "{name:?}");
+            }
+        }
+    }
 }

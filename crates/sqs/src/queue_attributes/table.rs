@@ -1,0 +1,95 @@
+//! The table of queue attributes. Validation, defaults, responses, storage of new attributes, and the CLI follow
+//! from it.
+
+use hikyaku_queue::ExtensionTag;
+
+use super::definition::{Definition, ValueType};
+use super::values::{
+    MAX_MESSAGE_BYTES, MAX_SPREAD, PER_MESSAGE_GROUP, PER_QUEUE, SCOPE_MESSAGE_GROUP, SCOPE_QUEUE,
+};
+
+/// Declares [`QueueAttributeName`]. A row is the variant, the API name if it differs, and the definition.
+macro_rules! attributes {
+    ($($name:ident $(as $text:literal)?: $definition:expr,)+) => {
+        /// An attribute of a queue.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+        pub enum QueueAttributeName {
+            $(#[doc = concat!("`", attributes!(@text $name $($text)?), "`.")] $name,)+
+        }
+
+        impl QueueAttributeName {
+            /// All attributes, in the order of responses.
+            pub const ALL: [Self; [$(Self::$name),+].len()] = [$(Self::$name),+];
+
+            /// The name in the API.
+            #[must_use]
+            pub const fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$name => attributes!(@text $name $($text)?),)+
+                }
+            }
+
+            /// Its row of the table.
+            #[must_use]
+            pub const fn definition(self) -> Definition {
+                match self {
+                    $(Self::$name => const { $definition },)+
+                }
+            }
+        }
+    };
+    (@text $name:ident) => { stringify!($name) };
+    (@text $name:ident $text:literal) => { $text };
+}
+
+// A new settable attribute needs `.stored_as(tag)`. Our own names begin with `Hikyaku.`, so that they never
+// collide with one that AWS adds.
+attributes! {
+    VisibilityTimeout: Definition::integer(0, 43_200).default("30"),
+    DelaySeconds: Definition::integer(0, 900).default("0"),
+    MaximumMessageSize: Definition::integer(1_024, MAX_MESSAGE_BYTES).default("1048576"),
+    MessageRetentionPeriod: Definition::integer(60, 1_209_600).default("345600"),
+    ReceiveMessageWaitTimeSeconds: Definition::integer(0, 20).default("0"),
+    Policy: Definition::of(ValueType::Policy),
+    RedrivePolicy: Definition::of(ValueType::RedrivePolicy),
+    RedriveAllowPolicy: Definition::of(ValueType::RedriveAllowPolicy),
+    KmsMasterKeyId: Definition::of(ValueType::String),
+    KmsDataKeyReusePeriodSeconds: Definition::integer(60, 86_400).default("300").shown_with(Self::KmsMasterKeyId),
+    SqsManagedSseEnabled: Definition::of(ValueType::Boolean).default("true"),
+    FifoQueue: Definition::of(ValueType::Boolean).default("true").fifo_only(),
+    ContentBasedDeduplication: Definition::of(ValueType::Boolean).default("false").fifo_only(),
+    DeduplicationScope: Definition::one_of(&[SCOPE_QUEUE, SCOPE_MESSAGE_GROUP]).default(SCOPE_QUEUE).fifo_only(),
+    FifoThroughputLimit: Definition::one_of(&[PER_QUEUE, PER_MESSAGE_GROUP]).default(PER_QUEUE).fifo_only(),
+    Spread as "Hikyaku.Spread": Definition::integer(1, MAX_SPREAD).standard_only(),
+    QueueArn: Definition::READ_ONLY,
+    CreatedTimestamp: Definition::READ_ONLY,
+    LastModifiedTimestamp: Definition::READ_ONLY,
+    ApproximateNumberOfMessages: Definition::READ_ONLY,
+    ApproximateNumberOfMessagesNotVisible: Definition::READ_ONLY,
+    ApproximateNumberOfMessagesDelayed: Definition::READ_ONLY,
+}
+
+impl QueueAttributeName {
+    /// Finds an attribute by its name; names are case-sensitive.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|known| known.as_str() == name)
+    }
+
+    /// The attributes that are stored in a descriptor's extension block, with their tags.
+    pub fn tagged() -> impl Iterator<Item = (Self, ExtensionTag)> {
+        let tagged = |name: Self| Some((name, name.definition().tag?));
+        Self::ALL.into_iter().filter_map(tagged)
+    }
+
+    /// Whether it is one of the three counts of messages.
+    #[must_use]
+    pub const fn is_count(self) -> bool {
+        matches!(
+            self,
+            Self::ApproximateNumberOfMessages
+                | Self::ApproximateNumberOfMessagesNotVisible
+                | Self::ApproximateNumberOfMessagesDelayed
+        )
+    }
+}
