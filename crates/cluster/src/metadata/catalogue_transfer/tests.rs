@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::metadata::catalogue_store::MemoryCopy;
+use crate::metadata::catalogue_store::{CatalogueCopy, MemoryCopy};
 
 const MESSAGE_BYTES: usize = 2_048;
 
@@ -187,4 +187,55 @@ fn queued_updates_do_not_overwrite_a_rewrite_of_the_store() {
     copy.take_from(&source.metadata, source.index);
     assert!(keep.as_mut().now_or_never().is_none());
     source.assert_equals(&Catalogue::open(store));
+}
+
+/// Other releases compare the digest, decode the fields, and open the store.
+#[test]
+fn the_digest_the_fields_of_a_page_and_the_keys_of_the_store_are_as_released() {
+    let store = Arc::new(MemoryCopy::default());
+    let copy = Catalogue::open(Arc::clone(&store) as _);
+    let mut source = Source::with_queues(2);
+    copy.take_from(&source.metadata, source.index);
+    let revision = source.metadata.revision();
+    source.create_tenant(1);
+    source.apply(DeleteQueue { queue: QueueId(1) }.into());
+    copy.take_from(&source.metadata, source.index);
+    assert!(Box::pin(copy.keep()).now_or_never().is_none());
+
+    let (_, pairs) = store.load().expect("memory");
+    let (keys, values): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
+    let released: [&[u8]; 5] = [
+        b"c",
+        b"g\0\0\0\0\0\0\0\0",
+        b"g\0\0\0\0\0\0\0\x01",
+        b"q\0\0\0\0\0\0\0\x02",
+        b"t100000000001",
+    ];
+    assert_eq!(keys, released);
+
+    let page_after = |revision| {
+        let request = wire::WatchRequest {
+            revision,
+            ..wire::WatchRequest::default()
+        };
+        page(&source.metadata, &request, source.index, MESSAGE_BYTES)
+    };
+    let placed = |group: u8| wire::PlacedGroup {
+        group: group.into(),
+        replicas: values[1 + usize::from(group)].clone().into(),
+    };
+    let whole = wire::CatalogueChange {
+        synced: 5,
+        revision: 5,
+        replace_all: true,
+        cluster: values[0].clone().into(),
+        replicas: vec![placed(0), placed(1)],
+        changed: vec![values[3].clone().into()],
+        tenants: vec![values[4].clone().into()],
+        head_revision: Some(5),
+        head_digest: Some(0xee89_5f3b_d53e_18e3),
+        ..wire::CatalogueChange::default()
+    };
+    assert_eq!(page_after(0), whole);
+    assert_eq!(page_after(revision).removed, [1]);
 }
