@@ -538,12 +538,26 @@ pub struct CatalogueChange {
     /// with their access keys, whose secrets are sealed
     #[prost(bytes = "bytes", repeated, tag = "8")]
     pub tenants: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// kinds without a field above, if the receiver's format level has them
+    #[prost(message, repeated, tag = "9")]
+    pub records: ::prost::alloc::vec::Vec<CatalogueRecord>,
     /// the sender's revision; more pages follow while `revision` is lower
     #[prost(uint64, optional, tag = "20")]
     pub head_revision: ::core::option::Option<u64>,
     /// the digest of the sender's catalogue at that revision
     #[prost(fixed64, optional, tag = "21")]
     pub head_digest: ::core::option::Option<u64>,
+}
+/// A change of one record. Changes are applied in order.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CatalogueRecord {
+    #[prost(uint32, tag = "1")]
+    pub kind: u32,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    /// absent: the record is removed
+    #[prost(bytes = "bytes", optional, tag = "3")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// The voters and the queue descriptors of a partition; sent to its leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

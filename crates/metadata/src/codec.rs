@@ -19,7 +19,7 @@ pub enum DecodeError {
     )]
     NewerFormats(u32),
     /// A number without a meaning.
-    #[error("{value} is no {what}")]
+    #[error("unknown {what} {value}")]
     Unknown {
         /// What the number should have meant.
         what: &'static str,

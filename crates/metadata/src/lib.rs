@@ -18,6 +18,7 @@
 //! by one with each record that is changed or removed, so that a catalogue copy can ask for the
 //! changes since its own revision.
 
+mod catalogue;
 mod codec;
 mod coded;
 mod command;
@@ -30,6 +31,9 @@ mod reply;
 mod requests;
 mod state;
 
+pub use catalogue::record::{EncodedChange, Record, RecordKey, Update};
+pub use catalogue::table::Table;
+pub use catalogue::{RecordChange, RecordKind, Records};
 pub use codec::DecodeError;
 pub use command::cluster::change_settings::{ChangeSettings, ChangeSettingsError};
 pub use command::cluster::found::{Found, FoundError};
@@ -80,7 +84,7 @@ pub use placement::spread::{
 pub use reconcile::LOST_AND_FOUND;
 pub use record::attributes::{AttributeError, AttributeName, Attributes};
 pub use record::cluster::{ClusterRecord, ClusterSettings};
-pub use record::fingerprint::catalogue_digest;
+pub use record::fingerprint::Fingerprint;
 pub use record::move_task::{
     MOVE_TASK_LIFE_MS, MOVE_TASKS_LISTED, MOVE_TASKS_MAX, MoveFailure, MoveProgress, MoveStatus,
     MoveTask,

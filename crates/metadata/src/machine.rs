@@ -102,7 +102,7 @@ impl Metadata {
         self.state.update_outdated(updates);
         Outcome {
             reply,
-            changed: self.state.changed_after(before),
+            changed: self.state.records.queues.keys_after(before),
         }
     }
 

@@ -210,6 +210,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
             changed: vec![Bytes::from_static(b"record")],
             removed: vec![5, 6],
             tenants: vec![Bytes::from_static(b"tenant")],
+            records: vec![node::CatalogueRecord {
+                kind: 1,
+                key: Bytes::from_static(b"key"),
+                value: Some(Bytes::from_static(b"value")),
+            }],
             replicas: vec![node::PlacedGroup {
                 group: 1,
                 replicas: Bytes::from_static(b"replicas"),

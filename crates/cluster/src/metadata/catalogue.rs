@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockWriteGuard};
 use std::time::Duration;
 
 use hikyaku_metadata::{
-    ClusterRecord, Command, FormatLevel, GroupKey, Metadata, QueueRecord, ReplicaId, Replicas,
-    Role, TenantId, TenantRecord,
+    ClusterRecord, Command, FormatLevel, GroupKey, Metadata, QueueRecord, RecordChange, ReplicaId,
+    Replicas, Role, TenantId, TenantRecord, Update,
 };
 use hikyaku_queue::{Descriptor, HandleSealer, QueueId};
 use hikyaku_raft::Group;
@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::catalogue_change::Change;
-use super::catalogue_state::{CLUSTER_KEY, CatalogueState, Head, group_key, queue_key, tenant_key};
+use super::catalogue_state::{CatalogueState, Head, store_update};
 use super::catalogue_store::{CatalogueCopy, CopyUpdate};
 use super::lost_history::LostHistory;
 use crate::state_machines::MetadataMachine;
@@ -82,17 +82,23 @@ impl Catalogue {
     pub fn find(&self, tenant: TenantId, name: &str) -> Option<Arc<QueueRecord>> {
         let state = self.read();
         let queue = state.names.get(&tenant)?.get(name)?;
-        state.queues.get(queue).cloned()
+        state.records.queues.by_key().get(queue).cloned()
     }
 
     /// The queue with that id.
     pub fn get(&self, queue: QueueId) -> Option<Arc<QueueRecord>> {
-        self.read().queues.get(&queue).cloned()
+        self.read().records.queues.by_key().get(&queue).cloned()
     }
 
     /// Every queue. For metrics.
     pub fn all(&self) -> Vec<Arc<QueueRecord>> {
-        self.read().queues.values().cloned().collect()
+        self.read()
+            .records
+            .queues
+            .by_key()
+            .values()
+            .cloned()
+            .collect()
     }
 
     /// The queues whose redrive policy names this one: by name, after `after`, at most `limit`. Reads every
@@ -131,13 +137,13 @@ impl Catalogue {
             .range::<str, _>((start, Bound::Unbounded))
             .take_while(|(name, _)| name.starts_with(prefix))
             .take(limit)
-            .filter_map(|(_, queue)| state.queues.get(queue).cloned())
+            .filter_map(|(_, queue)| state.records.queues.by_key().get(queue).cloned())
             .collect()
     }
 
     /// The cluster, once it is founded.
     pub fn cluster(&self) -> Option<ClusterRecord> {
-        self.read().cluster.clone()
+        self.read().records.cluster.clone()
     }
 
     /// Seals receipt handles. `None` before the cluster is founded.
@@ -158,12 +164,12 @@ impl Catalogue {
 
     /// The replicas of a group, once the cluster is founded.
     pub fn replicas(&self, group: GroupKey) -> Option<Replicas> {
-        self.read().replicas.get(&group).cloned()
+        self.read().records.groups.get(&group).cloned()
     }
 
     /// Every group with its replicas, the metadata's first; none before the cluster is founded.
     pub fn groups(&self) -> BTreeMap<GroupKey, Replicas> {
-        self.read().replicas.clone()
+        self.read().records.groups.clone()
     }
 
     /// The replicas that a node has, or is to have, by group.
@@ -173,13 +179,13 @@ impl Catalogue {
             let (replica, member) = replicas.on(node)?;
             Some((*group, (replica, member.role)))
         };
-        state.replicas.iter().filter_map(of).collect()
+        state.records.groups.iter().filter_map(of).collect()
     }
 
     /// In how many groups a replica is being added or removed.
     pub fn moves(&self) -> usize {
         let state = self.read();
-        let moving = state.replicas.values().filter(|it| it.is_moving());
+        let moving = state.records.groups.values().filter(|it| it.is_moving());
         moving.count()
     }
 
@@ -190,14 +196,14 @@ impl Catalogue {
 
     /// A tenant that has a record.
     pub fn tenant(&self, tenant: TenantId) -> Option<Arc<TenantRecord>> {
-        self.read().tenants.get(&tenant).cloned()
+        self.read().records.tenants.by_key().get(&tenant).cloned()
     }
 
     /// Every tenant that has a record, by id, with the number of its queues.
     pub fn tenants(&self) -> Vec<(Arc<TenantRecord>, usize)> {
         let state = self.read();
         let queues = |tenant| state.names.get(&tenant).map_or(0, BTreeMap::len);
-        let tenants = state.tenants.values();
+        let tenants = state.records.tenants.by_key().values();
         let counted = tenants.map(|it| (Arc::clone(it), queues(it.tenant)));
         counted.collect()
     }
@@ -206,12 +212,12 @@ impl Catalogue {
     pub fn owner_of_key(&self, key: &str) -> Option<Arc<TenantRecord>> {
         let state = self.read();
         let owner = state.owners.get(key)?;
-        state.tenants.get(owner).cloned()
+        state.records.tenants.by_key().get(owner).cloned()
     }
 
     /// How many queues there are.
     pub fn queue_count(&self) -> usize {
-        self.read().queues.len()
+        self.read().records.queues.by_key().len()
     }
 
     /// Watches the log index of the metadata up to which the copy is complete.
@@ -282,7 +288,7 @@ impl Catalogue {
 
     pub(super) fn take_from(&self, metadata: &Metadata, index: u64) {
         self.formats_raised(metadata.formats().0);
-        let copied = self.read().cluster.as_ref().map(|it| it.cluster_id);
+        let copied = self.read().records.cluster.as_ref().map(|it| it.cluster_id);
         let here = metadata.cluster().map(|cluster| cluster.cluster_id);
         if copied.is_some() && here.is_some() && copied != here {
             self.invalidate();
@@ -290,7 +296,7 @@ impl Catalogue {
         let head = Head {
             index,
             revision: metadata.revision(),
-            digest: Some(metadata.digest()),
+            digest: Some(metadata.digest(FormatLevel::LATEST)),
         };
         self.take(Change::since(metadata, self.revision()), head);
     }
@@ -340,7 +346,12 @@ impl Catalogue {
     /// The first queue from an id on in the copy, or in what the metadata lost of it.
     pub(super) fn first_known_from(&self, from: QueueId) -> Option<Arc<QueueRecord>> {
         let (state, lost) = (self.read(), self.lost());
-        let mut known = state.queues.range(from..).chain(lost.queues.range(from..));
+        let mut known = state
+            .records
+            .queues
+            .by_key()
+            .range(from..)
+            .chain(lost.queues.range(from..));
         known.next().map(|(_, record)| Arc::clone(record))
     }
 
@@ -369,7 +380,11 @@ impl Catalogue {
             }
         }
         let is_comparable = state.revision > 0 && state.revision == head.revision;
-        if is_comparable && head.digest.is_some_and(|digest| digest != state.digest()) {
+        if is_comparable
+            && head
+                .digest
+                .is_some_and(|digest| digest != state.records.digest(FormatLevel::LATEST))
+        {
             drop(state);
             self.invalidate();
         } else if state.revision >= head.revision && head.index >= state.head.index {
@@ -381,44 +396,19 @@ impl Catalogue {
 
     fn apply(&self, state: &mut CatalogueState, change: Change) {
         let replace_all = change.replaces_all();
-        let placed = change.cluster.is_some() || !change.replicas.is_empty();
-        let mut update = CopyUpdate {
-            replace_all,
-            revision: change.revision,
-            puts: Vec::new(),
-            deletes: Vec::new(),
-        };
-        if let Some(cluster) = change.cluster {
-            update.puts.push((CLUSTER_KEY.to_vec(), cluster.encode()));
-            state.set_cluster(cluster);
-        }
-        for (group, replicas) in change.replicas {
-            update.puts.push((group_key(group), replicas.encode()));
-            state.replicas.insert(group, replicas);
-        }
-        for tenant in change.tenants {
-            update
-                .puts
-                .push((tenant_key(tenant.tenant), tenant.encode()));
-            state.put_tenant(tenant);
-        }
-        for queue in change.removed.iter().copied() {
-            update.deletes.push(queue_key(queue));
-            state.remove(queue);
-        }
-        let mut respread = replace_all;
-        // A queue of an early page may be removed by a later one.
-        let changed = change.changed.into_iter();
-        for record in changed.filter(|it| !change.removed.contains(&it.descriptor.id)) {
-            let before = state.queues.get(&record.descriptor.id);
-            let others = |before: &Arc<QueueRecord>| {
-                !before.descriptor.visited().eq(record.descriptor.visited())
-            };
-            respread |= before.is_some_and(others);
-            update
-                .puts
-                .push((queue_key(record.descriptor.id), record.encode()));
-            state.put(record);
+        let update = store_update(replace_all, change.revision, &change.records);
+        let (mut placed, mut respread) = (false, replace_all);
+        for record in change.records {
+            placed |= matches!(
+                record,
+                RecordChange::Cluster(_) | RecordChange::Replicas(..)
+            );
+            if let RecordChange::Queue(Update::Put(queue)) = &record
+                && let Some(before) = state.records.queues.get(&queue.descriptor.id)
+            {
+                respread |= !before.descriptor.visited().eq(queue.descriptor.visited());
+            }
+            state.apply(record);
         }
         state.revision = change.revision;
         if respread {

@@ -1,11 +1,6 @@
 //! The difference between a catalogue copy and a replica of the metadata.
 
-use std::collections::BTreeSet;
-
-use hikyaku_metadata::{
-    Changes, ClusterRecord, Difference, GroupKey, Metadata, QueueRecord, Replicas, TenantRecord,
-};
-use hikyaku_queue::QueueId;
+use hikyaku_metadata::{Changes, Difference, Metadata, RecordChange};
 
 use super::catalogue_state::CatalogueState;
 
@@ -16,16 +11,8 @@ pub struct Change {
     pub since: u64,
     /// The copy's revision afterwards.
     pub revision: u64,
-    /// The cluster, if it changed.
-    pub cluster: Option<ClusterRecord>,
-    /// Groups whose replicas changed.
-    pub replicas: Vec<(GroupKey, Replicas)>,
-    /// Tenants that changed, with their access keys.
-    pub tenants: Vec<TenantRecord>,
-    /// Queues that changed, oldest change first.
-    pub changed: Vec<QueueRecord>,
-    /// Queues that were removed.
-    pub removed: BTreeSet<QueueId>,
+    /// The changes of records, to be applied in this order.
+    pub records: Vec<RecordChange>,
 }
 
 impl Change {
@@ -39,28 +26,19 @@ impl Change {
         }
     }
 
-    /// Copies the records that changed after revision `since`.
-    pub fn of(since: u64, difference: Difference<'_>) -> Self {
-        let replicas = difference.replicas.into_iter();
+    /// The records that changed after revision `since`.
+    pub fn of(since: u64, difference: Difference) -> Self {
         Self {
             since,
             revision: difference.revision,
-            cluster: difference.cluster.cloned(),
-            replicas: replicas.map(|(group, it)| (group, it.clone())).collect(),
-            tenants: difference.tenants.into_iter().cloned().collect(),
-            changed: difference.changed.into_iter().cloned().collect(),
-            removed: difference.removed.into_iter().collect(),
+            records: difference.records,
         }
     }
 
     /// Appends the page that follows this change.
     pub fn extend(&mut self, next: Self) {
         self.revision = next.revision;
-        self.cluster = next.cluster.or(self.cluster.take());
-        self.replicas.extend(next.replicas);
-        self.tenants.extend(next.tenants);
-        self.changed.extend(next.changed);
-        self.removed.extend(next.removed);
+        self.records.extend(next.records);
     }
 
     /// Whether everything else in the copy is removed first.

@@ -4,15 +4,13 @@
 //! receiver collects the pages of one sender and applies them together, so requests never read a partial catalogue.
 
 use hikyaku_metadata::{
-    Changes, ClusterRecord, DecodeError, FormatLevel, Metadata, QueueRecord, Replicas, TenantRecord,
+    Changes, DecodeError, EncodedChange, FormatLevel, Metadata, RecordChange, RecordKey, RecordKind,
 };
 use hikyaku_proto::node as wire;
-use hikyaku_queue::QueueId;
 
 use super::catalogue::Catalogue;
 use super::catalogue_change::Change;
 use super::catalogue_state::Head;
-use crate::state_machines::{group_number, group_with_number};
 
 /// A page of this size crosses a link of 1 Mbit/s before the request times out.
 const PAGE_BYTES: usize = 256 << 10;
@@ -37,11 +35,10 @@ pub fn page(
     if page.1 == Changes::FullResync {
         page = page_after(0, 0);
     }
+    // Routers of older releases do not count for the level of the cluster. The first release sends no level.
+    let level = FormatLevel(request.known_formats).max(FormatLevel::FIRST);
     let records = match page {
-        (after, Changes::Since(difference)) => change_to_wire(readable_at(
-            request.known_formats,
-            Change::of(after, difference),
-        )),
+        (after, Changes::Since(difference)) => change_to_wire(Change::of(after, difference), level),
         (after, Changes::Ahead | Changes::FullResync) => wire::CatalogueChange {
             revision: after,
             ..wire::CatalogueChange::default()
@@ -50,7 +47,7 @@ pub fn page(
     wire::CatalogueChange {
         synced,
         head_revision: Some(metadata.revision()),
-        head_digest: Some(metadata.digest()),
+        head_digest: Some(metadata.digest(level)),
         ..records
     }
 }
@@ -81,6 +78,7 @@ impl Download {
             revision,
             synced,
             pages: true,
+            known_formats: FormatLevel::LATEST.0,
             base_revision: self.base_revision,
             ..wire::WatchRequest::default()
         }
@@ -127,52 +125,74 @@ impl Download {
     }
 }
 
-/// The change in the formats of this level. Routers of earlier releases do not count for the level of the cluster.
-fn readable_at(formats: u32, mut change: Change) -> Change {
-    for record in &mut change.changed {
-        record.descriptor.downgrade(FormatLevel(formats));
-    }
-    for record in &mut change.tenants {
-        record.extensions.downgrade(FormatLevel(formats));
-    }
-    change
-}
-
-fn change_to_wire(change: Change) -> wire::CatalogueChange {
-    let cluster = change.cluster.as_ref().map(|it| it.encode().into());
-    let placed = change.replicas.iter();
-    let placed = placed.map(|(group, replicas)| wire::PlacedGroup {
-        group: group_number(*group),
-        replicas: replicas.encode().into(),
-    });
-    wire::CatalogueChange {
+/// The change as a process of this level can read it. The kinds of the first release have fields of their own.
+fn change_to_wire(change: Change, level: FormatLevel) -> wire::CatalogueChange {
+    let mut page = wire::CatalogueChange {
         revision: change.revision,
         replace_all: change.replaces_all(),
-        cluster: cluster.unwrap_or_default(),
-        tenants: change.tenants.iter().map(|it| it.encode().into()).collect(),
-        changed: change.changed.iter().map(|it| it.encode().into()).collect(),
-        removed: change.removed.iter().map(|queue| queue.0).collect(),
-        replicas: placed.collect(),
         ..wire::CatalogueChange::default()
+    };
+    let number = |key: &[u8]| u64::from_bytes(key).expect("groups and queues have numeric keys");
+    for record in change
+        .records
+        .into_iter()
+        .filter_map(|it| it.downgrade(level))
+    {
+        let EncodedChange { kind, key, value } = record.encode();
+        match (kind, value.map(Into::into)) {
+            (RecordKind::Cluster, Some(cluster)) => page.cluster = cluster,
+            (RecordKind::Replicas, Some(replicas)) => {
+                let group = number(&key);
+                page.replicas.push(wire::PlacedGroup { group, replicas });
+            }
+            (RecordKind::Tenant, Some(tenant)) => page.tenants.push(tenant),
+            (RecordKind::Queue, Some(queue)) => page.changed.push(queue),
+            (RecordKind::Queue, None) => page.removed.push(number(&key)),
+            (kind, value) => page.records.push(wire::CatalogueRecord {
+                kind: kind as u32,
+                key: key.into(),
+                value,
+            }),
+        }
     }
+    page
 }
 
-fn change_from_wire(asked: u64, change: wire::CatalogueChange) -> Result<Change, DecodeError> {
-    let cluster = (!change.cluster.is_empty()).then(|| ClusterRecord::decode(&change.cluster));
-    let changed = change.changed.iter().map(|it| QueueRecord::decode(it));
-    let tenants = change.tenants.iter().map(|it| TenantRecord::decode(it));
-    let replicas = change.replicas.iter().map(|placed| {
-        let replicas = Replicas::decode(&placed.replicas)?;
-        Ok((group_with_number(placed.group), replicas))
-    });
+fn change_from_wire(asked: u64, page: wire::CatalogueChange) -> Result<Change, DecodeError> {
+    let mut records = Vec::new();
+    let mut add = |kind, key: &[u8], value: Option<&[u8]>| {
+        RecordChange::decode(kind, key, value).map(|record| records.push(record))
+    };
+    if !page.cluster.is_empty() {
+        add(RecordKind::Cluster, &[], Some(&page.cluster))?;
+    }
+    for placed in &page.replicas {
+        add(
+            RecordKind::Replicas,
+            &placed.group.to_bytes(),
+            Some(&placed.replicas),
+        )?;
+    }
+    for tenant in &page.tenants {
+        add(RecordKind::Tenant, &[], Some(tenant))?;
+    }
+    for queue in &page.removed {
+        add(RecordKind::Queue, &queue.to_bytes(), None)?;
+    }
+    for queue in &page.changed {
+        add(RecordKind::Queue, &[], Some(queue))?;
+    }
+    for record in &page.records {
+        add(
+            record.kind.try_into()?,
+            &record.key,
+            record.value.as_deref(),
+        )?;
+    }
     Ok(Change {
-        since: if change.replace_all { 0 } else { asked },
-        revision: change.revision,
-        cluster: cluster.transpose()?,
-        replicas: replicas.collect::<Result<_, DecodeError>>()?,
-        tenants: tenants.collect::<Result<_, _>>()?,
-        changed: changed.collect::<Result<_, _>>()?,
-        removed: change.removed.into_iter().map(QueueId).collect(),
+        since: if page.replace_all { 0 } else { asked },
+        revision: page.revision,
+        records,
     })
 }
 

@@ -304,7 +304,6 @@ impl Dissemination {
                 wait_ms: millis(WAIT),
                 progress: false,
                 health: Some(self.view.conditions.report(self.view.node)),
-                known_formats: FormatLevel::LATEST.0,
                 ..download.request(&self.view.catalogue)
             };
             let revision = request.revision;

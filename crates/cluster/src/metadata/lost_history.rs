@@ -22,19 +22,20 @@ pub struct LostHistory {
 
 impl LostHistory {
     /// Records what `old` had and its replacement lacks.
-    pub fn record(&mut self, mut old: CatalogueState, new: &CatalogueState) {
-        let cluster_id = |state: &CatalogueState| state.cluster.as_ref().map(|it| it.cluster_id);
+    pub fn record(&mut self, old: CatalogueState, new: &CatalogueState) {
+        let cluster_id =
+            |state: &CatalogueState| state.records.cluster.as_ref().map(|it| it.cluster_id);
         if cluster_id(&old) != cluster_id(new) {
             return;
         }
         let first_unknown = QueueId(new.highest_queue().0 + 1);
-        for (id, queue) in old.queues.split_off(&first_unknown) {
+        for (id, queue) in old.records.queues.by_key().range(first_unknown..) {
             let (tenant, name) = (queue.tenant, &queue.name);
             tracing::warn!(%tenant, name, "a recent queue is missing from the reloaded catalogue");
-            self.queues.insert(id, queue);
+            self.queues.insert(*id, Arc::clone(queue));
         }
-        for (tenant, before) in &old.tenants {
-            match new.tenants.get(tenant) {
+        for (tenant, before) in old.records.tenants.by_key() {
+            match new.records.tenants.get(tenant) {
                 Some(now) if now.revision < before.revision => {
                     self.revocations.extend(revocations(before, now));
                 }

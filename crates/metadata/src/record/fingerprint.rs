@@ -10,26 +10,31 @@ use super::queue::QueueRecord;
 use super::replicas::{GroupKey, Replicas};
 use super::tenant::{AccessKeyState, TenantRecord, TenantState};
 
+/// A record that contributes to the digest.
+pub trait Fingerprint {
+    /// Identifies this version of the record. Covers no field that is removed for older routers.
+    fn fingerprint(&self) -> u64;
+}
+
 /// 64-bit FNV-1a.
 #[derive(Clone, Copy)]
-struct Fnv(u64);
+pub(crate) struct Fnv(pub(crate) u64);
 
 impl Fnv {
-    const EMPTY: Self = Self(0xcbf2_9ce4_8422_2325);
+    pub(crate) const EMPTY: Self = Self(0xcbf2_9ce4_8422_2325);
 
-    fn bytes(self, bytes: &[u8]) -> Self {
+    pub(crate) fn bytes(self, bytes: &[u8]) -> Self {
         let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
         Self(bytes.iter().fold(self.0, step))
     }
 
-    fn number(self, number: u64) -> Self {
+    pub(crate) fn number(self, number: u64) -> Self {
         self.bytes(&number.to_le_bytes())
     }
 }
 
-impl QueueRecord {
-    /// Identifies this version of the record.
-    pub fn fingerprint(&self) -> u64 {
+impl Fingerprint for QueueRecord {
+    fn fingerprint(&self) -> u64 {
         let numbers = [
             self.descriptor.id.0,
             self.descriptor.version,
@@ -43,9 +48,8 @@ impl QueueRecord {
     }
 }
 
-impl TenantRecord {
-    /// Identifies this version of the record.
-    pub fn fingerprint(&self) -> u64 {
+impl Fingerprint for TenantRecord {
+    fn fingerprint(&self) -> u64 {
         let is_active = self.state == TenantState::Active;
         let numbers = [self.tenant.number(), self.revision, is_active.into()];
         let mut hash = numbers.into_iter().fold(Fnv::EMPTY, Fnv::number);
@@ -57,9 +61,8 @@ impl TenantRecord {
     }
 }
 
-/// The digest of a catalogue. `fingerprints` is the XOR of those of all its queues and tenants.
-pub fn catalogue_digest(
-    fingerprints: u64,
+/// The part of the digest that covers the members and the replicas.
+pub(crate) fn placement_fingerprint(
     cluster: Option<&ClusterRecord>,
     groups: &BTreeMap<GroupKey, Replicas>,
 ) -> u64 {
@@ -69,5 +72,5 @@ pub fn catalogue_digest(
         let ids = replicas.members.keys().map(|replica| replica.0);
         ids.chain([replicas.version])
     });
-    fingerprints ^ nodes.chain(replicas).fold(Fnv::EMPTY, Fnv::number).0
+    nodes.chain(replicas).fold(Fnv::EMPTY, Fnv::number).0
 }

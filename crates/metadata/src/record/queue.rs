@@ -2,11 +2,14 @@
 //!
 //! Partitions get the descriptor; the [`Settings`] are only for clients and the gateway.
 
+use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::record::move_task::{MoveStatus, MoveTask};
 use crate::record::tenant_id::TenantId;
-use hikyaku_queue::{DeduplicationScope, Descriptor, MoveTaskId, PartitionId, QueueKind};
+use hikyaku_queue::{
+    DeduplicationScope, Descriptor, FormatLevel, MoveTaskId, PartitionId, QueueId, QueueKind,
+};
 use std::collections::BTreeMap;
 
 /// Messages of one queue that may be in flight at once, on standard and FIFO alike.
@@ -180,6 +183,34 @@ impl QueueRecord {
                 _ => Vec::new(),
             },
         })
+    }
+}
+
+impl Record for QueueRecord {
+    type Key = QueueId;
+    /// The owner and the name, which cannot be reused at once.
+    type Remains = (TenantId, String);
+
+    fn key(&self) -> QueueId {
+        self.descriptor.id
+    }
+
+    fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    fn downgrade(&mut self, level: FormatLevel) {
+        self.descriptor.downgrade(level);
+    }
+}
+
+impl Checkpointed for QueueRecord {
+    fn write_in(&self, writer: &mut Writer, layout: Layout) {
+        self.write(writer, layout.version);
+    }
+
+    fn read_in(reader: &mut Reader<'_>, layout: Layout) -> Result<Self, DecodeError> {
+        Self::read(reader, layout.version)
     }
 }
 

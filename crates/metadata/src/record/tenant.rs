@@ -8,11 +8,12 @@
 //! Invariants: no two tenants that are not deleted have the same name; an access key belongs to one
 //! tenant; a tenant that is being deleted has no keys, and a deleted one has no queues either.
 
+use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::record::sealed_secret::SealedSecret;
 use crate::record::tenant_id::TenantId;
-use hikyaku_queue::Extensions;
+use hikyaku_queue::{Extensions, Feature, FormatLevel};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -189,5 +190,36 @@ impl TenantRecord {
                 false => Extensions::default(),
             },
         })
+    }
+}
+
+impl Record for TenantRecord {
+    type Key = TenantId;
+    type Remains = ();
+
+    fn key(&self) -> TenantId {
+        self.tenant
+    }
+
+    fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    fn downgrade(&mut self, level: FormatLevel) {
+        self.extensions.downgrade(level);
+    }
+}
+
+impl Checkpointed for TenantRecord {
+    const FIRST_VERSION: u8 = 5;
+    /// A deleted tenant keeps its record, so that its id is never reused.
+    const IS_REMOVABLE: bool = false;
+
+    fn write_in(&self, writer: &mut Writer, layout: Layout) {
+        self.write(writer, layout.level.supports(Feature::Extensions));
+    }
+
+    fn read_in(reader: &mut Reader<'_>, layout: Layout) -> Result<Self, DecodeError> {
+        Self::read(reader, layout.level.supports(Feature::Extensions))
     }
 }

@@ -2,13 +2,13 @@
 //!
 //! Indexes are not written but made again on reading.
 
-use super::tenant_index::Tenants;
-use super::{ClusterState, DeletedQueue, Removal};
+use super::{ClusterState, DeletedQueue};
+use crate::catalogue::record::Layout;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
 use crate::placement::first_replicas::{everywhere, place};
 use crate::record::cluster::{ClusterRecord, ClusterSettings, WITHOUT_PLACEMENT};
-use crate::record::queue::{QueueRecord, version_of};
+use crate::record::queue::version_of;
 use hikyaku_queue::{Feature, FormatLevel};
 
 /// Metadata without move tasks.
@@ -16,9 +16,6 @@ const CHECKPOINT_VERSION: u8 = 5;
 
 /// Checkpoints up to this version have no replicas: every group is on every node.
 const WITHOUT_REPLICAS: u8 = 2;
-
-/// Checkpoints up to this version have no records of tenants.
-const WITHOUT_TENANTS: u8 = 4;
 
 /// Adds the format level and the time of day. Written only at higher levels, when every member can
 /// read it. From here on the level decides what follows.
@@ -28,7 +25,7 @@ impl ClusterState {
     /// Writes the state; the caller appends the answers to requests.
     pub(crate) fn write(&self) -> Writer {
         let version = match self.formats.supports(Feature::MetadataLevel) {
-            false => version_of(self.queues.values(), CHECKPOINT_VERSION),
+            false => version_of(self.records.queues.values(), CHECKPOINT_VERSION),
             true => WITH_LEVEL,
         };
         let mut writer = Writer::versioned(version);
@@ -42,12 +39,14 @@ impl ClusterState {
             self.formats.write(&mut writer);
             writer.i64(self.day_offset_ms);
         }
-        self.tenants.write(&mut writer, self.formats);
-        writer.count(self.queues.len());
-        for record in self.queues.values() {
-            record.write(&mut writer, version);
+        let layout = Layout {
+            version,
+            level: self.formats,
+        };
+        for table in self.records.tables() {
+            table.write_records(&mut writer, layout);
         }
-        self.write_removed(&mut writer);
+        self.write_removed(&mut writer, layout);
         self.pending.write(&mut writer);
         writer
     }
@@ -66,13 +65,15 @@ impl ClusterState {
             state.formats = FormatLevel::read(&mut reader)?;
             state.day_offset_ms = reader.i64()?;
         }
-        if version > WITHOUT_TENANTS {
-            state.tenants = Tenants::read(&mut reader, state.formats)?;
+        let layout = Layout {
+            version,
+            level: state.formats,
+        };
+        for table in state.records.tables_mut() {
+            table.read_records(&mut reader, layout)?;
         }
-        for _ in 0..reader.count()? {
-            state.restore(QueueRecord::read(&mut reader, version)?)?;
-        }
-        state.read_removed(&mut reader)?;
+        state.restore_indexes()?;
+        state.read_removed(&mut reader, layout)?;
         state.pending = Coded::read(&mut reader)?;
         Ok((state, reader))
     }
@@ -85,9 +86,9 @@ impl ClusterState {
     }
 
     fn write_cluster(&self, writer: &mut Writer) {
-        self.cluster.write(writer);
+        self.records.cluster.write(writer);
         writer.u64(self.cluster_revision);
-        self.groups.write(writer);
+        self.records.groups.write(writer);
     }
 
     fn read_cluster(&mut self, reader: &mut Reader<'_>, version: u8) -> Result<(), DecodeError> {
@@ -98,56 +99,58 @@ impl ClusterState {
             } else {
                 ClusterRecord::VERSION
             };
-            self.cluster = Some(ClusterRecord::read_version(reader, version)?);
+            self.records.cluster = Some(ClusterRecord::read_version(reader, version)?);
         }
         self.cluster_revision = reader.u64()?;
         if old {
-            if let Some(cluster) = &self.cluster {
-                self.groups = place(&everywhere(cluster), self.cluster_revision);
+            if let Some(cluster) = &self.records.cluster {
+                self.records.groups = place(&everywhere(cluster), self.cluster_revision);
             }
             return Ok(());
         }
-        self.groups = Coded::read(reader)?;
+        self.records.groups = Coded::read(reader)?;
         Ok(())
     }
 
-    fn restore(&mut self, record: QueueRecord) -> Result<(), DecodeError> {
-        let queue = record.descriptor.id;
-        let names = self.names.entry(record.tenant).or_default();
-        if names.insert(record.name.clone(), queue).is_some() {
-            return Err(DecodeError::Repeated("queue name"));
+    fn restore_indexes(&mut self) -> Result<(), DecodeError> {
+        for record in self.records.tenants.values() {
+            self.tenants.restore(record)?;
         }
-        if self.revisions.insert(record.revision, queue).is_some() {
-            return Err(DecodeError::Repeated("revision"));
-        }
-        if !record.descriptor.draining.is_empty() {
-            self.draining.insert(queue);
-        }
-        if record.active_move().is_some() {
-            self.moving.insert((record.tenant, queue));
-        }
-        self.sources.index(&record);
-        self.fingerprints ^= record.fingerprint();
-        if self.queues.insert(queue, record).is_some() {
-            return Err(DecodeError::Repeated("queue id"));
+        for record in self.records.queues.values() {
+            let queue = record.descriptor.id;
+            let names = self.names.entry(record.tenant).or_default();
+            if names.insert(record.name.clone(), queue).is_some() {
+                return Err(DecodeError::Repeated("queue name"));
+            }
+            if !record.descriptor.draining.is_empty() {
+                self.draining.insert(queue);
+            }
+            if record.active_move().is_some() {
+                self.moving.insert((record.tenant, queue));
+            }
+            self.sources.index(record);
         }
         Ok(())
     }
 
-    fn write_removed(&self, writer: &mut Writer) {
+    fn write_removed(&self, writer: &mut Writer, layout: Layout) {
         writer.u64(self.forgotten_revision);
-        self.removals.write(writer);
+        for table in self.records.tables() {
+            table.write_removals(writer, layout);
+        }
         writer.count(self.deleted.len());
         self.deleted.values().for_each(|it| it.write(writer));
     }
 
-    fn read_removed(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    fn read_removed(&mut self, reader: &mut Reader<'_>, layout: Layout) -> Result<(), DecodeError> {
         self.forgotten_revision = reader.u64()?;
-        self.removals = Coded::read(reader)?;
-        for (revision, removal) in &self.removals {
-            if self.queue_by_name(removal.tenant, &removal.name).is_none() {
-                let name = (removal.tenant, removal.name.clone());
-                self.freed_names.insert(name, *revision);
+        for table in self.records.tables_mut() {
+            table.read_removals(reader, layout)?;
+        }
+        for (revision, removal) in &self.records.queues.removals {
+            let (tenant, name) = &removal.remains;
+            if self.queue_by_name(*tenant, name).is_none() {
+                self.freed_names.insert(removal.remains.clone(), *revision);
             }
         }
         for deleted in Vec::<DeletedQueue>::read(reader)? {
@@ -157,5 +160,4 @@ impl ClusterState {
     }
 }
 
-fields! { Removal { queue, tenant, name, at_ms } }
 fields! { DeletedQueue { descriptor, revision } }

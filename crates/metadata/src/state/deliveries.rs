@@ -21,7 +21,10 @@ impl ClusterState {
     /// Draining partitions that have confirmed the current descriptor, with that descriptor, by
     /// queue id.
     pub fn draining(&self) -> impl Iterator<Item = (&Descriptor, PartitionId)> {
-        let queues = self.draining.iter().map(|queue| &self.queues[queue]);
+        let queues = self
+            .draining
+            .iter()
+            .map(|queue| &self.records.queues[queue]);
         queues.flat_map(|record| {
             let descriptor = &record.descriptor;
             let pending = self.pending.get(&descriptor.id);

@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 impl ClusterState {
     /// The replicas of a group; none before the cluster is founded.
     pub fn replicas(&self, group: GroupKey) -> Option<&Replicas> {
-        self.groups.get(&group)
+        self.records.groups.get(&group)
     }
 
     /// Every group with its replicas, the metadata's first; none before the cluster is founded.
     pub fn groups(&self) -> &BTreeMap<GroupKey, Replicas> {
-        &self.groups
+        &self.records.groups
     }
 
     /// How many replicas a node has, including joining and leaving ones.
     pub fn replicas_on(&self, node: u64) -> usize {
-        let groups = self.groups.values();
+        let groups = self.records.groups.values();
         groups
             .filter(|replicas| replicas.on(node).is_some())
             .count()
@@ -31,7 +31,7 @@ impl ClusterState {
         group: GroupKey,
         step: impl FnOnce(&Replicas) -> Result<Option<BTreeMap<ReplicaId, Member>>, MoveStepError>,
     ) -> Result<u64, MoveStepError> {
-        let replicas = self.groups.get(&group);
+        let replicas = self.records.groups.get(&group);
         let replicas = replicas.ok_or(MoveStepError::NoSuchGroup(group))?;
         match step(replicas)? {
             Some(members) => Ok(self.put_members(group, members)),
@@ -42,7 +42,7 @@ impl ClusterState {
     /// Sets the cluster and the first replicas of every group.
     pub(crate) fn found(&mut self, cluster: ClusterRecord, placement: &Placement) {
         self.put_cluster(cluster);
-        self.groups = place(placement, self.cluster_revision);
+        self.records.groups = place(placement, self.cluster_revision);
     }
 
     /// Replaces the replicas of a group and returns their version.
@@ -53,6 +53,7 @@ impl ClusterState {
     ) -> u64 {
         let revision = self.next_revision();
         let replicas = self
+            .records
             .groups
             .get_mut(&group)
             .expect("a move is of a group that exists");

@@ -21,7 +21,7 @@ const COUNTER_LIMIT: u64 = 1 << 62;
 impl ClusterState {
     /// Checks every invariant.
     pub(crate) fn check(&self) -> Checked {
-        for record in self.queues.values() {
+        for record in self.records.queues.values() {
             self.check_record(record)?;
         }
         for deleted in self.deleted.values() {
@@ -30,8 +30,11 @@ impl ClusterState {
         self.check_counters()?;
         self.check_nodes()?;
         self.check_tenants()?;
-        for replicas in self.groups.values() {
+        for replicas in self.records.groups.values() {
             self.check_replicas(replicas)?;
+        }
+        for table in self.records.tables() {
+            table.check(self.revision, self.forgotten_revision, self.now)?;
         }
         self.check_indexes()?;
         self.check_removals()?;
@@ -39,7 +42,7 @@ impl ClusterState {
     }
 
     fn check_counters(&self) -> Checked {
-        let placed = self.cluster.is_none() || self.partitions() > 0;
+        let placed = self.records.cluster.is_none() || self.partitions() > 0;
         ensure(placed, "a founded cluster has partitions")?;
         ensure(
             self.revision < COUNTER_LIMIT && self.next_queue < COUNTER_LIMIT,
@@ -48,8 +51,11 @@ impl ClusterState {
     }
 
     fn check_nodes(&self) -> Checked {
-        let Some(cluster) = &self.cluster else {
-            return ensure(self.groups.is_empty(), "groups are of founded clusters");
+        let Some(cluster) = &self.records.cluster else {
+            return ensure(
+                self.records.groups.is_empty(),
+                "groups are of founded clusters",
+            );
         };
         ensure(
             (1..=MAX_REPLICATION).contains(&cluster.replication),
@@ -61,7 +67,8 @@ impl ClusterState {
             "a node has one record",
         )?;
         ensure(
-            self.groups
+            self.records
+                .groups
                 .keys()
                 .copied()
                 .eq(GroupKey::all(cluster.partitions)),
@@ -105,14 +112,10 @@ impl ClusterState {
 
     fn check_record(&self, record: &QueueRecord) -> Checked {
         let queue = record.descriptor.id;
-        let kept = self.queues.get(&queue) == Some(record);
-        ensure(kept, "a record is kept under its id")?;
         let active = record.descriptor.state == QueueState::Active;
         ensure(active, "a record is of a live queue")?;
         let named = self.queue_by_name(record.tenant, &record.name) == Some(record);
         ensure(named, "a live queue is found by its name")?;
-        let at_revision = self.revisions.get(&record.revision) == Some(&queue);
-        ensure(at_revision, "a live queue is found by its revision")?;
         // At higher levels the time of day differs from the group's time, and wall clocks may be set
         // back.
         ensure(
@@ -173,11 +176,12 @@ impl ClusterState {
             "a deleted queue's descriptor says so",
         )?;
         ensure(
-            !self.queues.contains_key(&descriptor.id),
+            !self.records.queues.by_key().contains_key(&descriptor.id),
             "a deleted queue is not alive",
         )?;
         ensure(
-            self.removals.contains_key(revision) || self.pending.contains_key(&descriptor.id),
+            self.records.queues.removals.contains_key(revision)
+                || self.pending.contains_key(&descriptor.id),
             "a deleted queue is kept while remembered or pending",
         )?;
         self.check_descriptor(descriptor)
@@ -189,7 +193,7 @@ impl ClusterState {
             descriptor.version < COUNTER_LIMIT && descriptor.purge_epoch < COUNTER_LIMIT,
             "versions and purges are counted one by one",
         )?;
-        let cluster = self.cluster.as_ref();
+        let cluster = self.records.cluster.as_ref();
         let cluster = cluster.ok_or("queues are made in founded clusters")?;
         ensure(!descriptor.spread.is_empty(), "a queue has a partition")?;
         let mut visited = BTreeSet::new();
@@ -211,25 +215,22 @@ impl ClusterState {
 
     fn check_indexes(&self) -> Checked {
         let named: usize = self.names.values().map(|names| names.len()).sum();
-        ensure(named == self.queues.len(), "names are of live queues")?;
+        ensure(
+            named == self.records.queues.by_key().len(),
+            "names are of live queues",
+        )?;
         ensure(
             self.names.values().all(|names| !names.is_empty()),
             "a tenant without queues has no names",
         )?;
-        ensure(
-            self.revisions.len() == self.queues.len(),
-            "revisions are of live queues",
-        )?;
         let mut sources = Sources::default();
-        self.queues.values().for_each(|it| sources.index(it));
+        self.records
+            .queues
+            .values()
+            .for_each(|it| sources.index(it));
         ensure(
             sources == self.sources,
             "the index of sources matches the records",
-        )?;
-        let last = self.revisions.last_key_value();
-        ensure(
-            last.is_none_or(|(revision, _)| *revision <= self.revision),
-            "no record is newer than the revision",
         )?;
         ensure(
             self.cluster_revision <= self.revision,
@@ -241,12 +242,12 @@ impl ClusterState {
         )?;
         let mut draining = self.draining.iter();
         ensure(
-            draining.all(|queue| self.queues.contains_key(queue)),
+            draining.all(|queue| self.records.queues.by_key().contains_key(queue)),
             "only live queues have draining partitions",
         )?;
         let mut moving = self.moving.iter();
         ensure(
-            moving.all(|(_, queue)| self.queues.contains_key(queue)),
+            moving.all(|(_, queue)| self.records.queues.by_key().contains_key(queue)),
             "only live queues have move tasks",
         )
     }
@@ -256,35 +257,17 @@ impl ClusterState {
             self.forgotten_revision <= self.revision,
             "forgotten removals are not newer than the revision",
         )?;
-        let mut at_ms = 0;
-        for (revision, removal) in &self.removals {
+        for removal in self.records.queues.removals.values() {
             ensure(
-                *revision > self.forgotten_revision,
-                "a remembered removal is not forgotten",
-            )?;
-            ensure(
-                *revision <= self.revision,
-                "no removal is newer than the revision",
-            )?;
-            ensure(
-                !self.revisions.contains_key(revision),
-                "a revision is of one change",
-            )?;
-            ensure(
-                (at_ms..=self.now).contains(&removal.at_ms),
-                "removals are in order of time",
-            )?;
-            ensure(
-                self.deleted.contains_key(&removal.queue),
+                self.deleted.contains_key(&removal.key),
                 "a removed queue is remembered",
             )?;
-            at_ms = removal.at_ms;
         }
         for ((tenant, name), revision) in &self.freed_names {
-            let removal = self.removals.get(revision);
+            let removal = self.records.queues.removals.get(revision);
             let removal = removal.ok_or("a freed name has its removal")?;
             ensure(
-                (removal.tenant, &removal.name) == (*tenant, name),
+                (removal.remains.0, &removal.remains.1) == (*tenant, name),
                 "the removal of a freed name has that name",
             )?;
             ensure(

@@ -16,16 +16,15 @@ mod removals;
 mod tenant_index;
 mod tenants;
 
+use crate::catalogue::Records;
 use crate::record::cluster::{ClusterRecord, ClusterSettings};
-use crate::record::queue::QueueRecord;
-use crate::record::replicas::{GroupKey, Replicas};
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Descriptor, FormatLevel, PartitionId, QueueId};
 use redrive::sources::Sources;
 use std::collections::{BTreeMap, BTreeSet};
 use tenant_index::Tenants;
 
-/// How long the removal of a queue is remembered, in ms: as long as partitions keep its tombstone. A
+/// How long a removal is remembered, in ms: as long as partitions keep the tombstone of a queue. A
 /// catalogue copy that missed more has to start again.
 pub const REMOVAL_MEMORY_MS: u64 = 600_000;
 
@@ -41,28 +40,20 @@ pub struct ClusterState {
     pub(crate) applied: u64,
     pub(crate) revision: u64,
     pub(crate) next_queue: u64,
-    pub(crate) cluster: Option<ClusterRecord>,
-    /// The revision at which `cluster` was last written.
+    /// The catalogue.
+    pub(crate) records: Records,
+    /// The revision at which the cluster's record was last written.
     pub(crate) cluster_revision: u64,
-    /// Every group of a founded cluster.
-    pub(crate) groups: BTreeMap<GroupKey, Replicas>,
     pub(crate) settings: ClusterSettings,
     /// See `formats.rs`.
     pub(crate) formats: FormatLevel,
     /// The time of day minus `now`, in ms; 0 up to the first entry that says it.
     pub(crate) day_offset_ms: i64,
     pub(crate) tenants: Tenants,
-    pub(crate) queues: BTreeMap<QueueId, QueueRecord>,
-    /// The XOR of the fingerprints of `queues`.
-    pub(crate) fingerprints: u64,
     /// Live queues by owner and name.
     pub(crate) names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
     /// Live queues with a redrive policy.
     pub(crate) sources: Sources,
-    /// Live queues by the revision of their record.
-    pub(crate) revisions: BTreeMap<u64, QueueId>,
-    /// Removals by revision, as long as they are remembered.
-    pub(crate) removals: BTreeMap<u64, Removal>,
     /// Removals up to this revision are forgotten.
     pub(crate) forgotten_revision: u64,
     /// The latest remembered removal of each name that no live queue has.
@@ -78,15 +69,6 @@ pub struct ClusterState {
     pub(crate) outdated: BTreeSet<QueueId>,
     /// Live queues with an active move task, by owner.
     pub(crate) moving: BTreeSet<(TenantId, QueueId)>,
-}
-
-/// The removal of a queue.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Removal {
-    pub(crate) queue: QueueId,
-    pub(crate) tenant: TenantId,
-    pub(crate) name: String,
-    pub(crate) at_ms: u64,
 }
 
 /// The descriptor that tells partitions of a removed queue.
@@ -105,19 +87,14 @@ impl ClusterState {
             applied: 0,
             revision: 0,
             next_queue: 1,
-            cluster: None,
+            records: Records::default(),
             cluster_revision: 0,
-            groups: BTreeMap::new(),
             settings: ClusterSettings::default(),
             formats: FormatLevel::FIRST,
             day_offset_ms: 0,
             tenants: Tenants::default(),
-            queues: BTreeMap::new(),
-            fingerprints: 0,
             names: BTreeMap::new(),
             sources: Sources::default(),
-            revisions: BTreeMap::new(),
-            removals: BTreeMap::new(),
             forgotten_revision: 0,
             freed_names: BTreeMap::new(),
             deleted: BTreeMap::new(),
@@ -151,12 +128,13 @@ impl ClusterState {
 
     /// The cluster, once it is founded.
     pub fn cluster(&self) -> Option<&ClusterRecord> {
-        self.cluster.as_ref()
+        self.records.cluster.as_ref()
     }
 
     /// How many partitions there are; none before the cluster is founded.
     pub(crate) fn partitions(&self) -> u32 {
-        self.cluster
+        self.records
+            .cluster
             .as_ref()
             .map_or(0, |cluster| cluster.partitions)
     }
@@ -173,7 +151,7 @@ impl ClusterState {
 
     pub(crate) fn put_cluster(&mut self, cluster: ClusterRecord) {
         self.cluster_revision = self.next_revision();
-        self.cluster = Some(cluster);
+        self.records.cluster = Some(cluster);
     }
 
     pub(crate) fn put_settings(&mut self, settings: ClusterSettings) {

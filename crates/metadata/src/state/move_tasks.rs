@@ -9,14 +9,16 @@ use hikyaku_queue::{PartitionId, QueueId};
 impl ClusterState {
     /// The records of queues with an active task, by owner and id.
     pub fn moving(&self) -> impl Iterator<Item = &QueueRecord> {
-        self.moving.iter().map(|(_, queue)| &self.queues[queue])
+        self.moving
+            .iter()
+            .map(|(_, queue)| &self.records.queues[queue])
     }
 
     /// The same for one tenant.
     fn moving_of(&self, tenant: TenantId) -> impl Iterator<Item = &QueueRecord> {
         let all = (tenant, QueueId(0))..=(tenant, QueueId(u64::MAX));
         let moving = self.moving.range(all);
-        moving.map(|(_, queue)| &self.queues[queue])
+        moving.map(|(_, queue)| &self.records.queues[queue])
     }
 
     /// How many active tasks a tenant has.
@@ -44,7 +46,7 @@ impl ClusterState {
             return Vec::new();
         };
         let sources = self.sources.visiting(record, partition);
-        let names = sources.map(|source| &*self.queues[&source].name);
+        let names = sources.map(|source| &*self.records.queues[&source].name);
         let unknown = names.filter(|name| !order.sources.contains_key(*name));
         unknown.take(limit).collect()
     }

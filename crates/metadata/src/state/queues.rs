@@ -2,22 +2,24 @@
 //!
 //! A changed descriptor becomes pending for the partitions of its queue.
 
-use super::{ClusterState, DeletedQueue, Removal};
+use super::{ClusterState, DeletedQueue};
+use crate::catalogue::table::Removal;
 use crate::record::queue::QueueRecord;
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Descriptor, QueueId, QueueState};
 use std::ops::Bound;
+use std::sync::Arc;
 
 impl ClusterState {
     /// A live queue by id.
     pub fn queue(&self, queue: QueueId) -> Option<&QueueRecord> {
-        self.queues.get(&queue)
+        self.records.queues.get(&queue)
     }
 
     /// A live queue by owner and name.
     pub fn queue_by_name(&self, tenant: TenantId, name: &str) -> Option<&QueueRecord> {
         let queue = self.names.get(&tenant)?.get(name)?;
-        self.queues.get(queue)
+        self.records.queues.get(queue)
     }
 
     /// A tenant's live queues whose names start with `prefix` and come after `after`, by name.
@@ -40,13 +42,17 @@ impl ClusterState {
             .take_while(|(name, _)| name.starts_with(prefix))
             .take(limit);
         names
-            .filter_map(|(_, queue)| self.queues.get(queue))
+            .filter_map(|(_, queue)| self.records.queues.get(queue))
             .collect()
     }
 
     /// The descriptor of a live or deleted queue; `None` if the queue never existed or is forgotten.
     pub fn descriptor(&self, queue: QueueId) -> Option<&Descriptor> {
-        let live = self.queues.get(&queue).map(|record| &record.descriptor);
+        let live = self
+            .records
+            .queues
+            .get(&queue)
+            .map(|record| &record.descriptor);
         live.or_else(|| self.deleted.get(&queue).map(|deleted| &deleted.descriptor))
     }
 
@@ -60,6 +66,8 @@ impl ClusterState {
     pub(crate) fn name_taken_for(&self, tenant: TenantId, name: &str) -> Option<u64> {
         let revision = self.freed_names.get(&(tenant, name.to_owned()))?;
         let removal = self
+            .records
+            .queues
             .removals
             .get(revision)
             .expect("a freed name has its removal");
@@ -73,7 +81,6 @@ impl ClusterState {
         self.update_descriptor(&mut record);
         self.spread_to_sources(&mut record);
         record.revision = self.next_revision();
-        self.revisions.insert(record.revision, queue);
         self.freed_names
             .remove(&(record.tenant, record.name.clone()));
         self.names
@@ -81,8 +88,7 @@ impl ClusterState {
             .or_default()
             .insert(record.name.clone(), queue);
         self.sources.index(&record);
-        self.fingerprints ^= record.fingerprint();
-        let replaced = self.queues.insert(queue, record);
+        let replaced = self.records.queues.put(record);
         assert!(replaced.is_none(), "a queue id is given once");
         self.update_sources_of(tenant, &name);
         self.update_dead_letter_queue(queue);
@@ -94,7 +100,7 @@ impl ClusterState {
         let queue = record.descriptor.id;
         let changed = self.replace(record);
         // If redrive policies form a circle, the update may have changed this queue again.
-        let version = self.queues[&queue].descriptor.version;
+        let version = self.records.queues[&queue].descriptor.version;
         if changed {
             self.update_dead_letter_queue(queue);
         }
@@ -108,7 +114,7 @@ impl ClusterState {
         self.update_descriptor(&mut record);
         self.spread_to_sources(&mut record);
         self.outdated.remove(&queue);
-        let current = self.queues.get(&queue);
+        let current = self.records.queues.get(&queue);
         let current = current.expect("only a live queue is changed");
         if record == *current {
             return false;
@@ -126,11 +132,8 @@ impl ClusterState {
             Some(_) => self.moving.insert((record.tenant, queue)),
             None => self.moving.remove(&(record.tenant, queue)),
         };
-        self.revisions.remove(&record.revision);
         record.revision = self.next_revision();
-        self.revisions.insert(record.revision, queue);
-        let current = &self.queues[&queue];
-        self.fingerprints ^= current.fingerprint() ^ record.fingerprint();
+        let current = &self.records.queues[&queue];
         let has_moved = !current.descriptor.visited().eq(record.descriptor.visited());
         let has_other_target = current.settings.redrive_target != record.settings.redrive_target;
         let is_other_source = has_moved || has_other_target;
@@ -142,7 +145,7 @@ impl ClusterState {
             self.sources.unindex(current);
             self.sources.index(&record);
         }
-        let current = self.queues.insert(queue, record);
+        let current = self.records.queues.put(record);
         if let Some(current) = current.filter(|_| is_other_source) {
             self.source_changed(&current);
         }
@@ -154,11 +157,9 @@ impl ClusterState {
 
     /// Removes a live queue and returns the version of the descriptor that marks it as deleted.
     pub(crate) fn remove(&mut self, queue: QueueId) -> Option<u64> {
-        let record = self.queues.remove(&queue)?;
-        self.fingerprints ^= record.fingerprint();
+        let record = self.records.queues.remove(&queue)?;
         self.draining.remove(&queue);
         self.moving.remove(&(record.tenant, queue));
-        self.revisions.remove(&record.revision);
         let names = self
             .names
             .get_mut(&record.tenant)
@@ -178,7 +179,7 @@ impl ClusterState {
             name,
             mut descriptor,
             ..
-        } = record;
+        } = Arc::unwrap_or_clone(record);
         let old_version = descriptor.version;
         descriptor.version += 1;
         descriptor.state = QueueState::Deleted;
@@ -188,12 +189,11 @@ impl ClusterState {
 
         let revision = self.next_revision();
         self.freed_names.insert((tenant, name.clone()), revision);
-        self.removals.insert(
+        self.records.queues.removals.insert(
             revision,
             Removal {
-                queue,
-                tenant,
-                name,
+                key: queue,
+                remains: (tenant, name),
                 at_ms: self.now,
             },
         );

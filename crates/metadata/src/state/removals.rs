@@ -1,23 +1,18 @@
-//! Removed queues, kept while catalogue copies and partitions may still have to be told.
+//! Removals of records, kept while catalogue copies and partitions may still need them.
 
 use super::{ClusterState, REMOVAL_MEMORY_MS};
 use hikyaku_queue::QueueId;
-use std::ops::Bound;
 
 impl ClusterState {
-    pub(crate) fn changed_after(&self, revision: u64) -> Vec<QueueId> {
-        let after = (Bound::Excluded(revision), Bound::Unbounded);
-        let removed = self.removals.range(after).map(|(_, removal)| removal.queue);
-        self.revisions
-            .range(after)
-            .map(|(_, queue)| *queue)
-            .chain(removed)
-            .collect()
+    /// The revision and time of the oldest remembered removal of any kind.
+    fn oldest_removal(&self) -> Option<(u64, u64)> {
+        let tables = self.records.tables();
+        tables.filter_map(|table| table.oldest_removal()).min()
     }
 
     pub(super) fn removal_due(&self, now: u64) -> bool {
-        let oldest = self.removals.first_key_value();
-        oldest.is_some_and(|(_, removal)| removal.at_ms.saturating_add(REMOVAL_MEMORY_MS) <= now)
+        let oldest = self.oldest_removal();
+        oldest.is_some_and(|(_, at_ms)| at_ms.saturating_add(REMOVAL_MEMORY_MS) <= now)
     }
 
     /// Drops up to `limit` expired removals.
@@ -32,20 +27,24 @@ impl ClusterState {
 
     /// Forgets all removals up to the current revision.
     pub(super) fn forget_removals(&mut self) {
-        while !self.removals.is_empty() {
+        while self.oldest_removal().is_some() {
             self.forget_oldest_removal();
         }
         self.forgotten_revision = self.revision;
     }
 
     fn forget_oldest_removal(&mut self) {
-        let (revision, removal) = self.removals.pop_first().expect("a removal is due");
+        let (revision, _) = self.oldest_removal().expect("a removal is due");
         self.forgotten_revision = revision;
-        let name = (removal.tenant, removal.name);
-        if self.freed_names.get(&name) == Some(&revision) {
-            self.freed_names.remove(&name);
+        if let Some(removal) = self.records.queues.removals.get(&revision) {
+            if self.freed_names.get(&removal.remains) == Some(&revision) {
+                self.freed_names.remove(&removal.remains);
+            }
+            self.forget_deleted(removal.key);
         }
-        self.forget_deleted(removal.queue);
+        for table in self.records.tables_mut() {
+            table.forget_removal(revision);
+        }
     }
 
     /// Forgets a deleted queue once its removal is forgotten and every partition has confirmed it.

@@ -11,28 +11,30 @@ use std::collections::BTreeMap;
 impl ClusterState {
     /// A tenant that has a record.
     pub fn tenant(&self, tenant: TenantId) -> Option<&TenantRecord> {
-        self.tenants.get(tenant)
+        self.records.tenants.get(&tenant)
     }
 
     /// Every tenant that has a record, by id.
     pub fn tenants(&self) -> impl Iterator<Item = &TenantRecord> {
-        self.tenants.records.values()
+        self.records.tenants.values()
     }
 
     /// The owner of an access key.
     pub fn owner_of_key(&self, key: &str) -> Option<&TenantRecord> {
-        self.tenants.owner(key)
+        self.tenant(*self.tenants.owners.get(key)?)
     }
 
     /// Whether a tenant may create queues. One that exists only in the configuration of nodes may.
     pub(crate) fn takes_queues(&self, tenant: TenantId) -> bool {
-        let record = self.tenants.get(tenant);
+        let record = self.records.tenants.get(&tenant);
         record.is_none_or(|record| record.state == TenantState::Active)
     }
 
     pub(crate) fn put_tenant(&mut self, mut record: TenantRecord) {
         record.revision = self.next_revision();
-        self.tenants.put(record);
+        self.tenants
+            .index(self.records.tenants.get(&record.tenant), &record);
+        self.records.tenants.put(record);
     }
 
     /// Drops up to `limit` queues of a tenant that is being deleted, and marks it as deleted after
@@ -48,7 +50,7 @@ impl ClusterState {
             self.remove(queue);
         }
         if !self.names.contains_key(&tenant) {
-            let mut record = self.tenants.records[&tenant].clone();
+            let mut record = self.records.tenants[&tenant].clone();
             record.state = TenantState::Deleted;
             self.put_tenant(record);
         }
@@ -56,13 +58,11 @@ impl ClusterState {
 
     pub(crate) fn check_tenants(&self) -> Result<(), &'static str> {
         let Tenants {
-            records,
             names,
             owners,
-            revisions,
             deleting,
-            ..
         } = &self.tenants;
+        let records = &self.records.tenants;
         for record in records.values() {
             let gone = record.state.is_gone();
             ensure(
@@ -84,19 +84,11 @@ impl ClusterState {
                 "the default tenant stays",
             )?;
             ensure(
-                record.revision <= self.revision,
-                "no tenant is newer than the revision",
-            )?;
-            ensure(
                 deleting.contains(&record.tenant) == (record.state == TenantState::Deleting),
                 "tenants that are being deleted are found",
             )?;
         }
         let keys: usize = records.values().map(|record| record.keys.len()).sum();
-        ensure(owners.len() == keys, "an access key is of one tenant")?;
-        ensure(
-            revisions.len() == records.len(),
-            "revisions are of one tenant",
-        )
+        ensure(owners.len() == keys, "an access key is of one tenant")
     }
 }

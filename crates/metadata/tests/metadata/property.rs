@@ -5,8 +5,8 @@ use crate::model::{Model, Queue};
 use crate::moves;
 use crate::script::entries;
 use hikyaku_metadata::{
-    Changes, ClusterRecord, GroupKey, Metadata, QueueRecord, Replicas, TenantId, TenantRecord,
-    decode_entry, encode_entry,
+    Changes, ClusterRecord, GroupKey, Metadata, QueueRecord, RecordChange, Replicas, TenantId,
+    TenantRecord, Update, decode_entry, encode_entry,
 };
 use hikyaku_queue::{PartitionId, QueueId, QueueState};
 use proptest::prelude::{ProptestConfig, prop_oneof, proptest};
@@ -111,8 +111,11 @@ proptest! {
             let told: BTreeSet<QueueId> =
                 outcomes.into_iter().flat_map(|outcome| outcome.changed).collect();
             if let Changes::Since(difference) = metadata.changes_since(revision.max(1)) {
-                let changed = difference.changed.iter().map(|record| record.descriptor.id);
-                let found: BTreeSet<QueueId> = changed.chain(difference.removed).collect();
+                let queue = |change: &RecordChange| match change {
+                    RecordChange::Queue(update) => Some(update.key()),
+                    _ => None,
+                };
+                let found: BTreeSet<QueueId> = difference.records.iter().filter_map(queue).collect();
                 assert!(revision == 0 || told.is_superset(&found), "{told:?} misses {found:?}");
             }
             let now = live(&metadata);
@@ -152,31 +155,27 @@ fn caught_up(metadata: &Metadata, revision: u64, copy: &Copy) -> Copy {
     };
     assert_eq!(difference.revision, metadata.revision());
     assert!(
-        revision < metadata.revision()
-            || (difference.cluster.is_none()
-                && difference.replicas.is_empty()
-                && difference.tenants.is_empty()
-                && difference.changed.is_empty()
-                && difference.removed.is_empty()),
+        revision < metadata.revision() || difference.records.is_empty(),
         "a copy that lacks nothing is told nothing"
     );
     let mut copy = copy.clone();
-    if let Some(cluster) = difference.cluster {
-        copy.cluster = Some(cluster.clone());
-    }
-    for (group, replicas) in difference.replicas {
-        let before = copy.replicas.insert(group, replicas.clone());
-        assert_ne!(before.as_ref(), Some(replicas), "nothing is told twice");
-    }
-    for tenant in difference.tenants {
-        let before = copy.tenants.insert(tenant.tenant, tenant.clone());
-        assert_ne!(before.as_ref(), Some(tenant), "nothing is told twice");
-    }
-    for queue in difference.removed {
-        copy.queues.remove(&queue);
-    }
-    for record in difference.changed {
-        copy.queues.insert(record.descriptor.id, record.clone());
+    for change in difference.records {
+        match change {
+            RecordChange::Cluster(cluster) => copy.cluster = Some(cluster),
+            RecordChange::Replicas(group, replicas) => {
+                let before = copy.replicas.insert(group, replicas.clone());
+                assert_ne!(before, Some(replicas), "nothing is told twice");
+            }
+            RecordChange::Tenant(Update::Put(tenant)) => {
+                let before = copy.tenants.insert(tenant.tenant, (*tenant).clone());
+                assert_ne!(before.as_ref(), Some(&*tenant), "nothing is told twice");
+            }
+            RecordChange::Queue(Update::Put(record)) => {
+                copy.queues.insert(record.descriptor.id, (*record).clone());
+            }
+            RecordChange::Queue(Update::Remove(queue)) => _ = copy.queues.remove(&queue),
+            other => panic!("unexpected change {other:?}"),
+        }
     }
     copy
 }

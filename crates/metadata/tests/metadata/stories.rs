@@ -5,7 +5,7 @@ use crate::harness::{Cluster, SECOND, create, delay};
 use hikyaku_metadata::{
     Attributes, ChangeSettings, Changes, ClusterRecord, ClusterSettings, Command, CreateQueue,
     CreateQueueError, Created, DeleteQueueError, Found, FoundError, PurgeQueue, PurgeQueueError,
-    REMOVAL_MEMORY_MS, Reply, UntagQueue, encode_entry, home_partition,
+    REMOVAL_MEMORY_MS, RecordChange, Reply, UntagQueue, Update, encode_entry, home_partition,
 };
 use hikyaku_queue::{QueueId, QueueState};
 use std::collections::BTreeMap;
@@ -219,8 +219,8 @@ fn a_copy_that_slept_through_a_forgotten_removal_starts_anew() {
         panic!("the removal is remembered");
     };
     assert_eq!(
-        (difference.changed.len(), difference.removed),
-        (0, vec![queue])
+        difference.records,
+        [RecordChange::Queue(Update::Remove(queue))]
     );
 
     cluster.ask(1 + REMOVAL_MEMORY_MS, Command::Housekeep);

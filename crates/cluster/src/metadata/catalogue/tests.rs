@@ -18,7 +18,7 @@ fn cluster(cluster_id: u128) -> ClusterRecord {
 #[tokio::test]
 async fn a_copy_that_was_being_replaced_is_empty() {
     let store = MemoryCopy::default();
-    let puts = vec![(CLUSTER_KEY.to_vec(), cluster(5).encode())];
+    let puts = vec![(b"c".to_vec(), cluster(5).encode())];
     let leftover = CopyUpdate {
         replace_all: true,
         revision: 0,
@@ -38,8 +38,8 @@ async fn a_copy_starts_from_what_the_store_has() {
         revision: 3,
     };
     let puts = vec![
-        (CLUSTER_KEY.to_vec(), cluster(5).encode()),
-        (group_key(GroupKey::Metadata), replicas.encode()),
+        (b"c".to_vec(), cluster(5).encode()),
+        (b"g\0\0\0\0\0\0\0\0".to_vec(), replicas.encode()),
     ];
     let whole = CopyUpdate {
         replace_all: true,
@@ -63,7 +63,7 @@ async fn a_store_that_knows_no_replicas_is_made_anew() {
     let whole = CopyUpdate {
         replace_all: true,
         revision: 3,
-        puts: vec![(CLUSTER_KEY.to_vec(), cluster(5).encode())],
+        puts: vec![(b"c".to_vec(), cluster(5).encode())],
         deletes: Vec::new(),
     };
     store.apply(whole).await.expect("memory");
@@ -75,11 +75,24 @@ fn a_store_that_cannot_be_read_is_as_good_as_empty() {
     struct Broken;
     impl CatalogueCopy for Broken {
         fn load(&self) -> io::Result<(u64, Pairs)> {
-            Ok((4, vec![(CLUSTER_KEY.to_vec(), b"nonsense".to_vec())]))
+            Ok((4, vec![(b"c".to_vec(), b"nonsense".to_vec())]))
         }
         fn apply(&self, _update: CopyUpdate) -> BoxFuture<'static, io::Result<()>> {
             Box::pin(std::future::ready(Ok(())))
         }
     }
     assert_eq!(Catalogue::open(Arc::new(Broken)).cluster(), None);
+}
+
+#[tokio::test]
+async fn a_store_with_an_unknown_kind_is_rebuilt() {
+    let store = MemoryCopy::default();
+    let whole = CopyUpdate {
+        replace_all: true,
+        revision: 3,
+        puts: vec![(b"?key".to_vec(), vec![1])],
+        deletes: Vec::new(),
+    };
+    store.apply(whole).await.expect("memory");
+    assert_eq!(Catalogue::open(Arc::new(store)).revision(), 0);
 }

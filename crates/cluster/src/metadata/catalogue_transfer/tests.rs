@@ -3,10 +3,10 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use hikyaku_metadata::{
-    Attributes, Command, CreateQueue, CreateTenant, DeleteQueue, Envelope, Found, NodeRecord,
-    REMOVAL_MEMORY_MS, SetTenantState, TagQueue, TenantId, TenantState, encode_entry,
+    Attributes, ClusterRecord, Command, CreateQueue, CreateTenant, DeleteQueue, Envelope, Found,
+    NodeRecord, REMOVAL_MEMORY_MS, SetTenantState, TagQueue, TenantId, TenantState, encode_entry,
 };
-use hikyaku_queue::RequestId;
+use hikyaku_queue::{QueueId, RequestId};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -238,4 +238,35 @@ fn the_digest_the_fields_of_a_page_and_the_keys_of_the_store_are_as_released() {
     };
     assert_eq!(page_after(0), whole);
     assert_eq!(page_after(revision).removed, [1]);
+}
+
+#[test]
+fn records_by_kind_are_applied_and_an_unknown_kind_is_never_skipped() {
+    let mut source = Source::with_queues(2);
+    let (copy, mut download) = (empty_copy(), Download::default());
+    while source.send(&mut download, &copy) {}
+    source.apply(DeleteQueue { queue: QueueId(1) }.into());
+    source.tag(QueueId(2));
+    let request = download.request(&copy);
+    let mut page = page(&source.metadata, &request, source.index, MESSAGE_BYTES);
+    let record = |kind: u8, key: u64, value| wire::CatalogueRecord {
+        kind: kind.into(),
+        key: key.to_bytes().into(),
+        value,
+    };
+    page.records = vec![
+        record(b'q', page.removed.remove(0), None),
+        record(b'q', 2, page.changed.pop()),
+    ];
+
+    let mut unknown = page.clone();
+    unknown.records.push(record(b'?', 1, None));
+    let error = download.receive(&copy, request.revision, unknown);
+    assert_eq!(error.unwrap_err().to_string(), "unknown record kind 63");
+    assert_eq!((copy.revision(), copy.queue_count()), (request.revision, 2));
+
+    download
+        .receive(&copy, request.revision, page)
+        .expect("valid");
+    source.assert_equals(&copy);
 }

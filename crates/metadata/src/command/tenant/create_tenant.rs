@@ -49,7 +49,7 @@ impl CreateTenant {
         if self.tenant == TenantId::DEFAULT || state.tenant(self.tenant).is_some() {
             return Err(CreateTenantError::IdTaken);
         }
-        if state.tenants.count() >= TENANTS_MAX {
+        if state.records.tenants.by_key().len() >= TENANTS_MAX {
             return Err(CreateTenantError::TooMany);
         }
         let record = TenantRecord::new(self.tenant, self.name, state.time_of_day());

@@ -72,7 +72,7 @@ impl ClusterState {
         let mut missing_guests: Vec<_> = self.missing_guests(record).collect();
         // In the order of the sources, and of the partitions of each, as earlier releases did.
         missing_guests.sort_unstable_by_key(|(partition, source)| {
-            let mut visited = self.queues[source].descriptor.visited();
+            let mut visited = self.records.queues[source].descriptor.visited();
             (*source, visited.position(|it| it == *partition))
         });
         let descriptor = &mut record.descriptor;
@@ -133,14 +133,14 @@ impl ClusterState {
         {
             *limit -= 1;
             // `change` updates the descriptor, and marks the queues that depend on this one.
-            let record = self.queues.get(&queue).cloned();
+            let record = self.records.queues.get(&queue).cloned();
             record.map(|record| self.change(record));
         }
     }
 
     /// Finds the outdated queues after a checkpoint was read.
     pub(crate) fn find_outdated(&mut self) {
-        let queues = self.queues.keys().copied();
+        let queues = self.records.queues.by_key().keys().copied();
         let outdated = queues.filter(|queue| self.outdated(*queue).is_some());
         self.outdated = outdated.collect();
     }
@@ -148,7 +148,7 @@ impl ClusterState {
     /// The record of a live queue whose descriptor does not match its policy and its sources.
     pub(crate) fn outdated(&self, queue: QueueId) -> Option<&QueueRecord> {
         steps::count();
-        let record = self.queues.get(&queue)?;
+        let record = self.records.queues.get(&queue)?;
         let is_current = self.missing_guests(record).next().is_none()
             && self.redrive(record) == record.descriptor.redrive
             && self.kind(record) == record.descriptor.kind;
@@ -179,7 +179,7 @@ impl ClusterState {
     /// The queue that a source's policy names. It is in the partitions of sources that it does not admit,
     /// too, so that it can admit them again at any time.
     fn dead_letter_queue(&self, source: QueueId) -> Option<QueueId> {
-        let record = self.queues.get(&source)?;
+        let record = self.records.queues.get(&source)?;
         if !self.checks_redrive_permission() {
             return record.descriptor.redrive.as_ref().map(|it| it.target);
         }

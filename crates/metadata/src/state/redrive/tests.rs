@@ -116,7 +116,7 @@ fn a_dead_letter_queue_that_goes_and_comes_back_looks_at_each_source_once() {
         let created = cluster.steps(LATER, vec![create("dead", "")]);
         let found = cluster.metadata.queue_by_name(TenantId::DEFAULT, "dead");
         let anew = found.unwrap().descriptor.id;
-        let sources = cluster.metadata.queues.values();
+        let sources = cluster.metadata.records.queues.values();
         let redrives = sources.filter_map(|it| it.descriptor.redrive.as_ref());
         let mut targets = redrives.map(|it| it.target);
         assert!(targets.all(|it| it == anew));
@@ -194,7 +194,7 @@ fn queues_follow_a_few_at_a_time_and_all_in_the_end() {
         assert!(entries >= sources / UPDATES_PER_ENTRY as u64);
         let dead = cluster.metadata.queue_by_name(TenantId::DEFAULT, "dead");
         let dead = dead.map(|it| it.descriptor.id);
-        for record in cluster.metadata.queues.values() {
+        for record in cluster.metadata.records.queues.values() {
             let redrive = record.descriptor.redrive.as_ref();
             let expected = dead.filter(|it| *it != record.descriptor.id);
             assert_eq!(redrive.map(|it| it.target), expected);

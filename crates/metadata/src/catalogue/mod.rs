@@ -1,0 +1,158 @@
+//! The catalogue: the records that every node and router has a copy of.
+//!
+//! A row of the table below is all that a kind of record needs to be checkpointed, paged, sent, digested and cached.
+//! Between processes and in a node's cache, a record is a kind, a key and bytes.
+//!
+//! A process is sent only the kinds that its format level supports, and a digest of only those. So an older router
+//! keeps working, and an unknown kind is an error, never skipped.
+
+pub(crate) mod record;
+pub(crate) mod table;
+
+use std::collections::BTreeMap;
+
+use hikyaku_queue::FormatLevel;
+
+use crate::codec::DecodeError;
+use crate::record::cluster::ClusterRecord;
+use crate::record::fingerprint::placement_fingerprint;
+use crate::record::queue::QueueRecord;
+use crate::record::replicas::{GroupKey, Replicas};
+use crate::record::tenant::TenantRecord;
+use record::{EncodedChange, Kind, RecordKey, Update};
+use table::{AnyTable, Table};
+
+/// Declares the kinds. A row is the kind's byte, which is never reused, its name and type, its field of [`Records`],
+/// and the format level that introduced it. Rows are checkpointed in this order, so a new one goes last.
+///
+/// The cluster and the replicas of its groups have no rows: they are few, never removed, and share revisions.
+macro_rules! kinds {
+    ($($(#[$only:meta])? $byte:literal $kind:ident($record:ty) in $table:ident since $level:expr,)+) => {
+        /// A kind of record. The value is its byte.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        #[repr(u8)]
+        pub enum RecordKind {
+            /// The [`ClusterRecord`].
+            Cluster = b'c',
+            /// The [`Replicas`] of a group.
+            Replicas = b'g',
+            $($(#[$only])? #[doc = concat!("A [`", stringify!($record), "`].")] $kind = $byte,)+
+        }
+
+        /// A change of one record of any kind.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum RecordChange {
+            /// The cluster with its nodes.
+            Cluster(ClusterRecord),
+            /// The replicas of a group.
+            Replicas(GroupKey, Replicas),
+            $($(#[$only])? #[doc = concat!("A [`", stringify!($record), "`].")] $kind(Update<$record>),)+
+        }
+
+        /// The records of all kinds, in the state machine or in a copy.
+        #[derive(Debug, Clone, Default, PartialEq, Eq)]
+        pub struct Records {
+            /// The cluster, once it is bootstrapped.
+            pub cluster: Option<ClusterRecord>,
+            /// Every group of a bootstrapped cluster.
+            pub groups: BTreeMap<GroupKey, Replicas>,
+            $($(#[$only])? #[doc = concat!("Every [`", stringify!($record), "`].")] pub $table: Table<$record>,)+
+        }
+
+        impl TryFrom<u32> for RecordKind {
+            type Error = DecodeError;
+
+            fn try_from(byte: u32) -> Result<Self, DecodeError> {
+                let mut kinds = [Self::Cluster, Self::Replicas, $($(#[$only])? Self::$kind),+].into_iter();
+                let unknown = DecodeError::Unknown { what: "record kind", value: byte.into() };
+                kinds.find(|kind| *kind as u32 == byte).ok_or(unknown)
+            }
+        }
+
+        impl RecordChange {
+            /// Encodes the change for another process or a cache.
+            pub fn encode(&self) -> EncodedChange {
+                let (kind, (key, value)) = match self {
+                    Self::Cluster(cluster) => (RecordKind::Cluster, (Vec::new(), Some(cluster.encode()))),
+                    Self::Replicas(group, it) => (RecordKind::Replicas, (group.to_bytes(), Some(it.encode()))),
+                    $($(#[$only])? Self::$kind(update) => (RecordKind::$kind, update.encode(<$record>::encode)),)+
+                };
+                EncodedChange { kind, key, value }
+            }
+
+            /// Decodes the parts of an [`EncodedChange`]. A record that contains its key needs no `key`.
+            pub fn decode(kind: RecordKind, key: &[u8], value: Option<&[u8]>) -> Result<Self, DecodeError> {
+                let present = || value.ok_or(DecodeError::Impossible("the cluster and its groups are never removed"));
+                Ok(match kind {
+                    RecordKind::Cluster => Self::Cluster(ClusterRecord::decode(present()?)?),
+                    RecordKind::Replicas => Self::Replicas(GroupKey::decode(key)?, Replicas::decode(present()?)?),
+                    $($(#[$only])? RecordKind::$kind => Self::$kind(Update::decode(key, value, <$record>::decode)?),)+
+                })
+            }
+
+            /// The change as a process of this level can read it; `None` if it does not know the kind.
+            pub fn downgrade(self, level: FormatLevel) -> Option<Self> {
+                match self {
+                    Self::Cluster(_) | Self::Replicas(..) => Some(self),
+                    $($(#[$only])? Self::$kind(update) => update.downgrade(level).map(Self::$kind),)+
+                }
+            }
+        }
+
+        impl Records {
+            /// Applies a change to a copy.
+            pub fn apply(&mut self, change: RecordChange) {
+                match change {
+                    RecordChange::Cluster(cluster) => self.cluster = Some(cluster),
+                    RecordChange::Replicas(group, replicas) => _ = self.groups.insert(group, replicas),
+                    $($(#[$only])? RecordChange::$kind(update) => self.$table.apply(update),)+
+                }
+            }
+
+            pub(crate) fn tables(&self) -> impl Iterator<Item = &dyn AnyTable> {
+                [$($(#[$only])? { &self.$table as &dyn AnyTable }),+].into_iter()
+            }
+
+            pub(crate) fn tables_mut(&mut self) -> impl Iterator<Item = &mut dyn AnyTable> {
+                [$($(#[$only])? { &mut self.$table as &mut dyn AnyTable }),+].into_iter()
+            }
+        }
+
+        $($(#[$only])? impl Kind for $record {
+            const LEVEL: FormatLevel = $level;
+
+            fn change(update: Update<Self>) -> RecordChange {
+                RecordChange::$kind(update)
+            }
+        })+
+    };
+}
+
+kinds! {
+    b't' Tenant(TenantRecord) in tenants since FormatLevel::FIRST,
+    b'q' Queue(QueueRecord) in queues since FormatLevel::FIRST,
+    #[cfg(test)]
+    b'~' Note(tests::Note) in notes since FormatLevel::LATEST,
+}
+
+impl Records {
+    /// The changes that turn an empty copy into this one.
+    pub fn all(&self) -> Vec<RecordChange> {
+        let cluster = self.cluster.clone().map(RecordChange::Cluster);
+        let groups = self.groups.iter();
+        let groups = groups.map(|(group, it)| RecordChange::Replicas(*group, it.clone()));
+        let mut all = cluster.into_iter().chain(groups).collect();
+        self.tables().for_each(|table| table.all(&mut all));
+        all
+    }
+
+    /// The digest of the kinds that a format level supports. Equal catalogues have equal digests.
+    pub fn digest(&self, level: FormatLevel) -> u64 {
+        let placement = placement_fingerprint(self.cluster.as_ref(), &self.groups);
+        let known = self.tables().filter(|table| table.level() <= level);
+        known.fold(placement, |digest, table| digest ^ table.fingerprints())
+    }
+}
+
+#[cfg(test)]
+mod tests;
