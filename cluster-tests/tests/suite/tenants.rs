@@ -246,7 +246,7 @@ async fn a_deleted_tenant_leaves_nothing_and_its_id_is_not_given_again() -> anyh
     }
     let again = cluster.operate(&create).await?;
     ensure!(
-        again.code == 1 && again.said.contains("not given twice"),
+        again.code == 1 && again.said.contains("never reused"),
         "{again:?}"
     );
     let default = cluster.operate(&["tenant", "suspend", "default"]).await?;

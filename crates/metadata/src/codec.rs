@@ -8,14 +8,14 @@
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The bytes end in the middle of a value.
-    #[error("the bytes end {0} short of a value")]
+    #[error("unexpected end of data: {0} more bytes expected")]
     Truncated(usize),
     /// A newer release wrote these bytes.
     #[error("format version {0} is unknown")]
     UnknownVersion(u8),
     /// A cluster of newer releases wrote these bytes.
     #[error(
-        "the cluster writes format level {0}, which this release does not know: upgrade this node"
+        "the cluster uses format level {0}, which this release does not support: upgrade this node"
     )]
     NewerFormats(u32),
     /// A number without a meaning.
@@ -27,22 +27,22 @@ pub enum DecodeError {
         value: u64,
     },
     /// A text is not UTF-8.
-    #[error("a text is not UTF-8")]
+    #[error("a string is not valid UTF-8")]
     NotUtf8,
     /// A descriptor inside cannot be read.
-    #[error("a descriptor cannot be read: {0}")]
+    #[error("invalid queue descriptor: {0}")]
     Descriptor(#[from] hikyaku_queue::DecodeError),
     /// An extension block cannot be read.
     #[error("invalid extension block: {0}")]
     Extensions(hikyaku_queue::DecodeError),
     /// Something unique is there twice.
-    #[error("a {0} is there twice")]
+    #[error("duplicate {0}")]
     Repeated(&'static str),
     /// The values break an invariant.
-    #[error("it does not hold that {0}")]
+    #[error("invariant violated: {0}")]
     Impossible(&'static str),
     /// Something follows the last value.
-    #[error("{0} bytes follow the last value")]
+    #[error("{0} trailing bytes after the last value")]
     TrailingBytes(usize),
 }
 

@@ -209,7 +209,7 @@ fn omitted_settings_are_reported_and_reset_on_request() {
     assert!(!output.notes.contains("as the file has them"));
     assert_eq!(
         apply(&server, file, &[]).notes,
-        "the queues are as the file has them\n"
+        "no changes: the queues match the file\n"
     );
     apply(&server, "[a]", &["--reset-omitted"]);
     assert_eq!(export(&server), "[a]\n\n[b]\n");

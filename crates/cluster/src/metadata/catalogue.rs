@@ -58,7 +58,7 @@ impl Catalogue {
         let state = match CatalogueState::load(&*store) {
             Ok(state) => state,
             Err(error) => {
-                tracing::warn!(%error, "catalogue copy unreadable; building it anew");
+                tracing::warn!(%error, "failed to read the catalogue cache; rebuilding it");
                 CatalogueState::default()
             }
         };
@@ -273,7 +273,7 @@ impl Catalogue {
                 update
             };
             if let Err(error) = self.store.apply(update).await {
-                tracing::warn!(%error, "catalogue copy not written");
+                tracing::warn!(%error, "failed to write the catalogue cache");
                 self.store_lags.store(true, Ordering::Relaxed);
             }
         }

@@ -41,7 +41,7 @@ const DATES_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The metadata leader did not answer in time. A command may have had its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the metadata leader did not answer in time")]
+#[error("timed out waiting for the metadata leader")]
 pub struct ControlUnavailable;
 
 /// A command that was applied.
@@ -259,7 +259,7 @@ impl ControlPlane {
                 wire::control_response::Result::Answer(answer) => {
                     let reply = Reply::decode(&answer.reply);
                     let reply =
-                        reply.inspect_err(|error| tracing::error!(%error, "answer unreadable"));
+                        reply.inspect_err(|error| tracing::error!(%error, "failed to decode a response from the metadata leader"));
                     Some(Executed {
                         reply: reply.ok()?,
                         index: answer.index,
@@ -268,7 +268,7 @@ impl ControlPlane {
                 wire::control_response::Result::Retry(_) => None,
             },
             Err(error) => {
-                tracing::debug!(leader, %error, "control-plane attempt failed");
+                tracing::debug!(leader, %error, "request to the metadata leader failed");
                 None
             }
         }
@@ -483,8 +483,8 @@ impl ControlPlane {
             return Some(None);
         }
         let descriptor = Descriptor::decode(&described.descriptor);
-        let descriptor =
-            descriptor.inspect_err(|error| tracing::error!(%error, "descriptor unreadable"));
+        let descriptor = descriptor
+            .inspect_err(|error| tracing::error!(%error, "failed to decode a queue descriptor"));
         descriptor.ok().map(Some)
     }
 

@@ -323,7 +323,7 @@ impl Dissemination {
                     if let Some(page) = answer.catalogue
                         && let Err(error) = download.receive(&self.view.catalogue, revision, page)
                     {
-                        let detail = format!("it cannot decode a record of the metadata: {error}");
+                        let detail = format!("it cannot decode a metadata record: {error}");
                         self.view
                             .conditions
                             .raise(ConditionKind::CatalogueStale, detail);
@@ -331,7 +331,7 @@ impl Dissemination {
                     }
                 }
                 Err(error) => {
-                    tracing::debug!(node = format_args!("{node:016x}"), %error, "not followed");
+                    tracing::debug!(node = format_args!("{node:016x}"), %error, "failed to watch a node");
                     news = 0;
                     self.hear(node, &[]);
                     tokio::time::sleep(PAUSE).await;

@@ -87,10 +87,10 @@ pub struct Replicas {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MoveStepError {
     /// The cluster has no such group, or is not founded.
-    #[error("there is no group {0}")]
+    #[error("Raft group {0} does not exist")]
     NoSuchGroup(GroupKey),
     /// The step is for an older version of the replicas.
-    #[error("the replicas are of version {0} by now")]
+    #[error("the replica set has changed and is now at version {0}")]
     Stale(u64),
     /// The replica to promote is not joining.
     #[error("replica {0} is not joining")]
@@ -99,10 +99,10 @@ pub enum MoveStepError {
     #[error("replica {0} is not leaving")]
     NotLeaving(ReplicaId),
     /// A leaving replica votes until its successor does.
-    #[error("replica {0} is to be promoted first")]
+    #[error("replica {0} must be promoted first")]
     SuccessorFirst(ReplicaId),
     /// There is no move, or it was abandoned already.
-    #[error("there is no move to give up")]
+    #[error("no replica move is in progress")]
     NothingToAbandon,
 }
 

@@ -55,10 +55,10 @@ struct Pair {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum StaysSealed {
     /// It was sealed with a key that this node does not have.
-    #[error("it was sealed by key {0:08x}, which this node does not have")]
+    #[error("the secret is encrypted with sealing key {0:08x}, which this node does not have")]
     OtherKey(u32),
     /// It was changed, or belongs to another access key.
-    #[error("it is damaged, or of another access key")]
+    #[error("the encrypted secret is corrupt or belongs to another access key")]
     Damaged,
 }
 

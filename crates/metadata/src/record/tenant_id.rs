@@ -10,7 +10,7 @@ pub struct TenantId(u64);
 
 /// A text that is not twelve digits.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a tenant is twelve digits, not {0:?}")]
+#[error("a tenant id must be 12 digits, not {0:?}")]
 pub struct InvalidTenantId(pub String);
 
 impl TenantId {

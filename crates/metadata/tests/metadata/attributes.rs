@@ -47,7 +47,7 @@ fn creating_again_compares_only_what_was_given_with_current_values() {
     assert_eq!(reply, Reply::QueueCreated(Err(different)));
     assert_eq!(
         different.to_string(),
-        "a queue of this name has a different DelaySeconds"
+        "a queue with this name already exists with a different DelaySeconds"
     );
 }
 

@@ -433,7 +433,7 @@ fn a_node_is_not_drained_when_its_replicas_have_nowhere_to_go() {
     assert_eq!(drained, Err(needed));
     assert_eq!(
         needed.to_string(),
-        "without this node 2 storage nodes are left for metadata, which needs 3"
+        "removing this node would leave 2 storage nodes for metadata, which needs 3"
     );
     let gone = set_state(&mut cluster, 11, NodeState::Decommissioned);
     assert_eq!(gone, Err(needed));

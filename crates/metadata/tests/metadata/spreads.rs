@@ -200,7 +200,7 @@ fn creating_again_compares_the_wish() {
     assert_eq!(reply, Reply::QueueCreated(Err(different)));
     assert_eq!(
         different.to_string(),
-        "a queue of this name has a different Hikyaku.Spread"
+        "a queue with this name already exists with a different Hikyaku.Spread"
     );
 }
 

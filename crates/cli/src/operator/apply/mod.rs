@@ -32,11 +32,11 @@ pub struct Apply {
     #[command(flatten)]
     args: TenantArgs,
 
-    /// The TOML file: a table for each queue, with attributes as SQS names them. `-` reads standard input.
+    /// TOML file with one table per queue, using SQS attribute names. `-` reads standard input.
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,
 
-    /// Validate the file and show the changes without making them.
+    /// Validate the file and show the changes without applying them.
     #[arg(long)]
     dry_run: bool,
 
@@ -71,7 +71,7 @@ impl Apply {
         }
         let output = &self.args.connection.output;
         if changes.is_empty() && plan.omitted().next().is_none() {
-            note("the queues are as the file has them");
+            note("no changes: the queues match the file");
         }
         if changes.is_empty() && output.is_text() {
             return Ok(());

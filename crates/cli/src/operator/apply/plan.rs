@@ -31,7 +31,7 @@ pub struct Plan {
 // How to treat queues and settings that the file omits.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct Pruning {
-    /// Delete the tenant's queues that the file does not name, with their messages. Dead-letter queues in use are kept.
+    /// Delete queues that are not in the file, including their messages. Dead-letter queues in use are kept.
     #[arg(long)]
     pub delete_others: bool,
 

@@ -12,7 +12,7 @@ pub struct ChangeSettings(pub ClusterSettings);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeSettingsError {
     /// The time is longer than deleted queues are remembered.
-    #[error("cooldown_ms is {0}, more than {REMOVAL_MEMORY_MS}")]
+    #[error("cooldown_ms {0} exceeds the maximum of {REMOVAL_MEMORY_MS}")]
     CooldownTooLong(u64),
 }
 

@@ -22,7 +22,7 @@ pub struct Found {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FoundError {
     /// Another cluster was founded before.
-    #[error("cluster {cluster_id:032x} was founded here already")]
+    #[error("cluster {cluster_id:032x} is already bootstrapped")]
     AlreadyFounded {
         /// The id of that cluster.
         cluster_id: u128,
@@ -37,10 +37,10 @@ pub enum FoundError {
     #[error("a cluster needs one or two handle keys, not {0}")]
     HandleKeys(u32),
     /// The number of replicas per group is not from 1 to 7.
-    #[error("a group has 1 to {MAX_REPLICATION} replicas, not {0}")]
+    #[error("the replication factor must be from 1 to {MAX_REPLICATION}, not {0}")]
     Replication(u8),
     /// A node is listed twice.
-    #[error("node {0} is named twice")]
+    #[error("node {0} is listed twice")]
     NodeTwice(u64),
     /// A group is missing, is unknown, or is not on distinct active storage nodes.
     #[error("{0} is not placed on distinct storage nodes")]

@@ -36,16 +36,16 @@ pub enum Joined {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum JoinNodeError {
     /// The cluster is not founded.
-    #[error("the cluster is not founded")]
+    #[error("the cluster is not bootstrapped yet")]
     NotFounded,
     /// The node was decommissioned; its old volume must not be used again.
     #[error("node {0:016x} was decommissioned")]
     Decommissioned(u64),
     /// The node has another certificate name.
-    #[error("node {0:016x} came with another certificate name than before")]
+    #[error("node {0:016x} presented a different certificate name than before")]
     OtherCertificate(u64),
     /// The node hosts replicas and cannot become a pure router.
-    #[error("node {node:016x} has {replicas} replicas and wants to host none")]
+    #[error("node {node:016x} still has {replicas} replicas, so it cannot join as a router")]
     HasReplicas {
         /// The node.
         node: u64,
@@ -53,14 +53,18 @@ pub enum JoinNodeError {
         replicas: u32,
     },
     /// The cluster has had [`NODES_MAX`] nodes.
-    #[error("the cluster has had {NODES_MAX} nodes, and takes no more")]
+    #[error(
+        "the cluster has reached its limit of {NODES_MAX} nodes, including decommissioned ones"
+    )]
     TooManyNodes,
     /// The address, the zone or the certificate name is too long.
-    #[error("a text of {0} bytes is longer than {NODE_TEXT_BYTES_MAX}")]
+    #[error(
+        "an address, zone or certificate name of {0} bytes exceeds the maximum of {NODE_TEXT_BYTES_MAX}"
+    )]
     TextTooLong(u32),
     /// The node does not support the cluster's format level. The leader checks this before it proposes.
     #[error(
-        "the cluster writes format level {0}, which this release does not know: upgrade this node"
+        "the cluster uses format level {0}, which this release does not support: upgrade this node"
     )]
     ReleaseTooOld(u32),
 }

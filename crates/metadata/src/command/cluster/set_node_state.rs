@@ -23,13 +23,15 @@ pub struct SetNodeState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SetNodeStateError {
     /// The cluster has no such node, or is not founded.
-    #[error("there is no node {0:016x}")]
+    #[error("node {0:016x} does not exist")]
     NoSuchNode(u64),
     /// A decommissioned node cannot come back.
     #[error("node {0:016x} was decommissioned")]
     Decommissioned(u64),
     /// There are too few other nodes for a group's replicas.
-    #[error("without this node {places} storage nodes are left for {group}, which needs {needed}")]
+    #[error(
+        "removing this node would leave {places} storage nodes for {group}, which needs {needed}"
+    )]
     TooFewNodes {
         /// The first such group.
         group: GroupKey,

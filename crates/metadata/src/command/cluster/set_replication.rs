@@ -16,10 +16,10 @@ pub struct SetReplication {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SetReplicationError {
     /// There is no cluster.
-    #[error("the cluster is not founded")]
+    #[error("the cluster is not bootstrapped yet")]
     NotFounded,
     /// The number is not from 1 to 7.
-    #[error("a group has 1 to {MAX_REPLICATION} replicas, not {0}")]
+    #[error("the replication factor must be from 1 to {MAX_REPLICATION}, not {0}")]
     OutOfRange(u8),
 }
 

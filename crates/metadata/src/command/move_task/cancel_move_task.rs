@@ -18,10 +18,10 @@ pub struct CancelMoveTask {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CancelMoveTaskError {
     /// The queue does not exist, or no longer lists such a task.
-    #[error("there is no move task {0}")]
+    #[error("move task {0} does not exist")]
     NoSuchTask(MoveTaskId),
     /// It has ended or is ending.
-    #[error("move task {0} does not run")]
+    #[error("move task {0} is not running")]
     NotRunning(MoveTaskId),
 }
 

@@ -25,22 +25,22 @@ pub struct StartMoveTask {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum StartMoveTaskError {
     /// The queue does not exist.
-    #[error("there is no queue {0}")]
+    #[error("queue {0} does not exist")]
     NoSuchQueue(QueueId),
     /// The destination does not exist or belongs to another tenant.
-    #[error("there is no queue {0} to move messages to")]
+    #[error("destination queue {0} does not exist")]
     NoSuchDestination(QueueId),
     /// It is not the dead-letter queue of any queue.
-    #[error("the queue is nobody's dead-letter queue")]
+    #[error("the queue is not a dead-letter queue")]
     NoDeadLetterQueue,
     /// Only one of the two is a FIFO queue, or both are the same queue.
-    #[error("messages of the queue cannot move to {0}")]
+    #[error("messages of this queue cannot be moved to queue {0}")]
     UnfitDestination(QueueId),
     /// The queue has an active task.
-    #[error("messages of the queue are being moved already")]
+    #[error("the queue already has an active move task")]
     Active,
     /// Its owner has [`MOVE_TASKS_MAX`] active tasks.
-    #[error("the tenant has {MOVE_TASKS_MAX} active move tasks")]
+    #[error("the tenant has reached its limit of {MOVE_TASKS_MAX} active move tasks")]
     TooMany,
 }
 

@@ -53,10 +53,10 @@ pub struct Created {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CreateQueueError {
     /// A queue of this name exists and has another value for a given attribute.
-    #[error("a queue of this name has a different {0}")]
+    #[error("a queue with this name already exists with a different {0}")]
     ExistsWithDifferent(AttributeName),
     /// A queue of this name was deleted too recently.
-    #[error("a queue of this name was deleted recently; the name is free in {wait_ms} ms")]
+    #[error("a queue with this name was deleted recently; the name can be reused in {wait_ms} ms")]
     DeletedRecently {
         /// How long until the name can be used, in ms.
         wait_ms: u64,
@@ -65,7 +65,7 @@ pub enum CreateQueueError {
     #[error(transparent)]
     Attributes(#[from] AttributeError),
     /// The cluster is not founded.
-    #[error("the cluster is not founded yet")]
+    #[error("the cluster is not bootstrapped yet")]
     NotFounded,
     /// Its owner is suspended or deleted.
     #[error("the tenant is not active")]

@@ -22,13 +22,13 @@ pub struct PauseQueue {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PauseQueueError {
     /// The queue does not exist.
-    #[error("there is no queue {0}")]
+    #[error("queue {0} does not exist")]
     NoSuchQueue(QueueId),
     /// A message group can be paused on FIFO queues only.
     #[error("message groups of a standard queue cannot be paused")]
     NoFifoQueue,
     /// The queue has [`PAUSED_GROUPS_MAX`] paused message groups.
-    #[error("{PAUSED_GROUPS_MAX} message groups of the queue are paused already")]
+    #[error("the queue has reached its limit of {PAUSED_GROUPS_MAX} paused message groups")]
     TooManyGroups,
 }
 

@@ -16,7 +16,7 @@ pub struct PurgeQueue {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PurgeQueueError {
     /// The queue does not exist.
-    #[error("there is no queue {0}")]
+    #[error("queue {0} does not exist")]
     NoSuchQueue(QueueId),
     /// It was purged too recently.
     #[error("the queue was purged recently; it can be purged again in {wait_ms} ms")]

@@ -23,10 +23,10 @@ pub struct ReplacePolicy {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReplacePolicyError {
     /// The queue does not exist.
-    #[error("there is no queue {0}")]
+    #[error("queue {0} does not exist")]
     NoSuchQueue(QueueId),
     /// The policy has changed since it was read.
-    #[error("the queue's policy was replaced meanwhile")]
+    #[error("the queue's policy was modified concurrently")]
     Changed,
 }
 

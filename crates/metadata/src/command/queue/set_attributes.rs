@@ -19,7 +19,7 @@ pub struct SetAttributes {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SetAttributesError {
     /// The queue does not exist.
-    #[error("there is no queue {0}")]
+    #[error("queue {0} does not exist")]
     NoSuchQueue(QueueId),
     /// The attributes contradict each other or the queue's other ones.
     #[error(transparent)]

@@ -21,7 +21,7 @@ pub struct TagQueue {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TagQueueError {
     /// The queue does not exist.
-    #[error("there is no queue {0}")]
+    #[error("queue {0} does not exist")]
     NoSuchQueue(QueueId),
     /// It would have more than [`TAGS_MAX`] tags.
     #[error("the queue would have {0} tags, more than {TAGS_MAX}")]

@@ -22,25 +22,25 @@ pub struct StartMove {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum StartMoveError {
     /// The cluster has no such group, or is not founded.
-    #[error("there is no group {0}")]
+    #[error("Raft group {0} does not exist")]
     NoSuchGroup(GroupKey),
     /// The move was planned for an older version of the replicas.
-    #[error("the replicas are of version {0} by now")]
+    #[error("the replica set has changed and is now at version {0}")]
     Stale(u64),
     /// The group has a move under way.
-    #[error("the group is moving already")]
+    #[error("a replica move is already in progress in this group")]
     Moving,
     /// The move neither adds nor removes a replica.
     #[error("the move changes nothing")]
     Nothing,
     /// The replica id was used before.
-    #[error("replica id {0} was used before")]
+    #[error("replica id {0} has already been used")]
     ReplicaKnown(ReplicaId),
     /// The cluster has no such node.
-    #[error("there is no node {0}")]
+    #[error("node {0} does not exist")]
     NoSuchNode(u64),
     /// The node hosts no replicas.
-    #[error("node {0} hosts no replicas")]
+    #[error("node {0} is not a storage node")]
     NoStorage(u64),
     /// The node takes no new replicas.
     #[error("node {node} is {state}")]
@@ -51,13 +51,13 @@ pub enum StartMoveError {
         state: NodeState,
     },
     /// The node already has a replica of the group.
-    #[error("node {0} has a replica of the group")]
+    #[error("node {0} already has a replica of this group")]
     NodeHasReplica(u64),
     /// The replica to remove does not exist.
     #[error("the group has no replica {0}")]
     NoSuchReplica(ReplicaId),
     /// The group would have no voter left.
-    #[error("replica {0} is the last that votes")]
+    #[error("replica {0} is the last voter")]
     LastVoter(ReplicaId),
 }
 

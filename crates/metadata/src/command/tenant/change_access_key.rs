@@ -18,7 +18,9 @@ pub struct ChangeAccessKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeAccessKeyError {
     /// It does not exist, or is only in the configuration of nodes.
-    #[error("there is no such access key; those of a node's configuration are changed there")]
+    #[error(
+        "the access key does not exist; keys from a node's configuration can only be changed there"
+    )]
     NoSuchKey,
 }
 

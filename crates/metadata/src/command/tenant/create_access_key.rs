@@ -26,22 +26,24 @@ pub struct CreateAccessKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CreateAccessKeyError {
     /// The cluster has no such tenant, or only in the configuration of nodes.
-    #[error("there is no tenant {0}")]
+    #[error("tenant {0} does not exist")]
     NoSuchTenant(TenantId),
     /// The tenant is deleted.
     #[error("tenant {0} is deleted")]
     Deleted(TenantId),
     /// Another key has this id.
-    #[error("another access key has this id")]
+    #[error("an access key with this id already exists")]
     IdTaken,
     /// The tenant has [`ACCESS_KEYS_PER_TENANT_MAX`] keys.
-    #[error("a tenant has {ACCESS_KEYS_PER_TENANT_MAX} access keys at the most; delete one first")]
+    #[error(
+        "the tenant has reached its limit of {ACCESS_KEYS_PER_TENANT_MAX} access keys; delete one first"
+    )]
     TooMany,
     /// The cluster has [`ACCESS_KEYS_MAX`] keys.
-    #[error("the cluster has {ACCESS_KEYS_MAX} access keys, and takes no more")]
+    #[error("the cluster has reached its limit of {ACCESS_KEYS_MAX} access keys")]
     TooManyInAll,
     /// The id, the secret or the description is empty or too long.
-    #[error("an access key's description has {DESCRIPTION_BYTES_MAX} bytes at the most")]
+    #[error("the description of an access key must not exceed {DESCRIPTION_BYTES_MAX} bytes")]
     TooLong,
 }
 

@@ -19,19 +19,19 @@ pub struct CreateTenant {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum CreateTenantError {
     /// Another tenant has or had this id.
-    #[error("the id is another tenant's, or was one's that is deleted; ids are not given twice")]
+    #[error("this id belongs to another tenant or a deleted one; ids are never reused")]
     IdTaken,
     /// Another tenant has this name.
-    #[error("tenant {0} has this name")]
+    #[error("tenant {0} already has this name")]
     NameTaken(TenantId),
     /// The name is not valid.
     #[error(
-        "a tenant's name has 1 to {TENANT_NAME_BYTES_MAX} lower-case letters, digits and hyphens, and \
-         begins with a letter"
+        "a tenant name must have 1 to {TENANT_NAME_BYTES_MAX} lower-case letters, digits and hyphens, and \
+         begin with a letter"
     )]
     InvalidName,
     /// The cluster has had [`TENANTS_MAX`] tenants.
-    #[error("the cluster has had {TENANTS_MAX} tenants, and takes no more")]
+    #[error("the cluster has reached its limit of {TENANTS_MAX} tenants, including deleted ones")]
     TooMany,
 }
 

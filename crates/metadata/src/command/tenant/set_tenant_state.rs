@@ -19,13 +19,13 @@ pub struct SetTenantState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SetTenantStateError {
     /// The cluster has no such tenant, or only in the configuration of nodes.
-    #[error("there is no tenant {0}")]
+    #[error("tenant {0} does not exist")]
     NoSuchTenant(TenantId),
     /// A deleted tenant cannot be restored.
     #[error("tenant {0} is deleted")]
     Deleted(TenantId),
     /// The default tenant cannot be suspended or deleted: clusters without tenants use it.
-    #[error("the default tenant can be neither suspended nor deleted")]
+    #[error("the default tenant cannot be suspended or deleted")]
     DefaultStays,
 }
 
