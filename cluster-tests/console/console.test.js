@@ -62,7 +62,7 @@ async function visit(address, options, look) {
   page.on("console", (said) => said.type() === "error" && errors.push(said.text()));
   await page.goto(`${server.url}console/#/${address}`);
   await look(page);
-  const trouble = page.getByText("What is shown may be old.");
+  const trouble = page.getByText("The data shown may be stale.");
   if (await trouble.isVisible()) errors.push((await trouble.textContent()) ?? "");
   await context.close();
   assert.deepEqual(errors, []);
@@ -110,14 +110,14 @@ test("a message is sent with its attributes, and found", async () => {
   await visit("queues/000000000000/sent", {}, async (page) => {
     await press(page, "Send message");
     await page.getByLabel("Body").fill("from the console");
-    await press(page, "Add an attribute");
-    await page.getByLabel("Name of the attribute").fill("origin");
-    await page.getByLabel("Value of the attribute").fill("a test");
+    await press(page, "Add attribute");
+    await page.getByLabel("Attribute name").fill("origin");
+    await page.getByLabel("Attribute value").fill("a test");
     await press(page, "Send");
     const grid = page.getByRole("grid", { name: "Messages" });
     await grid.getByText("from the console").waitFor();
     await page.getByRole("searchbox").fill("no such text");
-    await grid.getByText("None of these messages").waitFor();
+    await grid.getByText("No loaded messages match").waitFor();
     await page.getByRole("searchbox").fill("a test");
     await grid.getByText("from the console").waitFor();
   });
@@ -139,7 +139,7 @@ test("a purge says how many messages it deletes, and wants the queue's name", as
     assert.ok(await confirm.isDisabled());
     await page.getByLabel("Type full to confirm").fill("full");
     await confirm.click();
-    await page.getByText("The queue has no messages.").waitFor();
+    await page.getByText("The queue is empty.").waitFor();
   });
   const { Messages: messages } = await server.run("PeekMessages", { QueueUrl: "full" });
   assert.deepEqual(messages, []);
@@ -159,11 +159,11 @@ test("the message that blocks its group is found", async () => {
   await server.run("ReceiveMessage", { QueueUrl: "steps.fifo", MaxNumberOfMessages: 1 });
   await visit("queues/000000000000/steps.fifo", {}, async (page) => {
     const grid = page.getByRole("grid", { name: "Messages" });
-    await grid.getByText("behind its group").click();
-    await press(page, "Show its group");
+    await grid.getByText("blocked by group").click();
+    await press(page, "Show group");
     await page.getByText("2 of 3 messages").waitFor();
     await grid.getByText("in flight").click();
-    await page.getByText("A consumer has it.").waitFor();
+    await page.getByText("A consumer received it.").waitFor();
     assert.equal(await page.getByLabel("Body", { exact: true }).textContent(), "step 1");
   });
 });
@@ -185,10 +185,10 @@ test("dead letters move back to their queue", async () => {
     "the second receive makes it a dead letter",
   );
   await visit("queues/000000000000/failed", {}, async (page) => {
-    await page.getByText("Takes the dead letters of jobs").waitFor();
+    await page.getByText("Dead-letter queue of jobs").waitFor();
     await page.getByRole("grid", { name: "Messages" }).getByText("job 1").waitFor();
-    await press(page, "Move messages");
-    await page.getByRole("dialog").getByRole("button", { name: "Move messages" }).click();
+    await press(page, "Redrive");
+    await page.getByRole("dialog").getByRole("button", { name: "Start redrive" }).click();
     await page.getByText("1 of 1 messages moved").waitFor();
     await page.getByRole("link", { name: "jobs" }).click();
     await page.getByRole("grid", { name: "Messages" }).getByText("job 1").waitFor();
@@ -203,11 +203,11 @@ test("chosen messages are moved and deleted", async () => {
     await grid.getByText("move me").click();
     const message = page.getByRole("complementary", { name: "Message" });
     await message.getByRole("button", { name: "Move" }).click();
-    await page.getByLabel("To the queue").fill("quiet");
+    await page.getByLabel("Destination queue").fill("quiet");
     await press(page, "Move 1 message");
     await page.getByText("1 message moved.").waitFor();
     await page.getByRole("searchbox").fill("delete");
-    await press(page, "Delete these");
+    await press(page, "Delete matches");
     await press(page, "Delete 1 message");
     await page.getByText("1 message deleted.").waitFor();
   });
@@ -231,7 +231,7 @@ test("consumers receive nothing from a paused queue until it is resumed", async 
     await page.getByText("The queue is paused").waitFor();
     assert.equal(await received(), 0);
     await press(page, "Resume");
-    await page.getByText("Consumers receive from paused again.").waitFor();
+    await page.getByText("Resumed paused.").waitFor();
     assert.equal(await received(), 1);
   });
 });
@@ -265,7 +265,7 @@ test("of ten thousand queues only those in sight are in the page", async () => {
     await grid.evaluate((scrolled) => (scrolled.scrollTop = scrolled.scrollHeight));
     await grid.getByText("queue-09999").waitFor();
     await hasFewRows();
-    await page.getByRole("button", { name: "Waiting" }).click();
+    await page.getByRole("button", { name: "Visible" }).click();
     await grid.evaluate((scrolled) => (scrolled.scrollTop = 0));
     await grid.getByText("queue-09999").waitFor();
     await page.getByRole("searchbox").fill("queue-0042");
@@ -300,7 +300,7 @@ test("a queue is found, looked into and written to by keyboard alone", async () 
     await keyboard.press("Tab");
     await tabTo("Messages");
     await keyboard.press("Enter");
-    await page.getByText("It waits for a consumer.").waitFor();
+    await page.getByText("The message is available to consumers.").waitFor();
     await keyboard.press("Escape");
     assert.equal(await page.evaluate(() => document.activeElement?.getAttribute("role")), "grid");
     await page.getByRole("button", { name: "Send message" }).focus();

@@ -47,7 +47,7 @@ const summary = () => page.locator(".message-list .summary");
  */
 async function runCopied(selector) {
   await page.locator(selector).getByRole("button", { name: "Copy as command" }).click();
-  await page.getByText("The command was copied.").waitFor();
+  await page.getByText("Command copied.").waitFor();
   const line = await page.evaluate(() => navigator.clipboard.readText());
   assert.ok(line.includes(`--tenant 000000000000 --admin ${new URL(server.url).host}`), line);
   assert.doesNotMatch(line, /[\t\u009b\u202e]/);
@@ -88,9 +88,9 @@ test("a copied send keeps its body and attributes", async () => {
   const [body, value] = ["--it's $(echo x)\n\t\\n!\u009b\u202e1", "it's `echo x` $HOME"];
   await page.getByRole("button", { name: "Send message" }).click();
   await page.getByLabel("Body").fill(body);
-  await page.getByRole("button", { name: "Add an attribute" }).click();
-  await page.getByLabel("Name of the attribute").fill("origin");
-  await page.getByLabel("Value of the attribute").fill(value);
+  await page.getByRole("button", { name: "Add attribute" }).click();
+  await page.getByLabel("Attribute name").fill("origin");
+  await page.getByLabel("Attribute value").fill(value);
   await runCopied("dialog[open]");
   const [sent] = (await server.run("PeekMessages", { QueueUrl: "-copied" })).Messages;
   assert.deepEqual([sent.Body, sent.MessageAttributes.origin.StringValue], [body, value]);
@@ -102,7 +102,7 @@ test("showing a group excludes groups with a longer name", async () => {
     { MessageBody: "second", MessageGroupId: "g-10" },
   ]);
   await page.getByRole("grid").getByText("first").click();
-  await page.getByRole("button", { name: "Show its group" }).click();
+  await page.getByRole("button", { name: "Show group" }).click();
   assert.equal(await summary().textContent(), "1 of 2 messages");
   assert.equal((await runCopied(".message-list")).length, 1);
 });
@@ -141,5 +141,5 @@ test("all pages of the queue list are shown", async () => {
   await page.goto(`${server.url}console/#/queues`);
   await page.getByRole("grid").getByText("page-1").waitFor();
   assert.ok(await page.getByRole("grid").getByText("page-2").isVisible());
-  assert.ok(await page.getByText("There are more queues").isHidden());
+  assert.ok(await page.getByText("Only the first").isHidden());
 });

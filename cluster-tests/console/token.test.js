@@ -24,7 +24,7 @@ test("the page asks for the token, and forgets it with the tab", async () => {
       await page.getByRole("button", { name: "Continue" }).click();
     };
     await enter(`${TOKEN}-not`);
-    await page.getByText("That is not the token.").waitFor();
+    await page.getByText("Invalid token.").waitFor();
     await enter(TOKEN);
     await page.getByText("There are no queues yet.").waitFor();
     await page.reload();

@@ -20,7 +20,7 @@ export class ApiError extends Error {
 }
 
 /** @type {(reason: string) => Promise<string>} */
-let askForToken = () => Promise.reject(new Error("the page cannot ask for a token yet"));
+let askForToken = () => Promise.reject(new Error("the token prompt is not ready"));
 
 /** @type {Promise<void> | null} */
 let asking = null;
@@ -46,17 +46,17 @@ async function call(path, options) {
     if (token) headers.set("authorization", `Bearer ${token}`);
     const response = await fetch(`api/${path}`, { ...options, headers }).catch((error) => {
       if (options.signal?.aborted) throw error;
-      throw new ApiError("The node does not answer.", "Unreachable", 0);
+      throw new ApiError("The node is unreachable.", "Unreachable", 0);
     });
     if (response.ok) return response.json();
     const { code, message } = await response.json().catch(() => ({
       code: "Unreadable",
-      message: `The node answered with status ${response.status}.`,
+      message: `The node responded with status ${response.status}.`,
     }));
     if (response.status !== 401) throw new ApiError(message, code, response.status);
     // Several requests may learn at once that a token is wanted: one question is enough.
     if (token === sessionStorage.getItem(TOKEN)) {
-      asking ??= askForToken(code === "WrongToken" ? "That is not the token." : "")
+      asking ??= askForToken(code === "WrongToken" ? "Invalid token." : "")
         .then((given) => sessionStorage.setItem(TOKEN, given))
         .finally(() => (asking = null));
       await asking;

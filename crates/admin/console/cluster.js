@@ -11,6 +11,9 @@ import { poll } from "./polling.js";
 
 const INTERVAL_MS = 4_000;
 
+/** Labels of the roles whose names in the API differ. @type {Record<string, string>} */
+const ROLES = { voter: "follower", none: "no replica", damaged: "corrupt" };
+
 /**
  * How the cluster is, in a few words.
  *
@@ -25,8 +28,8 @@ export function verdict({ cluster }) {
 
 /** @param {Cluster["cluster"]} cluster */
 function failures({ nodes, may_fail: mayFail }) {
-  if (nodes === 1) return "One node, no copies";
-  return mayFail === 0 ? "No node may fail now" : `${counted(mayFail, "node")} may fail`;
+  if (nodes === 1) return "Single node, no replication";
+  return mayFail === 0 ? "No failure tolerance" : `Tolerates ${counted(mayFail, "node failure")}`;
 }
 
 /** @param {ClusterGroup} group */
@@ -34,7 +37,7 @@ const nameOf = ({ partition }) => (partition === null ? "metadata" : `partition 
 
 /** @returns {import("./types.js").View} */
 export function clusterView() {
-  const headline = element("p", { class: "headline", role: "status" }, "Asking all nodes…");
+  const headline = element("p", { class: "headline", role: "status" }, "Loading cluster status…");
   const problems = element("ul", { class: "problems" });
   const facts = element("p", { class: "totals" });
   const nodes = element("div", { class: "nodes" });
@@ -54,15 +57,15 @@ export function clusterView() {
     const { cluster, version } = answer;
     const { state, text } = verdict(answer);
     headline.className = `headline ${state}`;
-    const beginning = { good: "All is well. ", bad: `${text}. `, warn: "" }[state];
+    const beginning = { good: "Healthy. ", bad: `${text}. `, warn: "" }[state];
     setText(headline, `${beginning}${failures(cluster)}.`);
     problems.replaceChildren(
       ...cluster.troubles.map((problem) => element("li", {}, ...withCode(problem))),
     );
     const parts = [
-      `${count(cluster.led)} of ${counted(cluster.groups, "group")} have a leader`,
-      `${counted(cluster.replication, "replica")} wanted of each`,
-      cluster.moving > 0 ? `${count(cluster.moving)} moving` : "",
+      `${count(cluster.led)} of ${counted(cluster.groups, "Raft group")} have a leader`,
+      `replication factor ${cluster.replication}`,
+      cluster.moving > 0 ? `${count(cluster.moving)} rebalancing` : "",
       `version ${version}`,
       `cluster ${cluster.cluster.slice(0, 8)}`,
     ];
@@ -95,14 +98,14 @@ function nodeCard(node, { cluster, groups }) {
   const notes = [
     node.address && id,
     node.zone && `zone ${node.zone}`,
-    cluster.answered_by === node.node && "answers this page",
+    cluster.answered_by === node.node && "serves this page",
   ];
-  const state = node.answers ? node.state : `${node.state}, does not answer`;
+  const state = node.answers ? node.state : `${node.state}, unreachable`;
   /** @type {[string, string][]} */
   const facts = [
-    ["Leads", `${count(node.leads)} of ${count(node.replicas)}`],
-    ["Behind", lag === 0 ? "no" : `${count(lag)} entries`],
-    ["Disk free", node.free_bytes === null ? "–" : size(node.free_bytes)],
+    ["Leader of", `${count(node.leads)} of ${count(node.replicas)}`],
+    ["Lag", lag === 0 ? "none" : `${count(lag)} entries`],
+    ["Free disk", node.free_bytes === null ? "–" : size(node.free_bytes)],
   ];
   return element(
     "article",
@@ -141,25 +144,25 @@ function groupMap(node, groups) {
     const lag = node.lags.find((it) => it.partition === group.partition);
     const role = group.leader === node.node ? "leader" : (replica?.role ?? "none");
     const behind = lag ? `, ${count(lag.entries)} entries behind` : "";
-    const title = `${nameOf(group)}: ${role === "voter" ? "replica" : role}${behind}`;
+    const title = `${nameOf(group)}: ${ROLES[role] ?? role}${behind}`;
     return element("span", { class: `group ${role} ${lag ? "behind" : ""}`, title });
   });
-  const label = `Leads ${node.leads} of ${groups.length} groups and has ${node.replicas} replicas`;
+  const label = `Leader of ${node.leads} of ${groups.length} Raft groups, with ${node.replicas} replicas`;
   return element("div", { class: "groups", role: "img", "aria-label": label }, ...squares);
 }
 
 function legend() {
   const entries = [
-    ["leader", "leads the group"],
-    ["voter", "replica"],
-    ["joining", "joins or leaves"],
-    ["voter behind", "is behind"],
-    ["none", "elsewhere"],
+    ["leader", "leader"],
+    ["voter", "follower"],
+    ["joining", "joining or leaving"],
+    ["voter behind", "lagging"],
+    ["none", "no replica"],
   ];
   return element(
     "p",
     { class: "legend" },
-    "Each square is a group, the metadata first: ",
+    "Each square is a Raft group; the first is the metadata group: ",
     ...entries.map(([name, text]) =>
       element("span", {}, element("i", { class: `group ${name}` }), text),
     ),

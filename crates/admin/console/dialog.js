@@ -67,7 +67,7 @@ export function ask({ title, content, action, dangerous = false, typed, command,
     element(
       "div",
       { class: "dialog-actions" },
-      command ? button("Copy as command", () => copy(command(), "The command")) : null,
+      command ? button("Copy as command", () => copy(command(), "Command")) : null,
       element("span", { class: "stretch" }),
       button("Cancel", () => dialog.close()),
       submit,
@@ -105,14 +105,14 @@ export function ask({ title, content, action, dangerous = false, typed, command,
 
 /**
  * @param {string} text
- * @param {string} what is said to be copied
+ * @param {string} what names it in the note
  */
 export async function copy(text, what) {
   try {
     await navigator.clipboard.writeText(text);
-    note(`${what} was copied.`);
+    note(`${what} copied.`);
   } catch {
     // Browsers refuse the clipboard to pages without TLS that are not on loopback.
-    note(`This browser does not let the page copy. ${what}: ${text}`);
+    note(`The browser denied access to the clipboard. ${what}: ${text}`);
   }
 }

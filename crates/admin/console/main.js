@@ -63,13 +63,13 @@ async function askForToken(reason) {
   const token = element("input", { type: "password", required: true, autocomplete: "off" });
   for (;;) {
     const isGiven = await ask({
-      title: "The operator's token",
+      title: "Admin token",
       content: [
         reason ? element("p", { class: "failure", role: "alert" }, reason) : null,
         field(
           "Token",
           token,
-          "It is in the file that admin.token_file names. This tab keeps it until it is closed.",
+          "The contents of admin.token_file. The token is kept until you close this tab.",
         ),
       ],
       action: "Continue",
@@ -111,7 +111,7 @@ byId("skip").addEventListener("click", (event) => {
 onTokenWanted(askForToken);
 onPollingError((error) => {
   trouble.hidden = error === null;
-  setText(trouble, error ? `${error.message} What is shown may be old.` : "");
+  setText(trouble, error ? `${error.message} The data shown may be stale.` : "");
 });
 tenants.addEventListener("change", () => (location.hash = queuesAddress(tenants.value)));
 live.addEventListener("click", () => {

@@ -54,7 +54,7 @@ export function removeMessages(tenant, queue, messages) {
   return ask({
     title: `Delete ${nameOf(messages)}`,
     content: [
-      element("p", {}, `This deletes ${nameOf(messages)} of ${queue}. It cannot be undone.`),
+      element("p", {}, `This deletes ${nameOf(messages)} from ${queue}. It cannot be undone.`),
     ],
     action: `Delete ${counted(messages.length, "message")}`,
     dangerous: true,
@@ -66,7 +66,7 @@ export function removeMessages(tenant, queue, messages) {
       const { Removed: removed } = await runForAll(tenant, "RemoveMessages", input, messages);
       const isAll = removed.length === messages.length;
       note(
-        `${counted(removed.length, "message")} deleted${isAll ? "" : "; the others were gone"}.`,
+        `${counted(removed.length, "message")} deleted${isAll ? "" : "; the others were no longer in the queue"}.`,
       );
     },
   });
@@ -85,7 +85,7 @@ export function moveMessages(tenant, queue, messages) {
     autocomplete: "off",
     spellcheck: "false",
     required: !areDeadLetters,
-    placeholder: areDeadLetters ? "where each came from" : "",
+    placeholder: areDeadLetters ? "the source queue of each message" : "",
   });
   return ask({
     title: `Move ${nameOf(messages)}`,
@@ -93,9 +93,9 @@ export function moveMessages(tenant, queue, messages) {
       element(
         "p",
         {},
-        "Messages in flight stay. The others get a new ID, and no receives are counted.",
+        "Moved messages get a new ID, and their receive counts are reset. Messages in flight are skipped.",
       ),
-      field("To the queue", target),
+      field("Destination queue", target),
     ],
     action: `Move ${counted(messages.length, "message")}`,
     command: () =>
@@ -105,7 +105,7 @@ export function moveMessages(tenant, queue, messages) {
       const answer = await runForAll(tenant, "MoveMessages", input, messages);
       const { Moved: moved, Left: left } = answer;
       const reason =
-        left.length > 0 ? ` ${counted(left.length, "message")} stayed: ${left[0].Reason}.` : "";
+        left.length > 0 ? ` ${counted(left.length, "message")} skipped: ${left[0].Reason}.` : "";
       if (moved.length === 0 && reason) throw new Error(reason.trim());
       const gone = messages.length - moved.length - left.length;
       const missing = gone > 0 ? ` ${counted(gone, "message")} had already left the queue.` : "";
@@ -131,7 +131,7 @@ export async function setPaused(tenant, queue, isPaused, group) {
     });
   if (!isPaused) {
     await act();
-    note(`Consumers receive from ${what} again.`);
+    note(`Resumed ${what}.`);
     return true;
   }
   return ask({
@@ -140,7 +140,7 @@ export async function setPaused(tenant, queue, isPaused, group) {
       element(
         "p",
         {},
-        "Consumers receive nothing from it until it is resumed. Sends go on, and messages in flight can be deleted.",
+        "No messages are delivered until you resume it. Sends are still accepted, and messages in flight can still be deleted.",
       ),
     ],
     action: "Pause",

@@ -12,34 +12,34 @@ export function stateOf({ WaitsFor: waitsFor, VisibleInSeconds: seconds }) {
   const left = duration(seconds);
   switch (waitsFor) {
     case "Receive":
-      return { name: "ready", short: "waiting", long: "It waits for a consumer." };
+      return { name: "ready", short: "visible", long: "The message is available to consumers." };
     case "Deletion":
       return {
         name: "flight",
         short: `in flight, ${left}`,
-        long: `A consumer has it. If it is not deleted, it can be received again in ${left}.`,
+        long: `A consumer received it. Unless it is deleted, it becomes visible again in ${left}.`,
       };
     case "Delay":
       return {
         name: "delayed",
         short: `delayed, ${left}`,
-        long: `It is delayed and can be received in ${left}.`,
+        long: `The message becomes visible in ${left}.`,
       };
     case "Resume":
       return {
         name: "blocked",
         short: "paused",
-        long: "An operator has paused the queue or its message group. It waits until that is resumed.",
+        long: "Its queue or message group is paused.",
       };
     case "Group":
       return {
         name: "blocked",
-        short: "behind its group",
-        long: "An earlier message of its group is in flight or delayed. Until that is deleted or returns, this one waits.",
+        short: "blocked by group",
+        long: "An earlier message in its group is in flight or delayed.",
       };
     // The node may have been upgraded since the page was opened.
     default:
-      return { name: "blocked", short: "not delivered", long: `It waits for: ${waitsFor}.` };
+      return { name: "blocked", short: "not delivered", long: `Unknown state: ${waitsFor}.` };
   }
 }
 
@@ -69,28 +69,28 @@ export function messageDetail(message, actions, close) {
     ),
     element("p", {}, element("span", { class: `badge ${name}` }, short), ` ${long}`),
     element("div", { class: "detail-tools" }, ...actions),
-    ...section("Its consumer", {
+    ...section("Consumer", {
       Address: consumer?.Address,
       "Access key": consumer?.AccessKeyId,
-      Program: consumer?.UserAgent,
+      "User agent": consumer?.UserAgent,
     }),
     element(
       "div",
       { class: "detail-tools" },
       element("span", { class: "stretch" }, `Body, ${size(new Blob([body]).size)}`),
-      button("Copy body", () => copy(body, "The body"), { class: "quiet" }),
-      button("Copy ID", () => copy(id, "The ID"), { class: "quiet" }),
+      button("Copy body", () => copy(body, "Body"), { class: "quiet" }),
+      button("Copy ID", () => copy(id, "ID"), { class: "quiet" }),
     ),
     element("pre", { class: "body", tabindex: 0, "aria-label": "Body" }, ...readable(body)),
     ...section(
-      "Attributes of the sender",
+      "Message attributes",
       mapValues(
         own,
         ({ DataType, StringValue, BinaryValue }) => `${StringValue ?? BinaryValue} (${DataType})`,
       ),
     ),
     ...section(
-      "Attributes of the queue service",
+      "System attributes",
       mapValues(attributes, (value, key) => (dates.includes(key) ? moment(Number(value)) : value)),
     ),
   ];

@@ -26,7 +26,7 @@ const COLUMNS = [
   { title: "State", name: "state" },
   { title: "Message", name: "body" },
   { title: "Group or source", name: "group" },
-  { title: "Received", name: "receives" },
+  { title: "Receives", name: "receives" },
   { title: "Sent", name: "sent" },
 ];
 
@@ -65,8 +65,8 @@ export function messageList(tenant, queue) {
   const summary = element("p", { class: "summary", role: "status" });
   const search = element("input", {
     type: "search",
-    placeholder: "Find in these messages",
-    "aria-label": "Find in these messages",
+    placeholder: "Search loaded messages",
+    "aria-label": "Search loaded messages",
     "aria-keyshortcuts": "/",
     oninput: () => {
       isGroup = false;
@@ -76,7 +76,7 @@ export function messageList(tenant, queue) {
   const amounts = element(
     "select",
     {
-      "aria-label": "How many messages",
+      "aria-label": "Number of messages",
       onchange: () => {
         amount = Number(amounts.value);
         refresh();
@@ -122,10 +122,10 @@ export function messageList(tenant, queue) {
       action("Move", () => moveMessages(tenant, queue, [message])),
       action("Delete", () => removeMessages(tenant, queue, [message]), { class: "danger-quiet" }),
     ];
-    if (group) actions.push(button("Show its group", () => showGroup(group)));
+    if (group) actions.push(button("Show group", () => showGroup(group)));
     if (group && queue.endsWith(".fifo")) {
       const isPaused = message.WaitsFor === "Resume";
-      const text = isPaused ? "Resume its group" : "Pause its group";
+      const text = isPaused ? "Resume group" : "Pause group";
       actions.push(action(text, () => setPaused(tenant, queue, !isPaused, group)));
     }
     detail.replaceChildren(...messageDetail(message, actions, closeDetail));
@@ -155,9 +155,7 @@ export function messageList(tenant, queue) {
     found = messages.filter(isWanted);
     grid.setItems(
       found,
-      messages.length === 0
-        ? "The queue has no messages."
-        : "None of these messages has that text.",
+      messages.length === 0 ? "The queue is empty." : "No loaded messages match.",
     );
     const seen = `${hasMore ? "the oldest " : ""}${counted(messages.length, "message")}`;
     whenFound.hidden = !wanted || found.length === 0;
@@ -185,15 +183,15 @@ export function messageList(tenant, queue) {
     const input = { QueueUrl: queue, [isGroup ? "MessageGroupId" : "Text"]: search.value };
     try {
       const result = await peek(tenant, input, MOST_FOUND, signal, ({ scanned }) =>
-        setText(summary, `Searching: ${counted(scanned, "message")} so far`),
+        setText(summary, `Searching: ${counted(scanned, "message")} scanned`),
       );
       // Behind a load balancer an older node may respond, which also matches parts of ids.
       found = result.messages.filter(isWanted);
       isWholeQueue = true;
-      grid.setItems(found, "No message of the queue has that text.");
+      grid.setItems(found, "No messages in the queue match.");
       whenFound.hidden = found.length === 0;
       searchAll.hidden = true;
-      const limit = result.hasMore ? "; the result is full, and more may match" : "";
+      const limit = result.hasMore ? "; limit reached, more may match" : "";
       setText(
         summary,
         `${count(found.length)} found in ${counted(result.scanned, "message")}${limit}`,
@@ -206,8 +204,8 @@ export function messageList(tenant, queue) {
   const whenFound = element(
     "span",
     { class: "when-found", hidden: true },
-    action("Move these", () => moveMessages(tenant, queue, found)),
-    action("Delete these", () => removeMessages(tenant, queue, found), { class: "danger-quiet" }),
+    action("Move matches", () => moveMessages(tenant, queue, found)),
+    action("Delete matches", () => removeMessages(tenant, queue, found), { class: "danger-quiet" }),
   );
 
   const command = () =>
@@ -229,7 +227,7 @@ export function messageList(tenant, queue) {
         searchAll,
         whenFound,
         summary,
-        button("Copy as command", () => copy(command(), "The command"), { class: "quiet" }),
+        button("Copy as command", () => copy(command(), "Command"), { class: "quiet" }),
       ),
       element("div", { class: "split" }, grid.element, detail),
     ),
@@ -254,7 +252,7 @@ function messageRow() {
     setText(badge, short);
     setText(body, message.Body.slice(0, PREVIEW_LENGTH));
     setText(group, originOf(message));
-    setText(receives, `${count(Number(message.Attributes.ApproximateReceiveCount ?? 0))}×`);
+    setText(receives, count(Number(message.Attributes.ApproximateReceiveCount ?? 0)));
     setText(sent, ageOf(message));
   };
   return { cells: [state, body, group, receives, sent], show };

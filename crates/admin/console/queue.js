@@ -42,7 +42,7 @@ export function queueView({ tenant, queue, options }) {
   const missing = element(
     "p",
     { class: "warning", role: "status", hidden: true },
-    `There is no queue ${queue}.`,
+    `Queue ${queue} does not exist.`,
   );
 
   const paused = element("p", { class: "warning", role: "status", hidden: true });
@@ -54,7 +54,7 @@ export function queueView({ tenant, queue, options }) {
       polling.now();
     }
   };
-  const move = button("Move messages", async () => {
+  const move = button("Redrive", async () => {
     if (await redrive(tenant, queue, sources, amount())) moving.begun();
   });
   const pause = button("Pause", async () => {
@@ -111,7 +111,7 @@ export function queueView({ tenant, queue, options }) {
       polling.now();
     };
     paused.replaceChildren(
-      isPaused ? "The queue is paused: consumers receive nothing from it. " : "",
+      isPaused ? "The queue is paused: no messages are delivered. " : "",
       groups.length > 0 ? "Paused message groups: " : "",
       ...groups.map((group) => button(`Resume ${group}`, () => resume(group))),
     );
@@ -125,9 +125,9 @@ export function queueView({ tenant, queue, options }) {
     if (lineage.dataset.shown === text) return;
     lineage.dataset.shown = text;
     lineage.replaceChildren();
-    if (target) lineage.append("Dead letters go to ", link(target), ". ");
+    if (target) lineage.append("Dead-letter queue: ", link(target), ". ");
     sources.forEach((name, index) =>
-      lineage.append(index === 0 ? "Takes the dead letters of " : ", ", link(name)),
+      lineage.append(index === 0 ? "Dead-letter queue of " : ", ", link(name)),
     );
     if (sources.length > 0) lineage.append(".");
   }
@@ -154,7 +154,7 @@ export function queueView({ tenant, queue, options }) {
   }
   const tabList = element(
     "div",
-    { class: "choices", role: "tablist", "aria-label": "Parts of the queue" },
+    { class: "choices", role: "tablist", "aria-label": "Queue sections" },
     ...tabs,
   );
   tabList.addEventListener("keydown", (event) => {
@@ -195,12 +195,12 @@ export function queueView({ tenant, queue, options }) {
 function figureList() {
   /** @type {[string, (queue: QueueNumbers) => string][]} */
   const figures = [
-    ["Waiting", (it) => count(it.Visible)],
+    ["Visible", (it) => count(it.Visible)],
     ["In flight", (it) => count(it.InFlight)],
     ["Delayed", (it) => count(it.Delayed)],
     ["Oldest", (it) => (messagesIn(it) > 0 ? duration(it.OldestSeconds) : "–")],
-    ["In / s", (it) => rate(it.SentPerSecond)],
-    ["Out / s", (it) => rate(it.DeletedPerSecond)],
+    ["Sent/s", (it) => rate(it.SentPerSecond)],
+    ["Deleted/s", (it) => rate(it.DeletedPerSecond)],
     ["Stored", (it) => size(it.Bytes)],
   ];
   const values = figures.map(() => element("dd", {}, "–"));

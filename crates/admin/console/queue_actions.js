@@ -20,20 +20,20 @@ export async function createQueue(tenant) {
   const target = input({ placeholder: "none" });
   const receives = input({ type: "number", min: 1, max: 1_000, value: 5, required: true });
   const isDone = await ask({
-    title: "Create a queue",
+    title: "Create queue",
     content: [
-      field("Name", name, "Letters, digits, - and _. A FIFO queue ends with .fifo"),
+      field("Name", name, "Letters, digits, - and _. The name of a FIFO queue ends with .fifo."),
       field(
-        "Visibility timeout, in seconds",
+        "Visibility timeout (seconds)",
         timeout,
-        "A received message comes back after it, unless it is deleted.",
+        "A received message is delivered again unless it is deleted within this time.",
       ),
       field(
         "Dead-letter queue",
         target,
-        "An existing queue for messages that are received too often.",
+        "An existing queue for messages that exceed the maximum receive count.",
       ),
-      field("Receives before that", receives),
+      field("Maximum receive count", receives),
     ],
     action: "Create",
     act: async () => {
@@ -86,13 +86,9 @@ export function sendMessage(tenant, queue) {
         { class: "field-row" },
         field("Message group", group),
         isFifo
-          ? field(
-              "Deduplication ID",
-              deduplication,
-              "Not needed if the queue makes it of the body.",
-            )
+          ? field("Deduplication ID", deduplication, "Optional with content-based deduplication.")
           : null,
-        isFifo ? null : field("Delay, in seconds", delay),
+        isFifo ? null : field("Delay (seconds)", delay),
       ),
       attributes.element,
     ],
@@ -115,7 +111,7 @@ export function sendMessage(tenant, queue) {
         DelaySeconds: delay.value ? delay.valueAsNumber : undefined,
         MessageAttributes: attributes.read(),
       });
-      note(`Message ${sent.MessageId} was sent.`);
+      note(`Message ${sent.MessageId} sent.`);
     },
   });
 }
@@ -124,13 +120,13 @@ export function sendMessage(tenant, queue) {
 function attributeFields() {
   const rows = element("div", { class: "attribute-rows" });
   const add = () => {
-    const name = input({ "aria-label": "Name of the attribute", placeholder: "name" });
+    const name = input({ "aria-label": "Attribute name", placeholder: "name" });
     const type = element(
       "select",
-      { "aria-label": "Type of the attribute" },
+      { "aria-label": "Attribute type" },
       ...["String", "Number"].map((it) => element("option", {}, it)),
     );
-    const value = input({ "aria-label": "Value of the attribute", placeholder: "value" });
+    const value = input({ "aria-label": "Attribute value", placeholder: "value" });
     const remove = element(
       "button",
       { type: "button", onclick: () => row.remove(), "aria-label": "Remove" },
@@ -147,11 +143,7 @@ function attributeFields() {
     });
     return Object.fromEntries(entries.filter(([name]) => name));
   };
-  const more = element(
-    "button",
-    { type: "button", class: "quiet", onclick: add },
-    "Add an attribute",
-  );
+  const more = element("button", { type: "button", class: "quiet", onclick: add }, "Add attribute");
   return { element: element("div", {}, rows, more), read };
 }
 
@@ -169,7 +161,7 @@ export async function purgeQueue(tenant, queue, messages) {
         {},
         "This deletes ",
         element("strong", {}, counted(messages, "message")),
-        ", those in flight included. It cannot be undone.",
+        ", including those in flight. It cannot be undone.",
       ),
     ],
     action: `Delete ${counted(messages, "message")}`,
@@ -178,7 +170,7 @@ export async function purgeQueue(tenant, queue, messages) {
     command: () => commandLine(tenant, "queue purge", [queue], { yes: true }),
     act: () => run(tenant, "PurgeQueue", { QueueUrl: queue }),
   });
-  if (isDone) note(`${queue} was purged.`);
+  if (isDone) note(`Queue ${queue} purged.`);
   return isDone;
 }
 
@@ -194,18 +186,18 @@ export async function deleteQueue(tenant, queue, messages) {
       element(
         "p",
         {},
-        "This deletes the queue and ",
+        "This deletes the queue and its ",
         element("strong", {}, counted(messages, "message")),
-        " in it. It cannot be undone.",
+        ". It cannot be undone.",
       ),
     ],
-    action: "Delete the queue",
+    action: "Delete queue",
     dangerous: true,
     typed: queue,
     command: () => commandLine(tenant, "queue delete", [queue], { yes: true }),
     act: () => run(tenant, "DeleteQueue", { QueueUrl: queue }),
   });
-  if (isDone) note(`${queue} was deleted.`);
+  if (isDone) note(`Queue ${queue} deleted.`);
   return isDone;
 }
 
@@ -218,32 +210,35 @@ export async function deleteQueue(tenant, queue, messages) {
  * @param {number} messages
  */
 export function redrive(tenant, queue, sources, messages) {
-  const target = input({ placeholder: "where each came from", list: "redrive-targets" });
+  const target = input({
+    placeholder: "the source queue of each message",
+    list: "redrive-targets",
+  });
   const targets = element(
     "datalist",
     { id: "redrive-targets" },
     ...sources.map((value) => element("option", { value })),
   );
-  const rate = input({ type: "number", min: 1, max: 500, placeholder: "as fast as possible" });
+  const rate = input({ type: "number", min: 1, max: 500, placeholder: "unlimited" });
   return ask({
-    title: `Move messages out of ${queue}`,
+    title: `Redrive ${queue}`,
     content: [
       element(
         "p",
         {},
-        `${counted(messages, "message")} will be moved. Each one begins anew, with no receives counted.`,
+        `${counted(messages, "message")} will be moved. Their receive counts are reset.`,
       ),
       field(
-        "To",
+        "Destination queue",
         target,
         sources.length
-          ? `Dead letters come from ${sources.join(", ")}.`
-          : "No queue sends its dead letters here.",
+          ? `Source queues: ${sources.join(", ")}.`
+          : "No queue uses this one as its dead-letter queue.",
       ),
       targets,
-      field("Messages a second, at most", rate),
+      field("Rate limit (messages per second)", rate),
     ],
-    action: "Move messages",
+    action: "Start redrive",
     command: () =>
       commandLine(tenant, "queue redrive", [queue], { to: target.value, rate: rate.value }),
     act: async () => {

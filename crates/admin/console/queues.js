@@ -41,12 +41,12 @@ const ORDERS = {
 /** @type {import("./grid.js").Column[]} */
 const COLUMNS = [
   { title: "Queue", name: "name", sort: "name" },
-  { title: "Waiting", name: "waiting", sort: "waiting" },
+  { title: "Visible", name: "waiting", sort: "waiting" },
   { title: "In flight", name: "flight", sort: "flight" },
   { title: "Delayed", name: "delayed", sort: "delayed" },
   { title: "Oldest", name: "oldest", sort: "oldest" },
-  { title: "In / s", name: "in", sort: "in" },
-  { title: "Out / s", name: "out", sort: "out" },
+  { title: "Sent/s", name: "in", sort: "in" },
+  { title: "Deleted/s", name: "out", sort: "out" },
   { title: "Trend", name: "trend" },
 ];
 
@@ -54,9 +54,9 @@ const COLUMNS = [
 /** @type {Record<string, { title: string, has: (queue: QueueNumbers, targets: Set<string>) => boolean }>} */
 const SELECTIONS = {
   "": { title: "All", has: () => true },
-  filled: { title: "With messages", has: (queue) => messagesIn(queue) > 0 },
+  filled: { title: "Not empty", has: (queue) => messagesIn(queue) > 0 },
   growing: { title: "Growing", has: isGrowing },
-  dead: { title: "Dead letters", has: (queue, targets) => targets.has(queue.Name) },
+  dead: { title: "Dead-letter queues", has: (queue, targets) => targets.has(queue.Name) },
 };
 
 /**
@@ -89,8 +89,8 @@ export function queuesView({ tenant, options }) {
   const search = element("input", {
     type: "search",
     value: find,
-    placeholder: "Find a queue",
-    "aria-label": "Find a queue",
+    placeholder: "Search queues",
+    "aria-label": "Search queues",
     "aria-keyshortcuts": "/",
     oninput: () => {
       find = search.value;
@@ -132,18 +132,14 @@ export function queuesView({ tenant, options }) {
     const shown = found.filter((queue) => has(queue, targets)).sort(ORDERS[order]);
     const none =
       queues.length === 0
-        ? "There are no queues yet. A client creates them, or you do."
-        : "No queue matches.";
+        ? "There are no queues yet. Create one here or with an SQS client."
+        : "No queues match.";
     grid.showOrder(order);
     grid.setItems(shown, none);
     totals.show(queues);
     const warnings = [
-      isComplete
-        ? ""
-        : "A partition has no leader that answers: there may be more messages than shown.",
-      isTruncated
-        ? `There are more queues than the first ${count(queues.length)}, which are shown.`
-        : "",
+      isComplete ? "" : "A partition is unavailable, so message counts may be too low.",
+      isTruncated ? `Only the first ${count(queues.length)} queues are shown.` : "",
     ];
     setText(warning, warnings.join(" ").trim());
     warning.hidden = isComplete && !isTruncated;
@@ -206,9 +202,9 @@ function totalsLine() {
     const sum = (/** @type {(queue: QueueNumbers) => number} */ of) =>
       queues.reduce((total, queue) => total + of(queue), 0);
     const parts = [
-      `${count(sum((it) => it.Visible))} waiting`,
+      `${count(sum((it) => it.Visible))} visible`,
       `${count(sum((it) => it.InFlight))} in flight`,
-      `${rate(sum((it) => it.SentPerSecond))} in and ${rate(sum((it) => it.DeletedPerSecond))} out a second`,
+      `${rate(sum((it) => it.SentPerSecond))} sent and ${rate(sum((it) => it.DeletedPerSecond))} deleted per second`,
     ];
     setText(line, `${counted(queues.length, "queue")}: ${parts.join(", ")}`);
   };

@@ -18,7 +18,7 @@ const INTERVAL_MS = 1_500;
 export function moveProgress(tenant, queue) {
   const text = element("span");
   const bar = element("progress", { "aria-label": "Messages moved" });
-  const stop = button("Stop", () => cancel().catch((error) => note(messageOf(error))), {
+  const stop = button("Cancel redrive", () => cancel().catch((error) => note(messageOf(error))), {
     class: "quiet",
   });
   const shown = element("div", { class: "moving", role: "status", hidden: true }, text, bar, stop);
@@ -55,10 +55,10 @@ export function moveProgress(tenant, queue) {
     const progress = `${count(moved)} of ${count(all)} messages moved`;
     const endings = {
       RUNNING: progress,
-      CANCELLING: `${progress}, stopping`,
+      CANCELLING: `${progress}; cancelling`,
       COMPLETED: progress,
-      CANCELLED: `${progress}, then it was stopped`,
-      FAILED: `${progress}, then it failed: ${task.FailureReason ?? "no reason is known"}`,
+      CANCELLED: `${progress}; cancelled`,
+      FAILED: `${progress}; failed: ${task.FailureReason ?? "unknown reason"}`,
     };
     setText(text, endings[task.Status]);
     bar.max = Math.max(1, all);

@@ -63,9 +63,9 @@ export function settingsList(tenant, queue) {
    * @param {string} value
    */
   function row(name, value) {
-    const change = button("Change", () => edit(name, value), {
+    const change = button("Edit", () => edit(name, value), {
       class: "quiet",
-      "aria-label": `Change ${name}`,
+      "aria-label": `Edit ${name}`,
     });
     const isJson = value.startsWith("{");
     const text = isJson
@@ -82,9 +82,9 @@ export function settingsList(tenant, queue) {
     const input = element("textarea", { rows: value.length > 60 ? 8 : 1, spellcheck: "false" });
     input.value = value;
     const isDone = await ask({
-      title: `Change ${name}`,
+      title: `Edit ${name}`,
       content: [field(`${name} of ${queue}`, input, "An empty value removes a policy.")],
-      action: "Change",
+      action: "Save",
       act: () =>
         run(tenant, "SetQueueAttributes", { QueueUrl: queue, Attributes: { [name]: input.value } }),
     });
