@@ -21,6 +21,9 @@ pub struct SubmitRequest {
     /// the caller's span, as W3C Trace Context has it; empty: the request is not traced
     #[prost(string, tag = "7")]
     pub traceparent: ::prost::alloc::string::String,
+    /// a release or a forced move; before 0.4.0 it is ignored and ends no delivery
+    #[prost(bool, tag = "8")]
+    pub forced: bool,
     /// the sender's highest format level; 0: 4 at most
     #[prost(uint32, tag = "45")]
     pub known_formats: u32,
@@ -168,6 +171,9 @@ pub struct PeekRequest {
     /// of a FIFO queue; empty: all
     #[prost(string, tag = "6")]
     pub message_group: ::prost::alloc::string::String,
+    /// ignored before 0.4.0
+    #[prost(enumeration = "PeekFilter", tag = "7")]
+    pub filter: i32,
 }
 /// The place of a message in the order of looks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -206,6 +212,9 @@ pub struct PeekedMessages {
     /// where there may be more; absent: nowhere, or an earlier release
     #[prost(message, optional, tag = "2")]
     pub next: ::core::option::Option<MessagePlace>,
+    /// the filter that the leader applied
+    #[prost(enumeration = "PeekFilter", tag = "3")]
+    pub filter: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeekedMessage {
@@ -238,6 +247,23 @@ pub struct PeekedMessage {
     /// absent from earlier releases
     #[prost(message, optional, tag = "11")]
     pub place: ::core::option::Option<MessagePlace>,
+    /// of its latest receive; 0: there was none, or a release before 0.4.0
+    #[prost(uint32, tag = "12")]
+    pub receive_number: u32,
+    /// with PEEK_FILTER_BLOCKED_GROUPS
+    #[prost(message, optional, tag = "13")]
+    pub group: ::core::option::Option<BlockedGroup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlockedGroup {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub paused: bool,
+    #[prost(uint64, tag = "3")]
+    pub in_flight: u64,
+    #[prost(uint64, tag = "4")]
+    pub waiting: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueNumbersRequest {
@@ -794,6 +820,37 @@ impl Reason {
             "REASON_UNSPECIFIED" => Some(Self::Unspecified),
             "REASON_OVERLOADED" => Some(Self::Overloaded),
             "REASON_DISK_FULL" => Some(Self::DiskFull),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PeekFilter {
+    /// all messages
+    Unspecified = 0,
+    InFlight = 1,
+    /// the oldest message of each blocked group
+    BlockedGroups = 2,
+}
+impl PeekFilter {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PEEK_FILTER_UNSPECIFIED",
+            Self::InFlight => "PEEK_FILTER_IN_FLIGHT",
+            Self::BlockedGroups => "PEEK_FILTER_BLOCKED_GROUPS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PEEK_FILTER_UNSPECIFIED" => Some(Self::Unspecified),
+            "PEEK_FILTER_IN_FLIGHT" => Some(Self::InFlight),
+            "PEEK_FILTER_BLOCKED_GROUPS" => Some(Self::BlockedGroups),
             _ => None,
         }
     }

@@ -46,4 +46,4 @@ pub use reply::{
     SendError, Sent,
 };
 pub use slice::counts::{Counts, QuietCounts};
-pub use slice::peek::{Look, Peeked, Place, WaitsFor};
+pub use slice::peek::{BlockedGroup, Look, PeekFilter, PeekPage, Peeked, Place, WaitsFor};

@@ -157,6 +157,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         room_bytes: 1 << 20,
         consumer: "10.0.0.7\nkey\nagent".to_owned(),
         traceparent: String::new(),
+        forced: false,
     };
     let answer = node::SubmitResponse {
         result: Some(node::submit_response::Result::Answer(node::Answer {

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 use futures_util::future::try_join_all;
 use hikyaku_metadata::{QueueRecord, TenantId};
-use hikyaku_queue::{Look, PartitionId, Place, WaitsFor};
+use hikyaku_queue::{BlockedGroup, Look, PartitionId, PeekFilter, Place, WaitsFor};
 
 use super::messages::Redriven;
+use super::operating::OperateError;
 use crate::consumer::Consumer;
 use crate::node::Node;
 use crate::partition::{PeekedMessage, PeekedMessages};
@@ -26,6 +27,9 @@ pub struct Peeked {
     pub visible_in_ms: u64,
     /// How often it was received.
     pub receive_count: u32,
+    /// The number of its latest receive, which identifies the delivery; 0 if there was none, and from a leader
+    /// before 0.4.0.
+    pub receive_number: u32,
     /// When it was received first.
     pub first_received_at_ms: Option<u64>,
     /// When it was sent.
@@ -36,6 +40,8 @@ pub struct Peeked {
     pub redriven: Option<Redriven>,
     /// The client that has it, if it is in flight and the client is known.
     pub consumer: Option<Consumer>,
+    /// Its message group, with [`PeekFilter::BlockedGroups`]. Then the body is empty if it cannot be read.
+    pub group: Option<BlockedGroup>,
     /// The bytes of [`Outgoing::body`](super::messages::Outgoing::body).
     pub body: bytes::Bytes,
 }
@@ -86,30 +92,78 @@ impl Node {
         max: usize,
         most_bytes: usize,
     ) -> Result<Page, CallError> {
+        let look = Look {
+            max,
+            message_group: message_group.map(str::to_owned),
+            ..Look::default()
+        };
+        let pages = self.peek_partitions(queue, from, &look, most_bytes).await?;
+        Ok(merge(pages, max))
+    }
+
+    /// Like [`Node::peek`], for the messages that match a filter. A page may be empty although more follow. Fails
+    /// unless the leader of every partition responds and supports the filter.
+    pub async fn peek_filtered(
+        &self,
+        queue: &QueueRecord,
+        from: &Position,
+        filter: PeekFilter,
+        max: usize,
+        most_bytes: usize,
+    ) -> Result<Page, OperateError> {
+        let look = Look {
+            max,
+            filter,
+            ..Look::default()
+        };
+        let pages = self.peek_partitions(queue, from, &look, most_bytes).await?;
+        check_filter(&pages, filter)?;
+        Ok(merge(pages, max))
+    }
+
+    async fn peek_partitions(
+        &self,
+        queue: &QueueRecord,
+        from: &Position,
+        look: &Look,
+        most_bytes: usize,
+    ) -> Result<BTreeMap<PartitionId, PartitionPage>, CallError> {
         let pages = from.iter().map(|(partition, after)| async move {
             let look = Look {
                 after: *after,
-                max,
-                message_group: message_group.map(str::to_owned),
+                ..look.clone()
             };
             let (router, id) = (self.router(), queue.descriptor.id);
             let peeked = router.peek(*partition, id, &look, most_bytes).await?;
             Ok::<_, CallError>((*partition, PartitionPage::new(*after, peeked)))
         });
-        let mut pages: BTreeMap<PartitionId, PartitionPage> =
-            try_join_all(pages).await?.into_iter().collect();
-        let mut messages = Vec::new();
-        while messages.len() < max
-            && let Some((partition, message)) = take_oldest(&mut pages, messages.is_empty())
-        {
-            messages.push(shown(partition, message));
-        }
-        let next = pages.into_iter();
-        let next = next.filter_map(|(partition, page)| Some((partition, page.position()?)));
-        Ok(Page {
-            messages,
-            next: next.collect(),
-        })
+        Ok(try_join_all(pages).await?.into_iter().collect())
+    }
+}
+
+fn check_filter(
+    pages: &BTreeMap<PartitionId, PartitionPage>,
+    filter: PeekFilter,
+) -> Result<(), OperateError> {
+    match pages.iter().find(|(_, page)| page.filter != filter) {
+        Some((partition, _)) => Err(OperateError::OlderLeader(*partition)),
+        None => Ok(()),
+    }
+}
+
+/// The oldest `max` messages of the partitions' pages.
+fn merge(mut pages: BTreeMap<PartitionId, PartitionPage>, max: usize) -> Page {
+    let mut messages = Vec::new();
+    while messages.len() < max
+        && let Some((partition, message)) = take_oldest(&mut pages, messages.is_empty())
+    {
+        messages.push(shown(partition, message));
+    }
+    let next = pages.into_iter();
+    let next = next.filter_map(|(partition, page)| Some((partition, page.position()?)));
+    Page {
+        messages,
+        next: next.collect(),
     }
 }
 
@@ -120,6 +174,8 @@ struct PartitionPage {
     taken: Option<Place>,
     /// Where the page after this one begins, if there is one.
     next: Option<Place>,
+    /// The filter that its leader applied.
+    filter: PeekFilter,
 }
 
 impl PartitionPage {
@@ -128,6 +184,7 @@ impl PartitionPage {
             messages: peeked.messages.into(),
             taken,
             next: peeked.next,
+            filter: peeked.filter,
         }
     }
 
@@ -164,11 +221,13 @@ fn shown(partition: PartitionId, message: PeekedMessage) -> Peeked {
         waits_for,
         visible_in_ms,
         receive_count,
+        receive_number,
         first_received_at_ms,
         sent_at_ms,
         dead_letter_source,
         redriven,
         consumer,
+        group,
         body,
     } = message;
     Peeked {
@@ -177,11 +236,13 @@ fn shown(partition: PartitionId, message: PeekedMessage) -> Peeked {
         waits_for,
         visible_in_ms,
         receive_count,
+        receive_number,
         first_received_at_ms,
         sent_at_ms,
         dead_letter_source,
         redriven: redriven.map(|name| Redriven { partition, name }),
         consumer,
+        group,
         body,
     }
 }
@@ -200,6 +261,8 @@ mod tests {
             waits_for: WaitsFor::Receive,
             visible_in_ms: 0,
             receive_count: 0,
+            receive_number: 0,
+            group: None,
             first_received_at_ms: None,
             sent_at_ms,
             dead_letter_source: None,
@@ -213,7 +276,31 @@ mod tests {
         let messages = messages.iter().map(|(index, at)| message(*index, *at));
         let next = next.map(|index| message(index, 0).place);
         let messages = messages.collect();
-        PartitionPage::new(None, PeekedMessages { messages, next })
+        PartitionPage::new(
+            None,
+            PeekedMessages {
+                messages,
+                next,
+                filter: PeekFilter::All,
+            },
+        )
+    }
+
+    #[test]
+    fn a_leader_that_ignores_the_filter_is_an_error_even_without_messages() {
+        let filter = PeekFilter::BlockedGroups;
+        let current = PartitionPage {
+            filter,
+            ..page(&[(1, 10)], None)
+        };
+        let mut pages = BTreeMap::from([(PartitionId(1), current)]);
+        assert!(check_filter(&pages, filter).is_ok());
+        pages.insert(PartitionId(2), page(&[], None));
+        let checked = check_filter(&pages, filter);
+        assert!(matches!(
+            checked,
+            Err(OperateError::OlderLeader(PartitionId(2)))
+        ));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What operators change in queues: they pause them, and remove and move single messages.
+//! What operators change in queues: they pause them, and remove, release and move single messages.
 //!
 //! Members of earlier releases cannot apply these commands, so they wait until every member knows them.
 
@@ -7,13 +7,16 @@ use std::time::Duration;
 use hikyaku_metadata::{
     AcceptTransfers, Feature, FormatLevel, PauseQueue, PauseQueueError, QueueRecord,
 };
-use hikyaku_queue::{ChosenMessage, Operation, PartitionId, QueueId, Reply as PartitionReply};
+use hikyaku_queue::{
+    ChangeVisibilityError, ChosenMessage, Name, Operation, PartitionId, QueueId,
+    Reply as PartitionReply,
+};
 use tokio::time::Instant;
 
 use super::queues::ControlError;
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::node::Node;
-use crate::router::CallError;
+use crate::router::{CallError, Request};
 
 /// How long a command waits for the format level. A cluster that has just started, or whose last member was just
 /// upgraded, raises it within seconds.
@@ -29,8 +32,11 @@ const MOVE_ATTEMPTS: usize = 5;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OperateError {
     /// Some member of the cluster is of an earlier release.
-    #[error("a member of the cluster is of an earlier release that does not know this command")]
+    #[error("a cluster member runs an older release that does not support this command")]
     EarlierMember,
+    /// The leader of this partition does not support the operation.
+    #[error("the leader of partition {0} runs a release older than 0.4.0")]
+    OlderLeader(PartitionId),
     /// The metadata refused or did not answer.
     #[error(transparent)]
     Control(#[from] ControlError<PauseQueueError>),
@@ -69,6 +75,30 @@ impl Node {
         }
     }
 
+    /// Makes in-flight messages of a queue in one partition visible. Each delivery is given by message and receive
+    /// number. Returns which of them were ended; the others had ended already.
+    pub async fn release_messages(
+        &self,
+        queue: &QueueRecord,
+        partition: PartitionId,
+        deliveries: &[(Name, u32)],
+    ) -> Result<Vec<bool>, OperateError> {
+        let operation = Operation::release(queue.descriptor.id, deliveries);
+        let request = Request {
+            forced: true,
+            ..self.request(queue, partition, operation)
+        };
+        match self.router().call(&request).await?.reply {
+            PartitionReply::VisibilityChanged(results) => {
+                if results.contains(&Err(ChangeVisibilityError::ForeignHandle)) {
+                    return Err(OperateError::OlderLeader(partition));
+                }
+                Ok(results.iter().map(Result::is_ok).collect())
+            }
+            reply => Err(super::messages::unexpected(&reply).into()),
+        }
+    }
+
     /// Moves messages of a queue in one partition to another queue of the same kind. Returns which of them were
     /// moved; the others are in flight, or gone.
     pub async fn move_messages(
@@ -78,11 +108,34 @@ impl Node {
         messages: Vec<ChosenMessage>,
         target: QueueId,
     ) -> Result<Vec<bool>, OperateError> {
+        let request = self.request(queue, partition, Operation::Move { messages, target });
+        self.run_move(&request, target).await
+    }
+
+    /// Like [`Node::move_messages`], including messages in flight. A leader before 0.4.0 leaves those.
+    pub async fn force_move_messages(
+        &self,
+        queue: &QueueRecord,
+        partition: PartitionId,
+        messages: Vec<ChosenMessage>,
+        target: QueueId,
+    ) -> Result<Vec<bool>, OperateError> {
+        let request = Request {
+            forced: true,
+            ..self.request(queue, partition, Operation::Move { messages, target })
+        };
+        self.run_move(&request, target).await
+    }
+
+    async fn run_move(
+        &self,
+        request: &Request,
+        target: QueueId,
+    ) -> Result<Vec<bool>, OperateError> {
         self.wait_for_feature(Feature::MessageOperations).await?;
-        let operation = Operation::Move { messages, target };
-        let request = self.request(queue, partition, operation);
+        let partition = request.partition;
         for _ in 0..MOVE_ATTEMPTS {
-            match self.router().call(&request).await?.reply {
+            match self.router().call(request).await?.reply {
                 PartitionReply::Moved(moved) => return Ok(moved),
                 PartitionReply::MoveBlocked(_) => self.accept_transfers(target, partition).await?,
                 reply => return Err(super::messages::unexpected(&reply).into()),

@@ -215,6 +215,7 @@ impl Controller {
             wait: Duration::ZERO,
             room_bytes: 0,
             consumer: None,
+            forced: false,
         };
         let Some(result) = self.deliveries.advance(&self.router, request).await else {
             return;
@@ -267,6 +268,7 @@ impl Controller {
             wait: Duration::ZERO,
             room_bytes: 0,
             consumer: None,
+            forced: false,
         };
         let asked = self.emptiness_checks.advance(&self.router, request).await;
         let empty = Reply::Emptiness { empty: true };

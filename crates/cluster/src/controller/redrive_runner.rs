@@ -236,6 +236,7 @@ impl RedriveRunner {
             wait: Duration::ZERO,
             room_bytes: 0,
             consumer: None,
+            forced: false,
         };
         state.rate.spend(task, max);
         let called = tokio::time::timeout(STEP_LIMIT, self.router.call(&request))

@@ -55,7 +55,7 @@ impl PeerRequestHandler {
         partition: u32,
         command: &[u8],
         bodies: Vec<Bytes>,
-        (consumer, room_bytes, known_formats): (&str, u64, u32),
+        (consumer, room_bytes, known_formats, forced): (&str, u64, u32, bool),
         wait: Duration,
         budget: Duration,
     ) -> SubmitResult {
@@ -90,7 +90,7 @@ impl PeerRequestHandler {
         let now = Instant::now();
         let wait_until = (!wait.is_zero()).then(|| now + wait.min(WAIT_MAX));
         let consumer = Consumer::from_wire(consumer);
-        let submitted = handle.submit(command, bodies, wait_until, consumer);
+        let submitted = handle.submit(command, bodies, wait_until, consumer, forced);
         match tokio::time::timeout(budget.min(BUDGET_MAX), submitted).await {
             Ok(Ok(answered)) => {
                 let now_ms = answered.now_ms;
@@ -191,7 +191,12 @@ impl NodeCalls for PeerRequestHandler {
                 request.partition,
                 &request.command,
                 request.bodies,
-                (&request.consumer, request.room_bytes, request.known_formats),
+                (
+                    &request.consumer,
+                    request.room_bytes,
+                    request.known_formats,
+                    request.forced,
+                ),
                 Duration::ZERO,
                 budget,
             );
@@ -210,7 +215,12 @@ impl NodeCalls for PeerRequestHandler {
                 request.partition,
                 &request.command,
                 Vec::new(),
-                (&request.consumer, request.room_bytes, request.known_formats),
+                (
+                    &request.consumer,
+                    request.room_bytes,
+                    request.known_formats,
+                    false,
+                ),
                 wait,
                 budget,
             );

@@ -40,9 +40,35 @@ pub struct Batch {
     pub calls: Vec<Call>,
 }
 
-/// Takes the calls of the next entry off the front of `waiting`; `None` when nothing is left. Calls whose
-/// caller has gone are dropped: a log entry for them would be wasted. Commands and bodies each take at most about
-/// `batch_bytes`, so that the entry fits into a peer message.
+impl Batch {
+    /// Encodes the entry of these calls.
+    pub fn new(calls: Vec<Call>, time: EntryTime) -> Self {
+        let sent_at_ms = time.now_ms.saturating_add_signed(time.day_offset_ms);
+        let bodies = calls
+            .iter()
+            .flat_map(|call| &call.bodies)
+            .map(|body| stamp(body, sent_at_ms))
+            .collect();
+        let commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
+        let head = if let Some(level) = time.sets_level {
+            encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
+        } else if time.sets_day {
+            encode_dated_head(time.now_ms, time.day_offset_ms, &commands)
+        } else {
+            encode_head(time.now_ms, &commands)
+        };
+        let head = head.into();
+        Self {
+            head,
+            bodies,
+            calls,
+        }
+    }
+}
+
+/// Takes the calls of the next entry off the front of `waiting`, up to a forced one; `None` if there are none.
+/// Calls whose caller has gone are dropped: a log entry for them would be wasted. Commands and bodies each take at most
+/// about `batch_bytes`, so that the entry fits into a peer message.
 pub fn next_batch(
     waiting: &mut VecDeque<Call>,
     time: EntryTime,
@@ -52,7 +78,7 @@ pub fn next_batch(
     let bytes_max = BODY_BYTES_MAX.min(batch_bytes);
     let mut calls = Vec::new();
     let mut bytes = 0;
-    while let Some(next) = waiting.front() {
+    while let Some(next) = waiting.front().filter(|it| !it.forced) {
         // The long polls count their grants, so a granted call has to come back to them.
         if next.is_abandoned() && !next.granted {
             waiting.pop_front();
@@ -66,29 +92,7 @@ pub fn next_batch(
         bytes += more;
         calls.extend(waiting.pop_front());
     }
-    if calls.is_empty() {
-        return None;
-    }
-    let sent_at_ms = time.now_ms.saturating_add_signed(time.day_offset_ms);
-    let bodies = calls
-        .iter()
-        .flat_map(|call| &call.bodies)
-        .map(|body| stamp(body, sent_at_ms))
-        .collect();
-    let commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
-    let head = if let Some(level) = time.sets_level {
-        encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
-    } else if time.sets_day {
-        encode_dated_head(time.now_ms, time.day_offset_ms, &commands)
-    } else {
-        encode_head(time.now_ms, &commands)
-    };
-    let head = head.into();
-    Some(Batch {
-        head,
-        bodies,
-        calls,
-    })
+    (!calls.is_empty()).then(|| Batch::new(calls, time))
 }
 
 /// A stored body: its send time, then the caller's bytes.
@@ -140,6 +144,7 @@ mod tests {
             bodies,
             wait_until: None,
             consumer: None,
+            forced: false,
             granted: false,
             answer: Some(answer),
         };
@@ -159,6 +164,16 @@ mod tests {
         assert_eq!(calls_of(&mut waiting), COMMANDS_MAX);
         assert_eq!(calls_of(&mut waiting), 1);
         assert!(waiting.is_empty());
+    }
+
+    #[test]
+    fn an_entry_ends_before_a_forced_call() {
+        let (mut calls, _callers): (Vec<Call>, Vec<Waiting>) = (0..4).map(|_| call(&[])).unzip();
+        calls[2].forced = true;
+        let mut waiting = VecDeque::from(calls);
+        assert_eq!(calls_of(&mut waiting), 2);
+        assert_eq!(calls_of(&mut waiting), 0);
+        assert_eq!(waiting.len(), 2);
     }
 
     #[test]

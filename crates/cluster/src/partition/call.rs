@@ -19,6 +19,8 @@ pub struct Call {
     pub wait_until: Option<Instant>,
     /// The client of a receive, for operators.
     pub consumer: Option<Consumer>,
+    /// Whether this is a release or a forced move; see `leader_task/forced.rs`.
+    pub forced: bool,
     /// Whether this is a long poll whose receive is being tried.
     pub granted: bool,
     /// Where the answer goes; `None` for a command of the leader itself.
@@ -95,6 +97,7 @@ pub fn own_call(command: Command) -> Call {
         bodies: Vec::new(),
         wait_until: None,
         consumer: None,
+        forced: false,
         granted: false,
         answer: None,
     }

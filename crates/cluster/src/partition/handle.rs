@@ -100,13 +100,14 @@ impl PartitionHandle {
     }
 
     /// Runs a command here, if this replica leads. A receive may wait until `wait_until`; `consumer` is its
-    /// client.
+    /// client. `forced` marks a release or a forced move.
     pub async fn submit(
         &self,
         command: Command,
         bodies: Vec<Bytes>,
         wait_until: Option<Instant>,
         consumer: Option<Consumer>,
+        forced: bool,
     ) -> Result<Answered, SubmitError> {
         assert!(
             command.message_count() == bodies.len(),
@@ -118,6 +119,7 @@ impl PartitionHandle {
             bodies,
             wait_until,
             consumer,
+            forced,
             granted: false,
             answer: Some(answer),
         };

@@ -2,6 +2,7 @@
 
 mod admission;
 mod answers;
+mod forced;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -335,6 +336,9 @@ impl LeaderTask {
 
     fn may_propose(&self) -> bool {
         let under_way = self.proposals.len();
+        if self.is_forced_next() {
+            return under_way == 0;
+        }
         !self.waiting.is_empty()
             && under_way < ENTRIES_IN_FLIGHT
             && (under_way < ENTRIES_BEFORE_A_SMALL_ONE || !is_small(&self.waiting))
@@ -367,8 +371,12 @@ impl LeaderTask {
         while self.serving && self.may_propose() && !self.lingers() {
             let time = self.entry_time();
             let batch_bytes = self.raft.peers().batch_bytes();
-            let Some(batch) = next_batch(&mut self.waiting, time, batch_bytes) else {
-                return;
+            let batch = match self.is_forced_next() {
+                true => self.forced_batch(time),
+                false => next_batch(&mut self.waiting, time, batch_bytes),
+            };
+            let Some(batch) = batch else {
+                continue;
             };
             let calls = batch.calls;
             self.linger_until = None;

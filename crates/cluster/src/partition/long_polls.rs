@@ -294,6 +294,7 @@ mod tests {
                 bodies: Vec::new(),
                 wait_until: Some(until),
                 consumer: None,
+                forced: false,
                 granted: false,
                 answer: Some(answer),
             },

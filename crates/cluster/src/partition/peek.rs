@@ -1,7 +1,7 @@
 //! Messages as they wait in a partition, for operators.
 
 use bytes::Bytes;
-use hikyaku_queue::{Look, Name, Place, QueueId, WaitsFor};
+use hikyaku_queue::{BlockedGroup, Look, Name, PeekFilter, Place, QueueId, WaitsFor};
 use hikyaku_raft::ReadError;
 
 use super::batch::unstamp;
@@ -15,6 +15,8 @@ pub struct PeekedMessages {
     pub messages: Vec<PeekedMessage>,
     /// Where the next look goes on. `None`: there is nothing more.
     pub next: Option<Place>,
+    /// The filter that the leader applied. A leader before 0.4.0 applies none.
+    pub filter: PeekFilter,
 }
 
 /// A message that an operator looks at. Times are those of day, in ms since the epoch.
@@ -28,6 +30,8 @@ pub struct PeekedMessage {
     pub visible_in_ms: u64,
     /// How often it was received.
     pub receive_count: u32,
+    /// The number of its latest receive; 0 if there was none, and from a leader before 0.4.0.
+    pub receive_number: u32,
     /// When it was received first.
     pub first_received_at_ms: Option<u64>,
     /// When it was sent.
@@ -38,26 +42,29 @@ pub struct PeekedMessage {
     pub redriven: Option<Name>,
     /// The client that has it, if it is in flight and the client is known.
     pub consumer: Option<Consumer>,
+    /// Its message group, with [`PeekFilter::BlockedGroups`].
+    pub group: Option<BlockedGroup>,
     /// The bytes that the sender gave.
     pub body: Bytes,
 }
 
 impl PartitionHandle {
     /// The messages of a look at a queue here, as far as their bodies have at most `most_bytes`; one has any
-    /// size. Nothing is handed out. A message whose body was deleted meanwhile, or is damaged, is left out.
+    /// size. Nothing is delivered. A message whose body was deleted meanwhile, or is corrupt, is left out, unless it
+    /// stands for a blocked group: then its body is empty and its send time 0.
     pub async fn peek(&self, queue: QueueId, look: &Look, most_bytes: usize) -> PeekedMessages {
         let now = self.now_ms().unwrap_or(0);
         let group = self.group();
-        let (peeked, dates) = group.with_machine(|machine| {
-            let peeked = machine.0.peek(queue, look, now);
+        let (peeked, next, dates) = group.with_machine(|machine| {
+            let page = machine.0.peek(queue, look, now);
             let day = |at: u64| at.saturating_add_signed(machine.0.day_offset_ms(at));
-            let dates = peeked.iter().map(|message| {
+            let dates = page.messages.iter().map(|message| {
                 let origin = message.origin.as_ref();
                 let redriven_at = origin.and_then(|origin| origin.sent_at);
                 (redriven_at.map(day), message.first_received_at.map(day))
             });
             let dates: Vec<(Option<u64>, Option<u64>)> = dates.collect();
-            (peeked, dates)
+            (page.messages, page.next, dates)
         });
         let mut holders = self.holders().of(queue);
         let bodies = peeked.iter().map(|message| message.body());
@@ -71,19 +78,20 @@ impl PartitionHandle {
         let read = group.read_bodies_while(&bodies, admit).await;
         let places = peeked.iter().map(|message| message.place);
         let last = places.take(read.bodies.len()).next_back();
-        let is_cut = read.bodies.len() < peeked.len() || peeked.len() >= look.max;
-        let next = last.filter(|_| is_cut);
+        let is_cut = read.bodies.len() < peeked.len();
+        let next = if is_cut { last } else { next };
         let messages = peeked.into_iter().zip(dates).zip(read.bodies);
         let messages = messages.filter_map(|((message, dates), body)| {
             let body = match body {
-                Ok((body, ())) => body,
-                Err(ReadError::Gone { .. }) => return None,
+                Ok((body, ())) => unstamp(body),
+                Err(ReadError::Gone { .. }) => None,
                 Err(error) => {
                     tracing::error!(name = ?message.place.name, %error, "a body cannot be read");
-                    return None;
+                    None
                 }
             };
-            let (sent_at_ms, body) = unstamp(body)?;
+            let (sent_at_ms, body) =
+                body.or_else(|| message.group.is_some().then(Default::default))?;
             let (redriven_at_ms, first_received_at_ms) = dates;
             let source = message.origin.as_ref().and_then(|it| it.source.as_deref());
             Some(PeekedMessage {
@@ -91,6 +99,7 @@ impl PartitionHandle {
                 waits_for: message.waits_for,
                 visible_in_ms: message.visible_at.map_or(0, |at| at.saturating_sub(now)),
                 receive_count: message.receive_count,
+                receive_number: message.receive_number,
                 first_received_at_ms,
                 sent_at_ms: redriven_at_ms.unwrap_or(sent_at_ms),
                 dead_letter_source: source.map(str::to_owned),
@@ -103,12 +112,14 @@ impl PartitionHandle {
                         None
                     }
                 },
+                group: message.group,
                 body,
             })
         });
         PeekedMessages {
             messages: messages.collect(),
             next,
+            filter: look.filter,
         }
     }
 }

@@ -105,6 +105,8 @@ pub struct Request {
     pub room_bytes: usize,
     /// The client of a receive, for operators.
     pub consumer: Option<Consumer>,
+    /// Whether it is a release or a forced move.
+    pub forced: bool,
 }
 
 /// What is known of one partition.
@@ -322,7 +324,13 @@ impl Router {
                 guard.attempted();
                 let bodies = request.bodies.clone();
                 let consumer = request.consumer.clone();
-                let submitted = handle.submit(command.clone(), bodies, wait_until, consumer);
+                let submitted = handle.submit(
+                    command.clone(),
+                    bodies,
+                    wait_until,
+                    consumer,
+                    request.forced,
+                );
                 match tokio::time::timeout_at(deadline, submitted).await {
                     Ok(result) => local_attempt(&handle, result, self.body_memory()).await,
                     Err(_) => Attempt::Again { no_effect: false },
@@ -374,6 +382,7 @@ impl Router {
                 room_bytes,
                 consumer,
                 traceparent,
+                forced: request.forced,
                 known_formats: FormatLevel::LATEST.0,
             };
             self.peers.submit(leader, request, limit).await

@@ -1,7 +1,7 @@
 //! Messages as they wait, asked of partition leaders for an operator.
 
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Look, Name, PartitionId, Place, QueueId, WaitsFor};
+use hikyaku_queue::{BlockedGroup, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor};
 use tokio::time::Instant;
 
 use super::{ATTEMPT_LIMIT, CallError, FIRST_PAUSE, LAST_PAUSE, Router, wait_for_change};
@@ -59,14 +59,17 @@ impl Router {
             most_bytes: most_bytes as u64,
             after: look.after.map(place_to_wire),
             message_group: look.message_group.clone().unwrap_or_default(),
+            filter: filter_to_wire(look.filter).into(),
         };
         let answer = self.peers.peek(leader, request, ATTEMPT_LIMIT).await;
         match answer.ok()?.result? {
             Answer::Peeked(peeked) => {
+                let filter = filter_from_wire(peeked.filter());
                 let messages = peeked.messages.into_iter();
                 Some(PeekedMessages {
                     messages: messages.filter_map(peeked_from_wire).collect(),
                     next: peeked.next.map(place_from_wire),
+                    filter,
                 })
             }
             Answer::Retry(_) => None,
@@ -77,6 +80,7 @@ impl Router {
 /// What another node asks for.
 pub fn look_from_wire(request: wire::PeekRequest) -> Look {
     Look {
+        filter: filter_from_wire(request.filter()),
         after: request.after.map(place_from_wire),
         max: usize::try_from(request.max).unwrap_or(usize::MAX),
         message_group: Some(request.message_group).filter(|group| !group.is_empty()),
@@ -88,6 +92,23 @@ pub fn messages_to_wire(peeked: PeekedMessages) -> wire::PeekedMessages {
     wire::PeekedMessages {
         messages: peeked.messages.into_iter().map(peeked_to_wire).collect(),
         next: peeked.next.map(place_to_wire),
+        filter: filter_to_wire(peeked.filter).into(),
+    }
+}
+
+fn filter_to_wire(filter: PeekFilter) -> wire::PeekFilter {
+    match filter {
+        PeekFilter::All => wire::PeekFilter::Unspecified,
+        PeekFilter::InFlight => wire::PeekFilter::InFlight,
+        PeekFilter::BlockedGroups => wire::PeekFilter::BlockedGroups,
+    }
+}
+
+fn filter_from_wire(filter: wire::PeekFilter) -> PeekFilter {
+    match filter {
+        wire::PeekFilter::Unspecified => PeekFilter::All,
+        wire::PeekFilter::InFlight => PeekFilter::InFlight,
+        wire::PeekFilter::BlockedGroups => PeekFilter::BlockedGroups,
     }
 }
 
@@ -132,6 +153,13 @@ fn peeked_to_wire(message: PeekedMessage) -> wire::PeekedMessage {
         redriven_ordinal: message.redriven.map_or(0, |name| name.ordinal),
         consumer: message.consumer.map_or_else(String::new, |it| it.to_wire()),
         place: Some(place_to_wire(message.place)),
+        receive_number: message.receive_number,
+        group: message.group.map(|group| wire::BlockedGroup {
+            id: group.id,
+            paused: group.paused,
+            in_flight: group.in_flight,
+            waiting: group.waiting,
+        }),
     }
 }
 
@@ -160,6 +188,13 @@ fn peeked_from_wire(message: wire::PeekedMessage) -> Option<PeekedMessage> {
         dead_letter_source: Some(message.dead_letter_source).filter(|it| !it.is_empty()),
         redriven: (redriven.index > 0).then_some(redriven),
         consumer: Consumer::from_wire(&message.consumer),
+        receive_number: message.receive_number,
+        group: message.group.map(|group| BlockedGroup {
+            id: group.id,
+            paused: group.paused,
+            in_flight: group.in_flight,
+            waiting: group.waiting,
+        }),
         body: message.body,
     })
 }
@@ -180,6 +215,13 @@ mod tests {
             waits_for: WaitsFor::Deletion,
             visible_in_ms: 1,
             receive_count: 2,
+            receive_number: 9,
+            group: Some(BlockedGroup {
+                id: "a".to_owned(),
+                paused: true,
+                in_flight: 10,
+                waiting: 11,
+            }),
             first_received_at_ms: Some(3),
             sent_at_ms: 4,
             dead_letter_source: Some("orders".to_owned()),
@@ -196,6 +238,7 @@ mod tests {
             dead_letter_source: None,
             redriven: None,
             consumer: None,
+            group: None,
             ..dead_letter.clone()
         };
         for message in [dead_letter, plain] {

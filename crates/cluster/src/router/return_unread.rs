@@ -73,6 +73,7 @@ async fn return_one(router: &Router, unread: UnreadReceive) {
         wait: Duration::ZERO,
         room_bytes: 0,
         consumer: None,
+        forced: false,
     };
     if let Err(error) = router.call(&request).await {
         tracing::debug!(?unread, %error, "unread deliveries not returned");

@@ -5,6 +5,7 @@ mod catalogues;
 mod catch_up;
 mod connectivity;
 mod entries;
+mod forced;
 mod formats;
 mod full_disks;
 mod health;
@@ -335,14 +336,26 @@ async fn a_receive_that_was_given_up_hands_nothing_out() {
             attempt_id: None,
         };
         let until = tokio::time::Instant::now() + Duration::from_secs(20);
-        handle.submit(command(number, operation), Vec::new(), Some(until), None)
+        handle.submit(
+            command(number, operation),
+            Vec::new(),
+            Some(until),
+            None,
+            false,
+        )
     };
     let cancel = |number| {
         let operation = Operation::ReturnUnread {
             receive: RequestId(number),
             deliveries: Vec::new(),
         };
-        handle.submit(command(number + 100, operation), Vec::new(), None, None)
+        handle.submit(
+            command(number + 100, operation),
+            Vec::new(),
+            None,
+            None,
+            false,
+        )
     };
     let mut parked = Box::pin(receive(1));
     let started = std::future::poll_fn(|cx| Poll::Ready(parked.as_mut().poll(cx).is_pending()));

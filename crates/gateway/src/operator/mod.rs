@@ -49,6 +49,13 @@ fn of_operation(error: OperateError) -> SqsError {
             "A cluster member runs an older release that does not support this operation. Upgrade it, or \
              decommission it if it is lost; `hikyaku cluster finalize --dry-run` lists such members.",
         ),
+        OperateError::OlderLeader(partition) => SqsError::new(
+            ErrorCode::UnsupportedOperation,
+            format!(
+                "The leader of partition {partition} runs a release that does not support this operation. Upgrade \
+                 all nodes to 0.4.0 or later."
+            ),
+        ),
         OperateError::Control(ControlError::Refused(refusal)) => match refusal {
             PauseQueueError::NoSuchQueue(_) => SqsError::queue_does_not_exist(),
             PauseQueueError::NoFifoQueue | PauseQueueError::TooManyGroups => {

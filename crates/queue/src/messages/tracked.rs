@@ -160,6 +160,11 @@ impl TrackedMessage {
         self.receive_number() == handle.receive_number && self.visible_at > now
     }
 
+    /// Whether it was received and its visibility timeout has not ended.
+    pub fn is_in_flight(self, now: u64) -> bool {
+        !self.is_delayed() && self.visible_at > now
+    }
+
     fn is_delayed(self) -> bool {
         self.receive_number() == 0
     }

@@ -47,7 +47,7 @@ impl Partition {
             return false;
         };
         let tracked = slice.tracked().get(name);
-        if tracked.is_some_and(|it| it.receive_number() > 0 && it.visible_at > now) {
+        if tracked.is_some_and(|it| it.is_in_flight(now)) {
             return false;
         }
         let removed = slice.remove(name, message.message_group.as_deref(), now);

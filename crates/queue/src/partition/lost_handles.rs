@@ -9,7 +9,7 @@ use crate::handle::ReceiptHandle;
 use crate::ids::{PackedName, PartitionId};
 
 /// No partition has this id, so every release rejects a handle with it as foreign.
-const NO_PARTITION: PartitionId = PartitionId(u32::MAX);
+pub(super) const NO_PARTITION: PartitionId = PartitionId(u32::MAX);
 
 impl Partition {
     /// Makes the operation fail for each receipt handle that the applied entries cannot have issued.

@@ -11,6 +11,7 @@
 mod checkpoint;
 mod chosen;
 mod dead_letters;
+mod forced;
 mod housekeeping;
 mod lost_handles;
 mod redrive;
@@ -31,7 +32,7 @@ use crate::reply::{Effects, Outcome, Reply};
 use crate::requests::Requests;
 use crate::slice::Slice;
 use crate::slice::counts::Counts;
-use crate::slice::peek::{Look, Peeked};
+use crate::slice::peek::{Look, PeekPage};
 use time_of_day::TimeOfDay;
 use transfers::Transfers;
 
@@ -433,9 +434,9 @@ impl Partition {
     }
 
     /// The messages of a look at `now`. Nothing is handed out.
-    pub fn peek(&self, queue: QueueId, look: &Look, now: u64) -> Vec<Peeked> {
+    pub fn peek(&self, queue: QueueId, look: &Look, now: u64) -> PeekPage {
         let slice = self.slice(queue);
-        slice.map_or_else(Vec::new, |slice| slice.peek(look, now))
+        slice.map_or_else(PeekPage::default, |slice| slice.peek(look, now))
     }
 
     /// Whether a message is in flight since the receive with this number.

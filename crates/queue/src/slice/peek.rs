@@ -4,6 +4,9 @@ use crate::ids::{Name, PackedName};
 use crate::reply::Origin;
 use crate::slice::{Messages, Slice};
 
+/// The most messages or message groups that one filtered look visits. No entry is applied meanwhile.
+const SCAN_MAX: usize = 4_096;
+
 /// What a message waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitsFor {
@@ -29,8 +32,44 @@ pub struct Look {
     pub after: Option<Place>,
     /// The most messages.
     pub max: usize,
-    /// Only those of this message group. On a standard queue it is ignored.
+    /// Only those of this message group. It is ignored on a standard queue, and with a filter.
     pub message_group: Option<String>,
+    /// The kind of messages. A place is valid only with the filter that returned it.
+    pub filter: PeekFilter,
+}
+
+/// The kind of messages that a look returns.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum PeekFilter {
+    /// Every message.
+    #[default]
+    All,
+    /// Messages in flight, by name.
+    InFlight,
+    /// The oldest message of each blocked message group of a FIFO queue.
+    BlockedGroups,
+}
+
+/// The result of a look.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PeekPage {
+    /// The messages. With a filter there may be none although more follow.
+    pub messages: Vec<Peeked>,
+    /// Where the next look continues; `None` at the end.
+    pub next: Option<Place>,
+}
+
+/// A message group of a FIFO queue that delivers nothing: it is paused, or its oldest message is in flight.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BlockedGroup {
+    /// Its `MessageGroupId`.
+    pub id: String,
+    /// Whether it or its queue is paused.
+    pub paused: bool,
+    /// Its messages in flight.
+    pub in_flight: u64,
+    /// Its other messages.
+    pub waiting: u64,
 }
 
 /// The place of a message in the order of looks: by name on a standard queue; on a FIFO queue by message group,
@@ -63,6 +102,8 @@ pub struct Peeked {
     pub first_received_at: Option<u64>,
     /// Set for messages that came from another queue.
     pub origin: Option<Box<Origin>>,
+    /// Its message group, with [`PeekFilter::BlockedGroups`].
+    pub group: Option<BlockedGroup>,
 }
 
 impl Peeked {
@@ -77,13 +118,38 @@ impl Peeked {
 pub(crate) type Found = (PackedName, PackedName, Waiting);
 
 impl Slice {
-    /// The messages of a look, as they are at `now`. Visits no more messages than it returns, and on a standard
-    /// queue every message group.
-    pub fn peek(&self, look: &Look, now: u64) -> Vec<Peeked> {
+    /// The messages of a look, as they are at `now`. Without a filter it visits no more messages than it returns, and
+    /// on a standard queue every message group. With a filter it visits at most [`SCAN_MAX`].
+    pub fn peek(&self, look: &Look, now: u64) -> PeekPage {
         let after = look.after.and_then(|place| {
             let head = PackedName::from_name(place.head)?;
             Some((head, PackedName::from_name(place.name)?))
         });
+        // No entry has the index 0.
+        let after_name = after.map_or(PackedName::new(0, 0), |(_, name)| name);
+        match (look.filter, &self.messages) {
+            (PeekFilter::All, _) => self.peek_all(look, after, now),
+            (PeekFilter::InFlight, _) => {
+                let tracked = self.tracked().after(after_name).map(|(name, tracked)| {
+                    let found = (name, name, (WaitsFor::Deletion, tracked.visible_at));
+                    let peeked = tracked.is_in_flight(now).then(|| self.peeked(found, now));
+                    (name, peeked)
+                });
+                scan(tracked, look.max)
+            }
+            (PeekFilter::BlockedGroups, Messages::Fifo(fifo)) => {
+                let peeked = |(found, group)| Peeked {
+                    group: Some(group),
+                    ..self.peeked(found, now)
+                };
+                let groups = fifo.blocked(after_name, self.descriptor.paused.queue, now);
+                scan(groups.map(|(head, it)| (head, it.map(peeked))), look.max)
+            }
+            (PeekFilter::BlockedGroups, Messages::Standard(_)) => PeekPage::default(),
+        }
+    }
+
+    fn peek_all(&self, look: &Look, after: Option<(PackedName, PackedName)>, now: u64) -> PeekPage {
         let found = match &self.messages {
             Messages::Standard(standard) => {
                 let after = after.map(|(_, name)| name);
@@ -94,28 +160,34 @@ impl Slice {
                 None => fifo.waiting(after, look.max, now),
             },
         };
-        let peeked = found.into_iter().map(|(head, name, waiting)| {
-            let (waits_for, visible_at) = waiting;
-            let tracked = self.tracked().get(name);
-            let receive_count = tracked.map_or(0, |tracked| tracked.receive_count);
-            let received = tracked.filter(|_| receive_count > 0);
-            Peeked {
-                place: Place {
-                    head: head.name(),
-                    name: name.name(),
-                },
-                waits_for: match waits_for {
-                    WaitsFor::Receive if self.descriptor.paused.queue => WaitsFor::Resume,
-                    waits_for => waits_for,
-                },
-                visible_at: Some(visible_at).filter(|at| *at > now),
-                receive_number: tracked.map_or(0, |tracked| tracked.receive_number()),
-                receive_count: receive_count.max(self.received_before(name)),
-                first_received_at: received.map(|tracked| self.first_received_at(name, tracked)),
-                origin: self.transferred().origin(name),
-            }
-        });
-        peeked.collect()
+        let messages: Vec<Peeked> = found.into_iter().map(|it| self.peeked(it, now)).collect();
+        let last = messages.last().map(|last| last.place);
+        PeekPage {
+            next: last.filter(|_| messages.len() >= look.max),
+            messages,
+        }
+    }
+
+    fn peeked(&self, (head, name, (waits_for, visible_at)): Found, now: u64) -> Peeked {
+        let tracked = self.tracked().get(name);
+        let receive_count = tracked.map_or(0, |tracked| tracked.receive_count);
+        let received = tracked.filter(|_| receive_count > 0);
+        Peeked {
+            place: Place {
+                head: head.name(),
+                name: name.name(),
+            },
+            waits_for: match waits_for {
+                WaitsFor::Receive if self.descriptor.paused.queue => WaitsFor::Resume,
+                waits_for => waits_for,
+            },
+            visible_at: Some(visible_at).filter(|at| *at > now),
+            receive_number: tracked.map_or(0, |tracked| tracked.receive_number()),
+            receive_count: receive_count.max(self.received_before(name)),
+            first_received_at: received.map(|tracked| self.first_received_at(name, tracked)),
+            origin: self.transferred().origin(name),
+            group: None,
+        }
     }
 
     /// Whether the latest receive of a message has this number and its visibility timeout lasts.
@@ -129,4 +201,18 @@ impl Slice {
         let transferred = self.transferred().get(name);
         transferred.map_or(0, |transferred| transferred.receive_count)
     }
+}
+
+/// Collects up to `max` matches from at most [`SCAN_MAX`] candidates, which are ordered by name.
+fn scan(candidates: impl Iterator<Item = (PackedName, Option<Peeked>)>, max: usize) -> PeekPage {
+    let mut page = PeekPage::default();
+    for (visited, (name, matched)) in (1..).zip(candidates) {
+        page.messages.extend(matched);
+        if page.messages.len() >= max || visited == SCAN_MAX {
+            let name = name.name();
+            page.next = Some(Place { head: name, name });
+            break;
+        }
+    }
+    page
 }

@@ -5,10 +5,12 @@
     reason = "these are tests; clippy sees only the functions marked so"
 )]
 
+mod blocked;
 mod dead_letters;
 mod encodings;
 mod fair;
 mod fifo;
+mod forced;
 mod formats;
 mod memory;
 mod model;

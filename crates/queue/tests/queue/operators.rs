@@ -21,6 +21,7 @@ fn all(queue: &Queue, now: u64) -> Vec<(Name, WaitsFor)> {
     };
     let peeked = queue.partition.peek(queue.descriptor.id, &look, now);
     peeked
+        .messages
         .iter()
         .map(|it| (it.place.name, it.waits_for))
         .collect()

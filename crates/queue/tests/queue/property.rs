@@ -1,8 +1,8 @@
 //! Random scripts against the model, and against a twin that is written and read after each entry.
 
 use hikyaku_queue::{
-    Command, Look, Name, Operation, Outcome, Partition, Peeked, Place, QueueId, ReceiptHandle,
-    Reply, WaitsFor, encode_dated_head, encode_head,
+    Command, Look, Name, Operation, Outcome, Partition, PeekFilter, Peeked, Place, QueueId,
+    QueueKind, ReceiptHandle, Reply, WaitsFor, encode_dated_head, encode_head,
 };
 use proptest::prelude::*;
 
@@ -195,12 +195,12 @@ impl Run {
     /// What an operator sees are the messages that are counted.
     fn check_peek(&self, queue: QueueId) {
         let now = self.partition.now();
-        let peeked = self.peek_in_pages(queue, 3);
+        let peeked = self.peek_in_pages(queue, PeekFilter::All);
         let all = Look {
             max: usize::MAX >> 1,
             ..Look::default()
         };
-        assert_eq!(peeked, self.partition.peek(queue, &all, now));
+        assert_eq!(peeked, self.partition.peek(queue, &all, now).messages);
         let waiting = |what| peeked.iter().filter(|it| it.waits_for == what).count() as u64;
         let counts = self.partition.counts(queue, now).unwrap_or_default();
         let visible =
@@ -219,21 +219,57 @@ impl Run {
         assert!(can_be_received || !self.partition.has_candidate(queue, now));
         let places: Vec<Place> = peeked.iter().map(|it| it.place).collect();
         assert!(places.is_sorted());
+        self.check_filters(queue, &peeked);
     }
 
-    fn peek_in_pages(&self, queue: QueueId, max: usize) -> Vec<Peeked> {
+    /// A filter returns what an operator would find in the list of all messages.
+    fn check_filters(&self, queue: QueueId, all: &[Peeked]) {
+        let is_in_flight = |it: &&Peeked| it.waits_for == WaitsFor::Deletion;
+        let mut expected: Vec<Name> = all
+            .iter()
+            .filter(is_in_flight)
+            .map(|it| it.place.name)
+            .collect();
+        expected.sort();
+        let in_flight = self.peek_in_pages(queue, PeekFilter::InFlight);
+        assert!(in_flight.iter().map(|it| it.place.name).eq(expected));
+
+        let descriptor = self.partition.descriptor(queue);
+        let is_fifo = descriptor.is_some_and(|it| it.kind != QueueKind::Standard);
+        let mut blocked = self
+            .peek_in_pages(queue, PeekFilter::BlockedGroups)
+            .into_iter()
+            .peekable();
+        for group in all.chunk_by(|one, other| one.place.head == other.place.head) {
+            let listed = blocked
+                .next_if(|it| it.place == group[0].place)
+                .and_then(|it| it.group);
+            match group[0].waits_for {
+                WaitsFor::Deletion | WaitsFor::Resume => assert_eq!(listed.is_some(), is_fifo),
+                WaitsFor::Receive => assert_eq!(listed, None),
+                WaitsFor::Delay | WaitsFor::Group => assert!(listed.iter().all(|it| it.paused)),
+            }
+            let in_flight = group.iter().filter(is_in_flight).count() as u64;
+            let counts = (in_flight, group.len() as u64 - in_flight);
+            assert!(listed.is_none_or(|it| (it.in_flight, it.waiting) == counts));
+        }
+        assert_eq!(blocked.next(), None);
+    }
+
+    fn peek_in_pages(&self, queue: QueueId, filter: PeekFilter) -> Vec<Peeked> {
         let mut peeked: Vec<Peeked> = Vec::new();
+        let mut look = Look {
+            max: 3,
+            filter,
+            ..Look::default()
+        };
         loop {
-            let look = Look {
-                after: peeked.last().map(|last| last.place),
-                max,
-                message_group: None,
-            };
             let page = self.partition.peek(queue, &look, self.partition.now());
-            if page.is_empty() {
+            peeked.extend(page.messages);
+            look.after = page.next;
+            if look.after.is_none() {
                 return peeked;
             }
-            peeked.extend(page);
         }
     }
 

@@ -128,6 +128,20 @@ impl Queue {
         outcome.reply
     }
 
+    /// Applies a command as the leader applies a forced one.
+    pub fn apply_forced(&mut self, now: u64, mut command: Command) -> Reply {
+        let before = self.partition.prepare_forced(&mut command, now);
+        let before = before.map(|operation| self.command(operation));
+        let commands: Vec<Command> = before.into_iter().chain([command]).collect();
+        self.index += 1;
+        let outcomes = self
+            .partition
+            .apply_entry(self.index, &encode_head(now, &commands));
+        let outcome = outcomes.unwrap().pop().unwrap();
+        self.effects = outcome.effects;
+        outcome.reply
+    }
+
     pub fn apply(&mut self, now: u64, operation: Operation) -> Reply {
         let command = self.command(operation);
         self.apply_command(now, command)

@@ -154,6 +154,7 @@ impl Node {
             wait: Duration::ZERO,
             room_bytes: 0,
             consumer: None,
+            forced: false,
         }
     }
 }

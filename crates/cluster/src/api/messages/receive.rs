@@ -326,6 +326,7 @@ impl Receive<'_> {
             wait,
             room_bytes,
             consumer: self.request.consumer.clone(),
+            forced: false,
         };
         let routed = self.node.router().call(&request).await?;
         match routed.reply {

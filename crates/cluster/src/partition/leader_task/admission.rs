@@ -31,6 +31,7 @@ impl LeaderTask {
             return self.refuse_send(call, shortage);
         }
         match call.command.operation {
+            _ if call.forced => self.waiting.push_back(call),
             Operation::Send { .. } => self.admit_send(call),
             Operation::Receive { .. } if call.is_probe() => self.admit_probe(call),
             Operation::Receive { .. } => self.admit_receive(call),

@@ -15,6 +15,7 @@
 //! visible and it is not paused; no group is empty; `oldest` has every group once, by its oldest message.
 
 mod ages;
+mod blocked;
 mod checkpoint;
 mod group;
 mod groups;

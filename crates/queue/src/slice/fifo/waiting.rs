@@ -38,7 +38,7 @@ impl Fifo {
     }
 
     /// The messages of a group. If its head is that of `after`, those up to there are left out.
-    fn waiting_in_slot(
+    pub(super) fn waiting_in_slot(
         &self,
         slot: u32,
         after: After,
