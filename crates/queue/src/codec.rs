@@ -10,10 +10,10 @@ use crate::ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The bytes end inside a value.
-    #[error("bytes end inside {0}")]
+    #[error("unexpected end of data in {0}")]
     UnexpectedEnd(&'static str),
     /// The encoding was written by a version this program does not know.
-    #[error("encoding version {0} is not known")]
+    #[error("unknown encoding version {0}")]
     UnknownVersion(u8),
     /// The cluster was finalized by a newer release.
     #[error(
@@ -21,13 +21,13 @@ pub enum DecodeError {
     )]
     NewerLevel(u32),
     /// A choice byte has no meaning.
-    #[error("{1} is not a known {0}")]
+    #[error("unknown {0}: {1}")]
     UnknownTag(&'static str, u8),
     /// A value was read whole but cannot be right.
-    #[error("impossible value: {0}")]
+    #[error("invalid value: {0}")]
     Impossible(&'static str),
     /// Bytes are left over after the value.
-    #[error("{0} bytes left over")]
+    #[error("{0} trailing bytes")]
     LeftOver(usize),
 }
 

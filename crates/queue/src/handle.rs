@@ -56,7 +56,7 @@ impl std::fmt::Debug for HandleKey {
 
 /// A text is not a receipt handle that one of our keys sealed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not a receipt handle")]
+#[error("invalid receipt handle")]
 pub struct InvalidHandle;
 
 /// Turns handles into the text clients hold, and back.

@@ -177,13 +177,13 @@ impl Delivery {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
     /// A FIFO queue needs a message group.
-    #[error("no message group")]
+    #[error("missing message group id")]
     NoMessageGroup,
     /// A FIFO queue needs a deduplication id.
-    #[error("no deduplication id")]
+    #[error("missing deduplication id")]
     NoDeduplicationId,
     /// A FIFO queue knows only its own delay.
-    #[error("delay of a single message on a FIFO queue")]
+    #[error("FIFO queues do not support per-message delays")]
     DelayOnFifo,
 }
 
@@ -191,7 +191,7 @@ pub enum SendError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DeleteError {
     /// The handle belongs to another queue or partition.
-    #[error("receipt handle of another queue")]
+    #[error("receipt handle belongs to another queue")]
     ForeignHandle,
     /// On FIFO: the visibility timeout has passed, or the message was received again.
     #[error("receipt handle has expired")]
@@ -202,16 +202,16 @@ pub enum DeleteError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeVisibilityError {
     /// The handle belongs to another queue or partition.
-    #[error("receipt handle of another queue")]
+    #[error("receipt handle belongs to another queue")]
     ForeignHandle,
     /// On FIFO: the visibility timeout has passed, or the message was received again.
     #[error("receipt handle has expired")]
     HandleExpired,
     /// The message was deleted, has expired, or was never received.
-    #[error("message is gone or not available")]
+    #[error("message does not exist or is not in flight")]
     NotAvailable,
     /// The message would be invisible for more than 12 hours since it was received.
-    #[error("total visibility timeout is beyond 12 hours")]
+    #[error("total visibility timeout exceeds 12 hours")]
     TotalTimeoutTooLong,
 }
 

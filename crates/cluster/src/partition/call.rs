@@ -107,7 +107,7 @@ pub fn own_call(command: Command) -> Call {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
     /// This node does not lead the partition.
-    #[error("not the leader; the leader's node is {leader_node:?}")]
+    #[error("not the leader; the leader is on node {leader_node:?}")]
     NotLeader {
         /// The leader's node, if known.
         leader_node: Option<u64>,

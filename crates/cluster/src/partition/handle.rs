@@ -185,9 +185,9 @@ impl PartitionHandle {
                         permit,
                     });
                 }
-                Ok(None) => tracing::error!(?name, "a stored body is shorter than its stamp"),
+                Ok(None) => tracing::error!(?name, "stored message body is truncated"),
                 Err(ReadError::Gone { .. }) => {}
-                Err(error) => tracing::error!(?name, %error, "a body cannot be read"),
+                Err(error) => tracing::error!(?name, %error, "failed to read a message body"),
             }
         }
         unconfirmed.confirm(count);

@@ -89,7 +89,7 @@ impl Default for PartitionLimits {
 /// barrier.
 pub trait DescriptorSource: Send + Sync + 'static {
     /// The newest descriptor; that of a deleted queue as long as it is remembered. `Ok(None)`: there is no
-    /// such queue. `Err`: the metadata cannot be reached now.
+    /// such queue. `Err`: the metadata leader is unreachable now.
     fn descriptor(
         &self,
         queue: QueueId,
@@ -280,7 +280,7 @@ impl LeaderTask {
             tracing::info!(
                 partition = self.partition.0,
                 term = now.term,
-                "no longer leads"
+                "lost leadership"
             );
         }
         self.term = now.term;

@@ -86,7 +86,7 @@ impl PartitionHandle {
                 Ok((body, ())) => unstamp(body),
                 Err(ReadError::Gone { .. }) => None,
                 Err(error) => {
-                    tracing::error!(name = ?message.place.name, %error, "a body cannot be read");
+                    tracing::error!(name = ?message.place.name, %error, "failed to read a message body");
                     None
                 }
             };

@@ -44,7 +44,7 @@ impl ReturnPath for ToLeader {
             },
         };
         if calls.try_send(own_call(command)).is_err() {
-            tracing::debug!("unread deliveries not returned");
+            tracing::debug!("failed to requeue undelivered messages");
         }
     }
 }

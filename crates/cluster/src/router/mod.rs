@@ -54,7 +54,7 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 pub enum CallError {
     /// No leader answered before the deadline. The command may have had its effect, unless `no_effect` is
     /// set.
-    #[error("no leader answered in time")]
+    #[error("timed out waiting for the partition leader")]
     Unavailable {
         /// Whether certainly no attempt had an effect.
         no_effect: bool,
@@ -67,13 +67,13 @@ pub enum CallError {
     DiskFull,
     /// There is no memory for the first message of a receive. Its messages returned to their queue,
     /// uncounted.
-    #[error("there is no memory for a message of {bytes} bytes")]
+    #[error("not enough memory for a message of {bytes} bytes")]
     NoRoom {
         /// What the message needs.
         bytes: usize,
     },
     /// The queue was deleted.
-    #[error("the queue is gone")]
+    #[error("the queue was deleted")]
     QueueGone,
 }
 
@@ -512,7 +512,7 @@ fn remote_attempt(response: wire::SubmitResponse, memory: &BodyMemory) -> Attemp
     let reply = match Reply::decode(&answer.reply) {
         Ok(reply) => reply,
         Err(error) => {
-            tracing::error!(%error, "a leader's answer cannot be read");
+            tracing::error!(%error, "failed to decode the response of a partition leader");
             return Attempt::Again { no_effect: false };
         }
     };

@@ -56,7 +56,7 @@ pub async fn return_unread(
         .await
         .is_err()
     {
-        tracing::warn!("unread deliveries not returned before the stop");
+        tracing::warn!("failed to requeue undelivered messages before shutdown");
     }
 }
 
@@ -76,6 +76,6 @@ async fn return_one(router: &Router, unread: UnreadReceive) {
         forced: false,
     };
     if let Err(error) = router.call(&request).await {
-        tracing::debug!(?unread, %error, "unread deliveries not returned");
+        tracing::debug!(?unread, %error, "failed to requeue undelivered messages");
     }
 }

@@ -40,7 +40,7 @@ pub struct LeaderAnswer {
 
 /// The tenant would store more than it may.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the tenant may store {limit} bytes and has stored {stored}")]
+#[error("storage quota exceeded: the tenant stores {stored} bytes, and its limit is {limit}")]
 pub struct TooManyBytes {
     /// Its limit.
     pub limit: u64,

@@ -31,7 +31,7 @@ impl UnreadReceives {
     /// Notes a receive. Never waits.
     pub fn add(&self, unread: UnreadReceive) {
         if self.0.try_send(unread).is_err() {
-            tracing::debug!(?unread, "unread deliveries not returned");
+            tracing::debug!(?unread, "failed to requeue undelivered messages");
         }
     }
 }

@@ -458,13 +458,6 @@ impl Partition {
         self.slice_bytes + self.requests.bytes()
     }
 
-    /// Whether the partition uses more than `budget` bytes of memory: the leader then refuses sends
-    /// before it proposes them. Applying entries does not depend on it, so replicas may have
-    /// different budgets.
-    pub fn over_budget(&self, budget: usize) -> bool {
-        self.state_bytes() > budget
-    }
-
     /// Where the bodies of all existing messages are, ordered by first index and ordinal. Runs of
     /// several entries may interleave. Storage may drop all other bodies.
     pub fn live_runs(&self) -> Vec<LiveRun> {

@@ -252,7 +252,6 @@ fn answered_requests_are_forgotten_after_their_time() {
     assert!(queue.partition.housekeeping_due(50_001));
     queue.apply(50_001, Operation::Housekeep);
     assert!(queue.partition.state_bytes() < full / 2);
-    assert!(queue.partition.over_budget(1) && !queue.partition.over_budget(full));
 }
 
 #[test]

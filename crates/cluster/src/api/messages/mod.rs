@@ -163,6 +163,6 @@ impl Node {
 const UNFOUNDED: CallError = CallError::Unavailable { no_effect: true };
 
 pub(super) fn unexpected(reply: &Reply) -> CallError {
-    tracing::error!(?reply, "a partition's reply does not belong to the command");
+    tracing::error!(?reply, "unexpected reply from a partition");
     CallError::Unavailable { no_effect: false }
 }

@@ -98,7 +98,7 @@ impl EmptyAnswers {
             Ok(PartitionAnswer::OverInFlightLimit) => self.over_in_flight_limit = true,
             Ok(PartitionAnswer::AttemptSpent) => self.attempt_spent = true,
             Err(error) if self.is_queue_gone() => {
-                tracing::debug!(%error, "a receive of a queue that is gone");
+                tracing::debug!(%error, "receive failed because the queue was deleted");
             }
             Err(error @ (CallError::Overloaded | CallError::NoRoom { .. })) => {
                 self.throttled = Some(error);

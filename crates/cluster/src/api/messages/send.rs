@@ -81,7 +81,7 @@ impl Node {
         let answers = match self.send_to(&request).await {
             Ok(Some(answers)) => Ok(answers),
             Ok(None) => {
-                tracing::error!(queue = ?request.queue, partition = partition.0, "a partition of a FIFO queue takes no sends");
+                tracing::error!(queue = ?request.queue, partition = partition.0, "a partition of a FIFO queue rejected a send");
                 Err(CallError::Unavailable { no_effect: true })
             }
             Err(error) => Err(error),
