@@ -29,6 +29,9 @@ pub struct Message {
     pub waits_for: Option<WaitsFor>,
     /// The rest of its delay or visibility timeout.
     pub visible_in_seconds: u64,
+    /// Identifies its delivery, if it is in flight. Unlike the receive count, it never repeats. Absent before 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub receive_number: Option<u32>,
     /// The client that received it, if it is in flight and the partition's leader remembers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumer: Option<Consumer>,

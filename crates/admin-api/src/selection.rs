@@ -24,6 +24,9 @@ pub struct Selection {
     /// Only messages that match this text, by the rules of [`Message::matches`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
+    /// Only messages in flight; no others are scanned. A position is valid only with the same value.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_flight: bool,
     /// The maximum number of messages to scan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub look_at: Option<usize>,
@@ -66,6 +69,7 @@ impl Selection {
             message_ids: BTreeSet::new(),
             message_group_id: None,
             text: None,
+            in_flight: false,
             look_at: None,
             position: None,
         }

@@ -21,6 +21,10 @@ pub struct Filter {
     #[arg(long, value_name = "ID")]
     group: Option<String>,
 
+    /// Select only messages in flight, without scanning the backlog.
+    #[arg(long)]
+    pub in_flight: bool,
+
     /// The maximum number of messages to scan for matches.
     #[arg(
         long = "scan-limit",
@@ -58,7 +62,7 @@ pub struct SearchProgress {
 impl Filter {
     /// Whether it leaves messages out.
     pub fn is_given(&self) -> bool {
-        self.find.is_some() || self.group.is_some()
+        self.find.is_some() || self.group.is_some() || self.in_flight
     }
 
     /// Whether the search text is empty, which matches every message.
@@ -150,6 +154,7 @@ impl Filter {
     fn selection(&self, queue: &str, progress: &SearchProgress) -> Selection {
         Selection {
             message_group_id: self.group.clone(),
+            in_flight: self.in_flight,
             position: progress.position.clone(),
             ..Selection::new(queue)
         }

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_admin_api::{Consumer, Message, ScanProgress, Selection, SkippedMessage, WaitsFor};
-use hikyaku_cluster::{Peeked, Position};
+use hikyaku_cluster::{Page, Peeked, Position};
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{ChosenMessage, Name, PartitionId, Place};
+use hikyaku_queue::{ChosenMessage, Name, PartitionId, PeekFilter, Place};
 use hikyaku_sqs::actions::receive_message::{CheckedReceive, Delivery};
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::SqsError;
@@ -17,6 +17,7 @@ use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
 
+use super::of_operation;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
 
@@ -32,8 +33,24 @@ const BYTES_MAX: usize = 32 << 20;
 /// The most bytes of bodies that one partition sends at a time.
 const PAGE_BYTES: usize = 2 << 20;
 
+/// The most pages that one request reads. With a filter a page may be empty, so the other limits do not end the scan.
+const PAGES_MAX: usize = 256;
+
 /// The maximum number of messages in one partition command.
 const BATCH_MAX: usize = 100;
+
+/// The part of a scan that one request performs.
+pub(super) struct Scan<'a> {
+    pub(super) filter: PeekFilter,
+    /// Lets the partitions of a FIFO queue skip other groups, if there is no filter.
+    pub(super) group: Option<&'a str>,
+    /// Where an earlier request stopped.
+    pub(super) position: Option<&'a str>,
+    /// The maximum number of results.
+    pub(super) max: usize,
+    /// The maximum number of messages to scan.
+    pub(super) scan_max: usize,
+}
 
 /// The result of a scan.
 pub(super) struct Selected {
@@ -77,49 +94,91 @@ pub(super) async fn select(selection: &Selection, call: &Call<'_>) -> Result<Sel
     let queue = call
         .read_queue(&QueueRef::parse(&selection.queue_url)?)
         .await?;
-    let max = selection.max_number_of_messages.min(MESSAGES_MAX);
-    let scan_max = match selection.look_at {
-        None if selection.is_unconditional() => max,
-        look_at => look_at.unwrap_or(SCAN_MAX).min(SCAN_MAX),
+    let max = selection.max_number_of_messages;
+    let scan = Scan {
+        filter: match selection.in_flight {
+            true => PeekFilter::InFlight,
+            false => PeekFilter::All,
+        },
+        group: selection.message_group_id.as_deref(),
+        position: selection.position.as_deref(),
+        max,
+        scan_max: match selection.look_at {
+            None if selection.is_unconditional() => max.min(MESSAGES_MAX),
+            look_at => look_at.unwrap_or(SCAN_MAX),
+        },
     };
-    let mut next = match &selection.position {
-        Some(position) => read_position(position).ok_or_else(|| {
-            SqsError::invalid_value_for("Position", "It is not from an earlier response")
-        })?,
-        None => call.node.first_position(&queue),
+    let keep = |peeked| {
+        let message = decode(&peeked, &queue, call).filter(|it| selection.includes(it))?;
+        Some(Match { peeked, message })
     };
-    let (mut messages, mut scanned, mut bytes) = (Vec::new(), 0, 0);
-    while messages.len() < max && scanned < scan_max && bytes < BYTES_MAX && !next.is_empty() {
-        let most = (scan_max - scanned).min(MESSAGES_MAX);
-        let group = selection.message_group_id.as_deref();
-        let page = call.node.peek(&queue, &next, group, most, PAGE_BYTES);
-        let page = page.await.map_err(errors::of_call)?;
-        let mut unseen = page.messages.into_iter();
-        for peeked in unseen.by_ref() {
-            scanned += 1;
-            bytes += peeked.body.len();
-            next.insert(peeked.partition, Some(peeked.place));
-            let message = decode(&peeked, &queue, call);
-            if let Some(message) = message.filter(|it| selection.includes(it)) {
-                messages.push(Match { peeked, message });
-            }
-            if messages.len() == max {
-                break;
-            }
-        }
-        if unseen.len() == 0 {
-            next = page.next;
-        }
-    }
-    let progress = ScanProgress {
-        looked_at: scanned,
-        position: (!next.is_empty()).then(|| written_position(&next)),
-    };
+    let (messages, progress) = scan.run(&queue, call, keep).await?;
     Ok(Selected {
         queue,
         messages,
         progress,
     })
+}
+
+impl Scan<'_> {
+    /// Passes each scanned message to `keep`, and collects its results.
+    pub(super) async fn run<T>(
+        &self,
+        queue: &QueueRecord,
+        call: &Call<'_>,
+        keep: impl Fn(Peeked) -> Option<T>,
+    ) -> Result<(Vec<T>, ScanProgress), SqsError> {
+        let (max, scan_max) = (self.max.min(MESSAGES_MAX), self.scan_max.min(SCAN_MAX));
+        let mut next = match self.position {
+            Some(position) => read_position(position).ok_or_else(|| {
+                SqsError::invalid_value_for("Position", "It is not from an earlier response")
+            })?,
+            None => call.node.first_position(queue),
+        };
+        let (mut kept, mut scanned, mut bytes) = (Vec::new(), 0, 0);
+        for _ in 0..PAGES_MAX {
+            if kept.len() == max || scanned >= scan_max || bytes >= BYTES_MAX || next.is_empty() {
+                break;
+            }
+            let most = (scan_max - scanned).min(MESSAGES_MAX);
+            let page = self.page(queue, &next, most, call).await?;
+            let mut unseen = page.messages.into_iter();
+            for peeked in unseen.by_ref() {
+                scanned += 1;
+                bytes += peeked.body.len();
+                next.insert(peeked.partition, Some(peeked.place));
+                kept.extend(keep(peeked));
+                if kept.len() == max {
+                    break;
+                }
+            }
+            if unseen.len() == 0 {
+                next = page.next;
+            }
+        }
+        let progress = ScanProgress {
+            looked_at: scanned,
+            position: (!next.is_empty()).then(|| written_position(&next)),
+        };
+        Ok((kept, progress))
+    }
+
+    async fn page(
+        &self,
+        queue: &QueueRecord,
+        from: &Position,
+        max: usize,
+        call: &Call<'_>,
+    ) -> Result<Page, SqsError> {
+        if self.filter == PeekFilter::All {
+            let page = call.node.peek(queue, from, self.group, max, PAGE_BYTES);
+            return page.await.map_err(errors::of_call);
+        }
+        let page = call
+            .node
+            .peek_filtered(queue, from, self.filter, max, PAGE_BYTES);
+        page.await.map_err(of_operation)
+    }
 }
 
 /// Groups messages into batches of one partition command each.
@@ -173,6 +232,8 @@ pub(super) fn decode(peeked: &Peeked, queue: &QueueRecord, call: &Call<'_>) -> O
         hikyaku_queue::WaitsFor::Resume => WaitsFor::Resume,
     });
     message.visible_in_seconds = peeked.visible_in_ms.div_ceil(1_000);
+    let is_delivery = message.is_in_flight() && peeked.receive_number > 0;
+    message.receive_number = is_delivery.then_some(peeked.receive_number);
     message.consumer = peeked.consumer.as_ref().map(|consumer| Consumer {
         address: consumer.address().to_owned(),
         access_key_id: consumer.access_key().to_owned(),
