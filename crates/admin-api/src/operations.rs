@@ -4,6 +4,7 @@
 //! and a `QueueUrl` may be a queue name. Released servers reject unknown request fields, so a field that is added later
 //! must be omitted at its default.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use serde::de::DeserializeOwned;
@@ -63,6 +64,7 @@ operations! {
     PeekMessages -> PeekedMessages, ReadMessages, Repeatable;
     RemoveMessages -> RemovedMessages, ManageQueues, Change;
     MoveMessages -> MovedMessages, ManageQueues, Change;
+    ReleaseMessages -> ReleasedMessages, ManageQueues, Change;
 }
 
 /// Lists a tenant's queues with their statistics.
@@ -164,6 +166,31 @@ pub struct MovedMessages {
     /// The ids that the moved messages had in the source queue.
     pub moved: Vec<String>,
     /// The selected messages that were not moved.
+    pub left: Vec<SkippedMessage>,
+    /// How far the scan got.
+    #[serde(flatten)]
+    pub progress: ScanProgress,
+}
+
+/// Makes in-flight messages visible. Only the given deliveries end, never later ones.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct ReleaseMessages {
+    /// The messages, by id. `InFlight` is implied.
+    #[serde(flatten)]
+    pub selection: Selection,
+    /// For each id, the [`Message::receive_number`] of the delivery.
+    #[serde(default)]
+    pub receive_numbers: BTreeMap<String, u32>,
+}
+
+/// The response to [`ReleaseMessages`]. It omits messages that were not in flight.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ReleasedMessages {
+    /// The ids of the released messages.
+    pub released: Vec<String>,
+    /// The selected messages whose given delivery had already ended.
     pub left: Vec<SkippedMessage>,
     /// How far the scan got.
     #[serde(flatten)]

@@ -1,6 +1,6 @@
-//! `hikyaku message`: deletes and moves single messages of a queue.
+//! `hikyaku message`: deletes, moves and releases single messages of a queue.
 //!
-//! Both commands search first and then act on the ids that they found, so a dry run selects the same messages as a real
+//! The commands search first and then act on the ids that they found, so a dry run selects the same messages as a real
 //! one, with a server of any release.
 
 use super::endpoint::is_missing_queue;
@@ -13,7 +13,7 @@ use super::table::Table;
 use super::{TenantArgs, block_on, note};
 use anyhow::ensure;
 use clap::{ArgGroup, Args, Subcommand};
-use hikyaku_admin_api::operations::{MoveMessages, RemoveMessages};
+use hikyaku_admin_api::operations::{MoveMessages, ReleaseMessages, RemoveMessages};
 use hikyaku_admin_api::{self as api, ScanProgress, SkippedMessage};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +56,25 @@ enum Command {
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
     },
+    /// Make in-flight messages visible at once. A message that is received again in the meantime stays in flight.
+    #[command(group = ArgGroup::new("scope").args(["ids", "all_matching"]).required(true))]
+    #[command(mut_arg("in_flight", |it| it.hide(true)))]
+    Release {
+        #[command(flatten)]
+        selection: Selection,
+
+        /// Release every in-flight message that matches `--find` and `--group`, instead of listing ids.
+        #[arg(long)]
+        all_matching: bool,
+
+        /// Release only the delivery with this `ReceiveNumber`, as `-o json` of `peek` shows it.
+        #[arg(long, value_name = "NUMBER")]
+        receive_number: Option<u32>,
+
+        /// Skip the confirmation prompt.
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -84,6 +103,8 @@ struct Selected {
     id: String,
     /// Its consumer and remaining visibility timeout, if it is in flight.
     in_flight: Option<String>,
+    /// Identifies its delivery, if it is in flight.
+    receive_number: Option<u32>,
     /// The name of its source queue, if it is a dead letter.
     source: Option<String>,
 }
@@ -91,9 +112,9 @@ struct Selected {
 /// The results so far. They are printed even if a later request fails.
 #[derive(Default)]
 struct Outcome {
-    /// The ids of moved or deleted messages.
+    /// The ids of the changed messages.
     done: Vec<String>,
-    /// The messages that were not moved.
+    /// The messages that were not changed.
     left: Vec<SkippedMessage>,
 }
 
@@ -102,6 +123,15 @@ impl Message {
         match self.command {
             Command::Delete { selection, yes, .. } => block_on(delete(&self.args, &selection, yes)),
             Command::Move { selection, to } => block_on(move_messages(&self.args, &selection, to)),
+            Command::Release {
+                mut selection,
+                receive_number,
+                yes,
+                ..
+            } => {
+                selection.filter.in_flight = true;
+                block_on(release(&self.args, &selection, receive_number, yes))
+            }
         }
     }
 }
@@ -113,13 +143,7 @@ async fn delete(args: &TenantArgs, selection: &Selection, yes: bool) -> anyhow::
     );
     let (mut queues, found) = selection.search(args).await?;
     let (queue, count) = (&selection.queue, messages(&found).count());
-    for Selected { id, in_flight, .. } in messages(&found) {
-        if let Some(state) = in_flight {
-            note(&format!(
-                "{id} is {state}; deleting it does not stop its consumer"
-            ));
-        }
-    }
+    note_in_flight(&found, "deleting");
     let mut outcome = Outcome::default();
     let result = if selection.dry_run {
         outcome
@@ -178,6 +202,66 @@ async fn move_messages(
     selection.check_complete(&found, &outcome)
 }
 
+async fn release(
+    args: &TenantArgs,
+    selection: &Selection,
+    receive_number: Option<u32>,
+    yes: bool,
+) -> anyhow::Result<()> {
+    let (mut queues, found) = selection.search(args).await?;
+    note_in_flight(&found, "releasing");
+    let seen = |it: &Selected| Some((it.id.clone(), receive_number.or(it.receive_number)?));
+    let numbers: BTreeMap<String, u32> = messages(&found).filter_map(seen).collect();
+    let mut outcome = Outcome::default();
+    let result = if selection.dry_run {
+        for message in messages(&found) {
+            let message_id = message.id.clone();
+            if numbers.get(&message_id) == message.receive_number.as_ref() {
+                outcome.done.push(message_id);
+            } else {
+                let reason = "its current delivery has another receive number".to_owned();
+                outcome.left.push(SkippedMessage { message_id, reason });
+            }
+        }
+        Ok(())
+    } else {
+        let (queue, count) = (&selection.queue, numbers.len());
+        confirm(
+            &format!("release {count} messages of queue {queue:?}"),
+            yes || count == 0,
+        )?;
+        let send = async |selection: api::Selection| {
+            let ids = selection.message_ids.iter();
+            let receive_numbers = ids.filter_map(|id| Some((id.clone(), *numbers.get(id)?)));
+            let request = ReleaseMessages {
+                receive_numbers: receive_numbers.collect(),
+                selection,
+            };
+            let response = queues.operate(&request).await?;
+            Ok((
+                outcome.record(response.released, response.left),
+                response.progress,
+            ))
+        };
+        selection.apply(&found, send).await
+    };
+    let json = json!({ "Released": outcome.done, "Left": outcome.left });
+    selection.print(args, &outcome, json)?;
+    result?;
+    selection.check_complete(&found, &outcome)
+}
+
+/// Warns about each message in flight.
+fn note_in_flight(found: &Found<Selected>, action: &str) {
+    for Selected { id, in_flight, .. } in messages(found) {
+        if let Some(state) = in_flight {
+            note(&format!(
+                "{id} is {state}; {action} it does not stop its consumer"
+            ));
+        }
+    }
+}
+
 async fn check_destination(queues: &mut TenantQueues, queue: &str, to: &str) -> anyhow::Result<()> {
     let (source, destination) = (arn(queues, queue).await?, arn(queues, to).await?);
     ensure!(
@@ -234,6 +318,7 @@ impl Selected {
         let source = message.attribute("DeadLetterQueueSourceArn");
         Self {
             in_flight: message.is_in_flight().then(|| state(&message)),
+            receive_number: message.receive_number,
             source: source
                 .and_then(|arn| arn.rsplit(':').next())
                 .map(str::to_owned),
@@ -300,14 +385,23 @@ impl Selection {
         Ok(())
     }
 
-    /// Fails if a message could not be moved, or if a given id was not found.
+    /// Fails if a message could not be changed, or if a given id was not found.
     fn check_complete(&self, found: &Found<Selected>, outcome: &Outcome) -> anyhow::Result<()> {
         found.progress.note_if_unfinished();
         let left = outcome.left.iter().map(|it| &it.message_id);
         let reported: BTreeSet<&str> = left.chain(&outcome.done).map(String::as_str).collect();
         let ids = self.ids.iter().map(String::as_str);
         let missing: Vec<&str> = ids.filter(|id| !reported.contains(id)).collect();
-        ensure!(missing.is_empty(), "not found: {}", missing.join(", "));
+        let scope = if self.filter.in_flight {
+            " in flight"
+        } else {
+            ""
+        };
+        ensure!(
+            missing.is_empty(),
+            "not found{scope}: {}",
+            missing.join(", ")
+        );
         let (selected, left) = (messages(found).count(), outcome.left.len());
         if selected == 0 {
             note("no messages matched");
@@ -317,7 +411,10 @@ impl Selection {
                 "{gone} of {selected} messages were no longer found after the search"
             ));
         }
-        ensure!(left == 0, "{left} of {selected} messages cannot be moved");
+        ensure!(
+            left == 0,
+            "{left} of {selected} messages were left unchanged"
+        );
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ mod list_queue_numbers;
 mod move_messages;
 mod pause_queue;
 mod peek_messages;
+mod release_messages;
 mod remove_messages;
 mod selection;
 
@@ -32,6 +33,7 @@ pub(crate) async fn run(request: QueueRequest, call: &Call<'_>) -> Result<Vec<u8
         QueueRequest::PeekMessages(request) => respond(request, call).await,
         QueueRequest::RemoveMessages(request) => respond(request, call).await,
         QueueRequest::MoveMessages(request) => respond(request, call).await,
+        QueueRequest::ReleaseMessages(request) => respond(request, call).await,
     }
 }
 

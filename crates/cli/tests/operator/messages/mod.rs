@@ -3,6 +3,7 @@
 mod listing;
 #[cfg(target_os = "linux")]
 mod receive;
+mod release;
 mod select;
 #[cfg(target_os = "linux")]
 mod terminal;

@@ -1,0 +1,90 @@
+//! `message release`.
+
+use super::Fixture;
+use serde_json::json;
+
+const UNKNOWN: &str = "00000000-0000-4000-8000-000000000000";
+
+#[test]
+fn a_released_message_is_visible_at_once() {
+    let server = Fixture::with_queues(&["q", "q.fifo"]);
+    for (queue, flags) in [("q", ""), ("q.fifo", " --group g --deduplication d")] {
+        let id = server.ok(&format!("send {queue} held{flags}"));
+        server.ok(&format!("receive {queue}"));
+        let release = format!("message release {queue} {id}");
+        server.fails(&release, "--yes");
+        assert_eq!(server.ok(&format!("{release} --dry-run -o name")), id);
+        assert!(server.contents(queue).contains("in flight"));
+        let released = server.json(&format!("{release} --yes"));
+        assert_eq!(released, json!({ "Released": [id], "Left": [] }));
+        assert_eq!(server.contents(queue), "held,visible");
+        server.fails(
+            &format!("{release} --yes"),
+            &format!("not found in flight: {id}"),
+        );
+        let again = server.json(&format!("receive {queue}"));
+        assert_eq!(again[0]["Attributes"]["ApproximateReceiveCount"], "2");
+        let with_unknown = format!("{release} {UNKNOWN} --yes -o name");
+        assert_eq!(
+            server.fails(&with_unknown, &format!("not found in flight: {UNKNOWN}")),
+            id
+        );
+    }
+    server.fails(
+        &format!("message release missing {UNKNOWN} --yes"),
+        "does not exist",
+    );
+}
+
+#[test]
+fn a_later_delivery_stays_in_flight() {
+    let server = Fixture::with_queues(&["q", "q.fifo"]);
+    for (queue, flags) in [("q", ""), ("q.fifo", " --group g --deduplication d")] {
+        let id = server.ok(&format!("send {queue} held{flags}"));
+        server.ok(&format!("receive {queue}"));
+        let seen = &server.json(&format!("peek {queue}"))[0]["ReceiveNumber"];
+        let release = format!("message release {queue} {id} --receive-number {seen} --yes");
+        server.ok(&release);
+        server.ok(&format!("receive {queue}"));
+        server.fails(&format!("{release} --dry-run"), "another receive number");
+        server.fails(&release, &format!("{id} stays: it was received again"));
+        assert!(server.contents(queue).contains("in flight"));
+    }
+}
+
+#[test]
+fn a_whole_group_is_released_only_on_request() {
+    let server = Fixture::with_queues(&["q.fifo"]);
+    for (body, group) in [("a1", "a"), ("a2", "a"), ("b1", "b")] {
+        server.ok(&format!(
+            "send q.fifo {body} --group {group} --deduplication {body}"
+        ));
+    }
+    for _ in 0..2 {
+        server.ok("receive q.fifo --max 2");
+    }
+    let release = "message release q.fifo --group a --yes -o name";
+    assert_eq!(server.run(release).code, 2);
+    assert_eq!(
+        server
+            .ok(&format!("{release} --all-matching"))
+            .lines()
+            .count(),
+        2
+    );
+    assert_eq!(server.ok("peek q.fifo --in-flight --raw"), "b1");
+}
+
+#[test]
+fn an_in_flight_message_behind_a_backlog_is_found() {
+    let server = Fixture::with_queues(&["q"]);
+    for body in ["first", "second", "third"] {
+        server.ok(&format!("send q {body} --delay 900"));
+    }
+    let id = server.ok("send q held");
+    server.ok("receive q");
+    assert_eq!(
+        server.ok(&format!("message release q {id} --look-at 1 --yes -o name")),
+        id
+    );
+}
