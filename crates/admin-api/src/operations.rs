@@ -157,6 +157,9 @@ pub struct MoveMessages {
     #[serde(default, deserialize_with = "not_null")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub destination_queue_url: Option<String>,
+    /// Whether messages in flight move too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 /// The response to [`MoveMessages`].

@@ -46,8 +46,8 @@ enum Command {
         #[arg(long)]
         yes: bool,
     },
-    /// Move messages to another queue, or from a dead-letter queue back to their source queues. Fails if a message is
-    /// in flight.
+    /// Move messages to another queue, or from a dead-letter queue back to their source queues. Messages in flight
+    /// require `--force`.
     Move {
         #[command(flatten)]
         selection: Selection,
@@ -55,6 +55,14 @@ enum Command {
         /// The destination queue. Defaults to each message's source queue.
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
+
+        /// Also move messages in flight. Their consumers are not stopped, and their deletes have no effect.
+        #[arg(long)]
+        force: bool,
+
+        /// Skip the confirmation prompt of `--force`.
+        #[arg(long, requires = "force")]
+        yes: bool,
     },
     /// Make in-flight messages visible at once. A message that is received again in the meantime stays in flight.
     #[command(group = ArgGroup::new("scope").args(["ids", "all_matching"]).required(true))]
@@ -122,7 +130,12 @@ impl Message {
     pub fn run(self) -> anyhow::Result<()> {
         match self.command {
             Command::Delete { selection, yes, .. } => block_on(delete(&self.args, &selection, yes)),
-            Command::Move { selection, to } => block_on(move_messages(&self.args, &selection, to)),
+            Command::Move {
+                selection,
+                to,
+                force,
+                yes,
+            } => block_on(move_messages(&self.args, &selection, to, force, yes)),
             Command::Release {
                 mut selection,
                 receive_number,
@@ -171,19 +184,28 @@ async fn move_messages(
     args: &TenantArgs,
     selection: &Selection,
     to: Option<String>,
+    force: bool,
+    yes: bool,
 ) -> anyhow::Result<()> {
     let (mut queues, found) = selection.search(args).await?;
     if let Some(to) = &to {
         check_destination(&mut queues, &selection.queue, to).await?;
     }
+    if force {
+        note_in_flight(&found, "moving");
+    }
     let mut outcome = Outcome::default();
     let result = if selection.dry_run {
-        predict_move(&mut queues, to.is_some(), &found, &mut outcome).await
+        predict_move(&mut queues, to.is_some(), force, &found, &mut outcome).await
     } else {
+        let (queue, count) = (&selection.queue, messages(&found).count());
+        let what = format!("move {count} messages of queue {queue:?}, even if they are in flight");
+        confirm(&what, !force || yes || count == 0)?;
         let send = async |selection| {
             let request = MoveMessages {
                 selection,
                 destination_queue_url: to.clone(),
+                force,
             };
             let response = queues.operate(&request).await?;
             Ok((
@@ -279,6 +301,7 @@ async fn check_destination(queues: &mut TenantQueues, queue: &str, to: &str) -> 
 async fn predict_move(
     queues: &mut TenantQueues,
     has_destination: bool,
+    force: bool,
     found: &Found<Selected>,
     outcome: &mut Outcome,
 ) -> anyhow::Result<()> {
@@ -293,12 +316,12 @@ async fn predict_move(
     }
     for message in messages(found) {
         let reason = match (&message.in_flight, &message.source) {
-            (Some(state), _) => format!("it is {state}"),
-            (None, None) if !has_destination => "it is not a dead letter: use --to".to_owned(),
-            (None, Some(source)) if !has_destination && !exists[source] => {
+            (Some(state), _) if !force => format!("it is {state}"),
+            (_, None) if !has_destination => "it is not a dead letter: use --to".to_owned(),
+            (_, Some(source)) if !has_destination && !exists[source] => {
                 format!("its source queue {source} no longer exists")
             }
-            (None, _) => {
+            _ => {
                 outcome.done.push(message.id.clone());
                 continue;
             }

@@ -1,12 +1,13 @@
 //! `MoveMessages`.
 //!
 //! Messages move as in a redrive: with body, attributes and message group, under a new id, and each within one log entry,
-//! so that none is lost or duplicated. In-flight messages stay.
+//! so that none is lost or duplicated. In-flight messages move only by force.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_admin_api::operations::{MoveMessages, MovedMessages};
+use hikyaku_cluster::OperateError;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_url::QueueRef;
@@ -22,6 +23,9 @@ impl Handler for MoveMessages {
             None => None,
         };
         let selected = select(&self.selection, call).await?;
+        if self.force {
+            check_leaders(&selected.messages)?;
+        }
         let mut by_target: BTreeMap<String, Vec<Match>> = BTreeMap::new();
         for message in selected.messages {
             let target = match &destination {
@@ -51,13 +55,18 @@ impl Handler for MoveMessages {
             };
             for (partition, batch) in batches(&messages) {
                 let chosen = batch.iter().map(|it| it.chosen()).collect();
-                let results = call
-                    .node
-                    .move_messages(&selected.queue, partition, chosen, target);
-                for (message, is_moved) in batch.iter().zip(results.await.map_err(of_operation)?) {
+                let (node, queue) = (call.node, &selected.queue);
+                let results = match self.force {
+                    true => {
+                        node.force_move_messages(queue, partition, chosen, target)
+                            .await
+                    }
+                    false => node.move_messages(queue, partition, chosen, target).await,
+                };
+                for (message, is_moved) in batch.iter().zip(results.map_err(of_operation)?) {
                     match is_moved {
                         true => moved.push(message.id()),
-                        false => left.push(message.skipped(not_moved(message))),
+                        false => left.push(message.skipped(not_moved(message, self.force))),
                     }
                 }
             }
@@ -70,6 +79,15 @@ impl Handler for MoveMessages {
     }
 }
 
+/// Fails if a message is in flight at a leader that cannot move it by force. Such a leader reports no receive numbers.
+fn check_leaders(messages: &[Match]) -> Result<(), SqsError> {
+    let is_older = |it: &&Match| it.message.is_in_flight() && it.message.receive_number.is_none();
+    match messages.iter().find(is_older) {
+        Some(it) => Err(of_operation(OperateError::OlderLeader(it.peeked.partition))),
+        None => Ok(()),
+    }
+}
+
 /// Why a message cannot return to the source queue `name`, which is empty if it has none.
 fn no_source(name: &str) -> String {
     match name {
@@ -79,11 +97,11 @@ fn no_source(name: &str) -> String {
 }
 
 /// Why the partition did not move a message.
-fn not_moved(Match { message, .. }: &Match) -> String {
-    if message.is_in_flight() {
+fn not_moved(Match { message, .. }: &Match, force: bool) -> String {
+    if message.is_in_flight() && !force {
         let seconds = message.visible_in_seconds;
         return format!(
-            "it is in flight for another {seconds}s; pause the queue or its FIFO group and move it after that, or delete it"
+            "it is in flight for another {seconds}s; move it by force, or wait until it is visible"
         );
     }
     "a consumer received or deleted it, or its partition has too many moves in progress: try again"

@@ -111,3 +111,38 @@ fn an_empty_list_of_ids_deletes_nothing() {
     }
     assert_eq!(server.contents("q.fifo"), "keep,visible");
 }
+
+#[test]
+fn a_forced_move_takes_an_in_flight_message_once() {
+    let server = Fixture::with_queues(&["q", "other", "q.fifo", "other.fifo"]);
+    for suffix in ["", ".fifo"] {
+        let (queue, other) = (format!("q{suffix}"), format!("other{suffix}"));
+        let [id, _] = ["held", "next"].map(|body| match suffix {
+            "" => server.ok(&format!("send q {body}")),
+            _ => server.ok(&format!(
+                "send q.fifo {body} --group g --deduplication {body}"
+            )),
+        });
+        let received = server.json(&format!("receive {queue}"));
+        let force = format!("message move {queue} {id} --force");
+        server.fails(&format!("{force} --yes"), "not a dead letter");
+        server.fails(&format!("{force} --to missing --yes"), "does not exist");
+        server.fails(&format!("{force} --to {other}"), "--yes");
+        assert_eq!(
+            server.ok(&format!("{force} --to {other} --dry-run -o name")),
+            id
+        );
+        assert_eq!(
+            server.ok(&format!("peek {queue} --in-flight --raw")),
+            "held"
+        );
+
+        let force = format!("{force} --to {other} --yes");
+        assert_eq!(server.json(&force), json!({ "Moved": [id], "Left": [] }));
+        server.fails(&force, &format!("not found: {id}"));
+        let late = json!({ "QueueUrl": queue, "ReceiptHandle": received[0]["ReceiptHandle"] });
+        server.fill("DeleteMessage", [late].into_iter());
+        assert_eq!(server.contents(&queue), "next,visible");
+        assert_eq!(server.contents(&other), "held,visible");
+    }
+}
