@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::declaration::{Declaration, Permission, RequestKind};
-use crate::message::Message;
+use crate::message::{Consumer, Message};
 use crate::queue_stats::QueueStats;
 use crate::selection::{ScanProgress, Selection, SkippedMessage};
 
@@ -65,6 +65,7 @@ operations! {
     RemoveMessages -> RemovedMessages, ManageQueues, Change;
     MoveMessages -> MovedMessages, ManageQueues, Change;
     ReleaseMessages -> ReleasedMessages, ManageQueues, Change;
+    ListBlockedGroups -> BlockedGroups, ReadMessages, Repeatable;
 }
 
 /// Lists a tenant's queues with their statistics.
@@ -198,6 +199,70 @@ pub struct ReleasedMessages {
     /// How far the scan got.
     #[serde(flatten)]
     pub progress: ScanProgress,
+}
+
+/// Lists the message groups of a FIFO queue that are paused, or whose oldest message is in flight.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct ListBlockedGroups {
+    /// The queue.
+    pub queue_url: String,
+    /// The page size, up to the server's maximum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_results: Option<NonZeroUsize>,
+    /// The position in the previous page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub position: Option<String>,
+}
+
+/// The response to [`ListBlockedGroups`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct BlockedGroups {
+    /// By oldest message. A group whose oldest message is deleted may appear again on a later page.
+    pub groups: Vec<BlockedGroup>,
+    /// Requests the next page. There may be one even if this page is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub position: Option<String>,
+}
+
+/// A message group that delivers nothing.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct BlockedGroup {
+    /// Its id.
+    pub message_group_id: String,
+    /// Whether it or its queue is paused. Otherwise its oldest message is in flight.
+    pub paused: bool,
+    /// The number of its messages in flight.
+    pub in_flight: u64,
+    /// The number of its other messages.
+    pub waiting: u64,
+    /// Absent if the stored message cannot be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_message: Option<OldestMessage>,
+}
+
+/// The oldest message of a [`BlockedGroup`], without its body.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct OldestMessage {
+    /// Its id.
+    pub message_id: String,
+    /// Whether it is in flight.
+    pub in_flight: bool,
+    /// When it was sent, in milliseconds since the epoch.
+    pub sent_timestamp: u64,
+    /// How often it was received.
+    pub receive_count: u32,
+    /// The rest of its delay or visibility timeout.
+    pub visible_in_seconds: u64,
+    /// See [`Message::receive_number`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub receive_number: Option<u32>,
+    /// See [`Message::consumer`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consumer: Option<Consumer>,
 }
 
 /// Rejects `null`, where a script's unset variable must not mean the same as an absent field.

@@ -6,6 +6,7 @@
 
 mod address;
 pub mod apply;
+mod blocked;
 mod channel;
 pub mod chosen;
 pub mod cluster;

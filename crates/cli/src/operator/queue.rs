@@ -1,5 +1,6 @@
 //! `hikyaku queue`: the queues of a tenant.
 
+use super::blocked::Blocked;
 use super::listing::Listing;
 use super::pause::{Pause, paused};
 use super::progress::Progress;
@@ -61,6 +62,8 @@ enum Command {
     Pause(Pause),
     /// Resume delivery from a paused queue.
     Resume(Pause),
+    /// List the message groups of a FIFO queue that are paused or wait for an in-flight message, with their consumers.
+    Blocked(Blocked),
     /// Delete all messages in a queue.
     Purge(Sure),
     /// Delete a queue and its messages.
@@ -122,6 +125,7 @@ impl Queue {
             Command::Set { one, attributes } => block_on(set(args, &one.queue, attributes)),
             Command::Pause(pause) => pause.run(args, PauseQueue),
             Command::Resume(pause) => pause.run(args, ResumeQueue),
+            Command::Blocked(blocked) => block_on(blocked.run(args)),
             Command::Purge(sure) => block_on(end(args, sure, "PurgeQueue")),
             Command::Delete(sure) => block_on(end(args, sure, "DeleteQueue")),
             Command::Redrive { one, to, rate } => block_on(redrive(args, &one.queue, to, rate)),

@@ -3,6 +3,7 @@
 //! The admin port has authorised the caller's role. Queue policies do not apply, so that a `Deny` cannot keep an operator
 //! from unblocking a queue. A handler finds queues only through its [`Call`], which confines it to one tenant.
 
+mod list_blocked_groups;
 mod list_queue_numbers;
 mod move_messages;
 mod pause_queue;
@@ -34,6 +35,7 @@ pub(crate) async fn run(request: QueueRequest, call: &Call<'_>) -> Result<Vec<u8
         QueueRequest::RemoveMessages(request) => respond(request, call).await,
         QueueRequest::MoveMessages(request) => respond(request, call).await,
         QueueRequest::ReleaseMessages(request) => respond(request, call).await,
+        QueueRequest::ListBlockedGroups(request) => respond(request, call).await,
     }
 }
 

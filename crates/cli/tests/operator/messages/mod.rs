@@ -1,5 +1,6 @@
 //! Commands that send, receive, list, move and delete messages.
 
+mod blocked;
 mod listing;
 #[cfg(target_os = "linux")]
 mod receive;

@@ -1,0 +1,68 @@
+//! `ListBlockedGroups`.
+
+use std::num::NonZeroUsize;
+
+use hikyaku_admin_api::operations::{
+    BlockedGroup, BlockedGroups, ListBlockedGroups, OldestMessage,
+};
+use hikyaku_cluster::Peeked;
+use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::PeekFilter;
+use hikyaku_sqs::error::{ErrorCode, SqsError};
+use hikyaku_sqs::queue_url::QueueRef;
+
+use super::Handler;
+use super::selection::{Scan, decode};
+use crate::services::sqs::call::Call;
+
+/// The default and maximum page size.
+const GROUPS_MAX: usize = 1_000;
+
+impl Handler for ListBlockedGroups {
+    async fn handle(self, call: &Call<'_>) -> Result<BlockedGroups, SqsError> {
+        let queue = call.read_queue(&QueueRef::parse(&self.queue_url)?).await?;
+        if !queue.is_fifo() {
+            let name = &queue.name;
+            let text = format!(
+                "{name} is a standard queue. Only FIFO queues have blocked message groups."
+            );
+            return Err(SqsError::new(ErrorCode::UnsupportedOperation, text));
+        }
+        let max = self
+            .max_results
+            .map_or(GROUPS_MAX, NonZeroUsize::get)
+            .min(GROUPS_MAX);
+        let scan = Scan {
+            filter: PeekFilter::BlockedGroups,
+            group: None,
+            position: self.position.as_deref(),
+            max,
+            scan_max: max,
+        };
+        let (groups, progress) = scan.run(&queue, call, |it| group(it, &queue, call)).await?;
+        Ok(BlockedGroups {
+            groups,
+            position: progress.position,
+        })
+    }
+}
+
+fn group(oldest: Peeked, queue: &QueueRecord, call: &Call<'_>) -> Option<BlockedGroup> {
+    let oldest_message = decode(&oldest, queue, call).map(|message| OldestMessage {
+        in_flight: message.is_in_flight(),
+        message_id: message.message_id,
+        sent_timestamp: oldest.sent_at_ms,
+        receive_count: oldest.receive_count,
+        visible_in_seconds: message.visible_in_seconds,
+        receive_number: message.receive_number,
+        consumer: message.consumer,
+    });
+    let group = oldest.group?;
+    Some(BlockedGroup {
+        message_group_id: group.id,
+        paused: group.paused,
+        in_flight: group.in_flight,
+        waiting: group.waiting,
+        oldest_message,
+    })
+}
