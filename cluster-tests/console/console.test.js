@@ -12,6 +12,7 @@ const VIEWS = [
   "queues",
   "queues/000000000000/orders",
   "queues/000000000000/orders?tab=settings",
+  "queues/000000000000/held.fifo?tab=blocked",
   "cluster",
   "tenants",
 ];
@@ -25,6 +26,10 @@ before(async () => {
   [server, browser] = await Promise.all([startServer(), startBrowser()]);
   await createQueue("orders");
   await send("orders", '{"order":12345678901234567890}');
+  await createQueue("held.fifo", { FifoQueue: "true", VisibilityTimeout: "3600" });
+  const ids = { MessageGroupId: "customer-1", MessageDeduplicationId: "1" };
+  await server.run("SendMessage", { QueueUrl: "held.fifo", MessageBody: "held", ...ids });
+  await server.run("ReceiveMessage", { QueueUrl: "held.fifo" });
 });
 
 after(async () => {

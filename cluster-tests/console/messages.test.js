@@ -1,10 +1,9 @@
 // The console selects the same messages as the command line, and reads long lists completely.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
-import { SHOW_MS, startBrowser, startServer } from "./support.js";
+import { SHOW_MS, runCopied, startBrowser, startServer } from "./support.js";
 
 /** @type {Awaited<ReturnType<typeof startServer>>} */
 let server;
@@ -40,23 +39,6 @@ async function openQueue(queue, messages) {
 
 const summary = () => page.locator(".message-list .summary");
 
-/**
- * Clicks "Copy as command" and runs the command in a shell.
- *
- * @param {string} selector the element that contains the button
- */
-async function runCopied(selector) {
-  await page.locator(selector).getByRole("button", { name: "Copy as command" }).click();
-  await page.getByText("Command copied.").waitFor();
-  const line = await page.evaluate(() => navigator.clipboard.readText());
-  assert.ok(line.includes(`--tenant 000000000000 --admin ${new URL(server.url).host}`), line);
-  assert.doesNotMatch(line, /[\t\u009b\u202e]/);
-  const { PATH, HIKYAKU_BIN } = process.env;
-  const script = `hikyaku() { "$HIKYAKU_BIN" -o json "$@"; }; ${line}`;
-  const env = { PATH, HIKYAKU_BIN, HOME: "/nonexistent" };
-  return JSON.parse(execFileSync("bash", ["--norc", "-c", script], { env, encoding: "utf8" }));
-}
-
 test("search follows the cases shared with the server", async () => {
   await page.goto(`${server.url}console/`);
   const cases = JSON.parse(
@@ -79,7 +61,7 @@ test("a copied search finds what the page shows", async () => {
   // Every version 4 UUID contains this.
   await page.getByRole("searchbox").fill("-4");
   assert.equal(await summary().textContent(), "1 of 2 messages");
-  const found = await runCopied(".message-list");
+  const found = await runCopied(page, ".message-list");
   assert.deepEqual([found.length, found[0].Body], [1, "abc-42"]);
 });
 
@@ -91,7 +73,7 @@ test("a copied send keeps its body and attributes", async () => {
   await page.getByRole("button", { name: "Add attribute" }).click();
   await page.getByLabel("Attribute name").fill("origin");
   await page.getByLabel("Attribute value").fill(value);
-  await runCopied("dialog[open]");
+  await runCopied(page, "dialog[open]");
   const [sent] = (await server.run("PeekMessages", { QueueUrl: "-copied" })).Messages;
   assert.deepEqual([sent.Body, sent.MessageAttributes.origin.StringValue], [body, value]);
 });
@@ -104,7 +86,7 @@ test("showing a group excludes groups with a longer name", async () => {
   await page.getByRole("grid").getByText("first").click();
   await page.getByRole("button", { name: "Show group" }).click();
   assert.equal(await summary().textContent(), "1 of 2 messages");
-  assert.equal((await runCopied(".message-list")).length, 1);
+  assert.equal((await runCopied(page, ".message-list")).length, 1);
 });
 
 test("a search of the whole queue can be followed by another", async () => {

@@ -1,7 +1,7 @@
 // A server and a browser for the tests of the console. Both end with the tests.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { accessSync, constants } from "node:fs";
 import { createServer } from "node:net";
 import { delimiter, join } from "node:path";
@@ -83,6 +83,7 @@ export async function startServer(variables = {}) {
   const url = `http://127.0.0.1:${operators}/`;
   return {
     url,
+    endpoint: `http://127.0.0.1:${clients}/`,
     /**
      * Runs an action for the default tenant, as the page does.
      *
@@ -106,4 +107,22 @@ export async function startServer(variables = {}) {
       await ended;
     },
   };
+}
+
+/**
+ * Clicks "Copy as command" and runs the command in a shell.
+ *
+ * @param {import("playwright-core").Page} page
+ * @param {string} selector the element that contains the button
+ */
+export async function runCopied(page, selector) {
+  await page.locator(selector).getByRole("button", { name: "Copy as command" }).click();
+  await page.getByText("Command copied.").last().waitFor();
+  const line = await page.evaluate(() => navigator.clipboard.readText());
+  assert.ok(line.includes(`--tenant 000000000000 --admin ${new URL(page.url()).host}`), line);
+  assert.doesNotMatch(line, /[\t\u009b\u202e]/);
+  const { PATH, HIKYAKU_BIN } = process.env;
+  const script = `hikyaku() { "$HIKYAKU_BIN" -o json "$@"; }; ${line}`;
+  const env = { PATH, HIKYAKU_BIN, HOME: "/nonexistent" };
+  return JSON.parse(execFileSync("bash", ["--norc", "-c", script], { env, encoding: "utf8" }));
 }

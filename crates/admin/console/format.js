@@ -54,3 +54,10 @@ export function moment(ms) {
   const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
   return local.toISOString().slice(0, 19).replace("T", " ");
 }
+
+/**
+ * The time since a moment.
+ *
+ * @param {number} ms since the epoch
+ */
+export const age = (ms) => `${duration(Math.max(0, Date.now() - ms) / 1_000)} ago`;

@@ -136,7 +136,9 @@ document.addEventListener("keydown", (event) => {
     /** @type {HTMLElement | null} */ (main.querySelector("input[type=search]"))?.focus();
   }
   if (event.key === "r")
-    /** @type {HTMLElement | null} */ (main.querySelector(".refresh"))?.click();
+    /** @type {HTMLElement | null} */ (
+      main.querySelector("[role=tabpanel]:not([hidden]) .refresh")
+    )?.click();
 });
 addEventListener("hashchange", showAddress);
 showAddress();

@@ -3,9 +3,15 @@
 import { commandLine } from "./command_line.js";
 import { copy, messageOf } from "./dialog.js";
 import { button, element, setText } from "./dom.js";
-import { count, counted, duration } from "./format.js";
+import { age, count, counted } from "./format.js";
 import { Grid } from "./grid.js";
-import { moveMessages, removeMessages, setPaused } from "./message_actions.js";
+import {
+  DANGER,
+  actionButton,
+  messageButtons,
+  moveMessages,
+  removeMessages,
+} from "./message_actions.js";
 import { messageDetail, stateOf } from "./message_detail.js";
 import { peek } from "./paging.js";
 import { messageMatches } from "./text_search.js";
@@ -85,23 +91,10 @@ export function messageList(tenant, queue) {
     ...AMOUNTS.map((value) => element("option", { value }, `Oldest ${count(value)}`)),
   );
 
-  /**
-   * A button for an action, after which the messages are read again.
-   *
-   * @param {string} text
-   * @param {() => Promise<boolean>} act
-   * @param {Record<string, unknown>} [attributes]
-   */
-  const action = (text, act, attributes) =>
-    button(
-      text,
-      async () => {
-        if (!(await act())) return;
-        closeDetail();
-        refresh();
-      },
-      attributes,
-    );
+  function afterChange() {
+    closeDetail();
+    refresh();
+  }
 
   /**
    * Shows the messages of a group alone: the first one is what the others wait for.
@@ -118,16 +111,8 @@ export function messageList(tenant, queue) {
   /** @param {Message} message */
   function openDetail(message) {
     const { MessageGroupId: group } = message.Attributes;
-    const actions = [
-      action("Move", () => moveMessages(tenant, queue, [message])),
-      action("Delete", () => removeMessages(tenant, queue, [message]), { class: "danger-quiet" }),
-    ];
+    const actions = messageButtons(tenant, queue, message, afterChange);
     if (group) actions.push(button("Show group", () => showGroup(group)));
-    if (group && queue.endsWith(".fifo")) {
-      const isPaused = message.WaitsFor === "Resume";
-      const text = isPaused ? "Resume group" : "Pause group";
-      actions.push(action(text, () => setPaused(tenant, queue, !isPaused, group)));
-    }
     detail.replaceChildren(...messageDetail(message, actions, closeDetail));
     detail.hidden = false;
     detail.focus();
@@ -204,8 +189,8 @@ export function messageList(tenant, queue) {
   const whenFound = element(
     "span",
     { class: "when-found", hidden: true },
-    action("Move matches", () => moveMessages(tenant, queue, found)),
-    action("Delete matches", () => removeMessages(tenant, queue, found), { class: "danger-quiet" }),
+    actionButton("Move matches", () => moveMessages(tenant, queue, found), afterChange),
+    actionButton("Delete matches", () => removeMessages(tenant, queue, found), afterChange, DANGER),
   );
 
   const command = () =>
@@ -253,7 +238,7 @@ function messageRow() {
     setText(body, message.Body.slice(0, PREVIEW_LENGTH));
     setText(group, originOf(message));
     setText(receives, count(Number(message.Attributes.ApproximateReceiveCount ?? 0)));
-    setText(sent, ageOf(message));
+    setText(sent, age(Number(message.Attributes.SentTimestamp)));
   };
   return { cells: [state, body, group, receives, sent], show };
 }
@@ -265,9 +250,4 @@ function messageRow() {
  */
 function originOf({ Attributes: { DeadLetterQueueSourceArn: source, MessageGroupId: group } }) {
   return source ? `from ${source.slice(source.lastIndexOf(":") + 1)}` : (group ?? "");
-}
-
-/** @param {Message} message */
-function ageOf({ Attributes: { SentTimestamp } }) {
-  return `${duration(Math.max(0, Date.now() - Number(SentTimestamp)) / 1_000)} ago`;
 }

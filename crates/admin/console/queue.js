@@ -2,6 +2,7 @@
 
 import { queueAddress, queuesAddress, setOption } from "./address.js";
 import { run } from "./api.js";
+import { blockedGroupList } from "./blocked_groups.js";
 import { chart, record } from "./chart.js";
 import { button, element, setText } from "./dom.js";
 import { count, duration, rate, size } from "./format.js";
@@ -22,6 +23,9 @@ const INTERVAL_MS = 2_000;
 /** How often the queue's settings and its sources are read again. */
 const SETTINGS_INTERVAL_MS = 15_000;
 
+/** The titles of the tabs, by their names in the address. @type {Record<string, string>} */
+const TABS = { messages: "Messages", blocked: "Blocked groups", settings: "Settings" };
+
 /**
  * @param {Route} route
  * @returns {import("./types.js").View}
@@ -37,6 +41,7 @@ export function queueView({ tenant, queue, options }) {
   const line = chart(600, 64);
   const lineage = element("p", { class: "lineage" });
   const messages = messageList(tenant, queue);
+  const blocked = queue.endsWith(".fifo") ? blockedGroupList(tenant, queue) : null;
   const settings = settingsList(tenant, queue);
   const moving = moveProgress(tenant, queue);
   const missing = element(
@@ -51,6 +56,7 @@ export function queueView({ tenant, queue, options }) {
   const refreshAfter = async (/** @type {Promise<boolean>} */ action) => {
     if (await action) {
       messages.refresh();
+      if (blocked && !blocked.element.hidden) blocked.refresh();
       polling.now();
     }
   };
@@ -132,9 +138,14 @@ export function queueView({ tenant, queue, options }) {
     if (sources.length > 0) lineage.append(".");
   }
 
-  const parts = { messages: messages.element, settings: settings.element };
+  /** @type {Record<string, HTMLElement>} */
+  const parts = {
+    messages: messages.element,
+    ...(blocked && { blocked: blocked.element }),
+    settings: settings.element,
+  };
   const tabs = Object.keys(parts).map((name) =>
-    button(name === "messages" ? "Messages" : "Settings", () => open(name), {
+    button(TABS[name], () => open(name), {
       role: "tab",
       id: `tab-${name}`,
     }),
@@ -147,6 +158,7 @@ export function queueView({ tenant, queue, options }) {
       tabs[index].setAttribute("aria-selected", String(part === name));
       tabs[index].tabIndex = part === name ? 0 : -1;
     }
+    if (name === "blocked") blocked?.refresh();
   }
   for (const [name, part] of Object.entries(parts)) {
     part.setAttribute("role", "tabpanel");
@@ -159,11 +171,12 @@ export function queueView({ tenant, queue, options }) {
   );
   tabList.addEventListener("keydown", (event) => {
     if (event.key !== "ArrowLeft" && event.key !== "ArrowRight") return;
-    const other = tabs.find((tab) => tab.tabIndex === -1);
+    const step = event.key === "ArrowLeft" ? -1 : 1;
+    const other = tabs.at((tabs.findIndex((tab) => tab.tabIndex === 0) + step) % tabs.length);
     other?.click();
     other?.focus();
   });
-  open(options.get("tab") === "settings" ? "settings" : "messages");
+  open(Object.keys(parts).find((name) => name === options.get("tab")) ?? "messages");
 
   return {
     title: queue,
@@ -182,11 +195,10 @@ export function queueView({ tenant, queue, options }) {
       ),
       moving.element,
       element("div", { class: "tools" }, tabList, lineage),
-      messages.element,
-      settings.element,
+      ...Object.values(parts),
     ),
     close: () => {
-      for (const part of [messages, moving]) part.close();
+      for (const part of [messages, blocked, moving]) part?.close();
       for (const it of [polling, reading]) it.stop();
     },
   };

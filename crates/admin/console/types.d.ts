@@ -37,8 +37,34 @@ export interface Message {
   MessageAttributes?: Record<string, MessageAttribute>;
   WaitsFor: "Receive" | "Deletion" | "Delay" | "Group" | "Resume";
   VisibleInSeconds: number;
-  /** Who received it, if it is in flight and the leader of its partition knows. */
-  Consumer?: { Address: string; AccessKeyId: string | null; UserAgent: string | null };
+  /** Identifies its delivery, if it is in flight. */
+  ReceiveNumber?: number;
+  Consumer?: Consumer;
+}
+
+/** The client of a message in flight, if the leader of its partition knows it. */
+export interface Consumer {
+  Address: string;
+  AccessKeyId: string;
+  UserAgent: string;
+}
+
+/** A group in the response of `ListBlockedGroups`. */
+export interface BlockedGroup {
+  MessageGroupId: string;
+  Paused: boolean;
+  InFlight: number;
+  Waiting: number;
+  /** Absent if it cannot be read. */
+  OldestMessage?: {
+    MessageId: string;
+    InFlight: boolean;
+    SentTimestamp: number;
+    ReceiveCount: number;
+    VisibleInSeconds: number;
+    ReceiveNumber?: number;
+    Consumer?: Consumer;
+  };
 }
 
 /** A task in the answer of `ListMessageMoveTasks`. */

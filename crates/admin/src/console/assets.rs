@@ -30,6 +30,7 @@ const ASSETS: &[Asset] = &[
     asset!("queue.css", CSS),
     asset!("address.js", SCRIPT),
     asset!("api.js", SCRIPT),
+    asset!("blocked_groups.js", SCRIPT),
     asset!("chart.js", SCRIPT),
     asset!("cluster.js", SCRIPT),
     asset!("command_line.js", SCRIPT),

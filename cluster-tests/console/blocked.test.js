@@ -1,0 +1,162 @@
+// Blocked groups of a FIFO queue are listed, and their messages released or moved by force.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { SHOW_MS, runCopied, startBrowser, startServer } from "./support.js";
+
+/** @type {Awaited<ReturnType<typeof startServer>>} */
+let server;
+/** @type {import("playwright-core").Browser} */
+let browser;
+/** @type {import("playwright-core").Page} */
+let page;
+
+before(async () => {
+  [server, browser] = await Promise.all([startServer(), startBrowser()]);
+  page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
+  page.setDefaultTimeout(SHOW_MS);
+});
+
+after(async () => {
+  await browser?.close();
+  await server?.stop();
+});
+
+const grid = () => page.getByRole("grid", { name: "Blocked groups" });
+
+/** @param {string} name */
+const press = (name) => page.getByRole("button", { name, exact: true }).click();
+
+/** @param {string} queue */
+const receive = async (queue) =>
+  (await server.run("ReceiveMessage", { QueueUrl: queue })).Messages?.[0];
+
+/**
+ * Creates a FIFO queue with two messages in each group.
+ *
+ * @param {string} queue
+ * @param {string[]} groups
+ */
+async function fill(queue, groups) {
+  const attributes = {
+    FifoQueue: "true",
+    ContentBasedDeduplication: "true",
+    VisibilityTimeout: "3600",
+  };
+  await server.run("CreateQueue", { QueueName: queue, Attributes: attributes });
+  for (const group of groups) {
+    for (const step of [1, 2]) {
+      const message = { MessageBody: `step ${step} of ${group}`, MessageGroupId: group };
+      await server.run("SendMessage", { QueueUrl: queue, ...message });
+    }
+  }
+}
+
+/** @param {string} queue */
+async function openBlocked(queue) {
+  await page.goto("about:blank");
+  await page.goto(`${server.url}console/#/queues/000000000000/${queue}?tab=blocked`);
+}
+
+test("blocked groups are listed with their cause, and users' text stays text", async () => {
+  const [group, agent] = ["<img/src=x/onerror=alert(1)>", "<script>alert(2)</script>"];
+  await fill("listed.fifo", [group]);
+  const received = await fetch(server.endpoint, {
+    method: "POST",
+    headers: {
+      "content-type": "application/x-amz-json-1.0",
+      "x-amz-target": "AmazonSQS.ReceiveMessage",
+      "user-agent": agent,
+    },
+    body: JSON.stringify({ QueueUrl: `${server.endpoint}000000000000/listed.fifo` }),
+  });
+  assert.ok(received.ok, await received.text());
+  await fill("listed.fifo", ["stopped", "ready"]);
+  await server.run("PauseQueue", { QueueUrl: "listed.fifo", MessageGroupId: "stopped" });
+  await openBlocked("listed.fifo");
+  await page.getByText("2 blocked groups").waitFor();
+  const cells = (/** @type {string} */ text) =>
+    grid().getByRole("row").filter({ hasText: text }).getByRole("gridcell").allTextContents();
+  const [state, ...held] = await cells(group);
+  assert.match(state, /^in flight, /);
+  assert.deepEqual(held.slice(0, 4), [group, `127.0.0.1 ${agent}`, "1", "1"]);
+  assert.deepEqual((await cells("stopped")).slice(0, 4), ["paused", "stopped", "", "2"]);
+  await grid().getByText(group).click();
+  await page.getByRole("complementary").getByText(agent).waitFor();
+  assert.equal(await page.locator("main script, main img").count(), 0);
+  assert.equal((await runCopied(page, ".group-list")).length, 2);
+  await grid().getByText("stopped").click();
+  await press("Resume group");
+  await page.getByText("1 blocked group", { exact: true }).waitFor();
+});
+
+test("a release ends the delivery that the page shows, and no later one", async () => {
+  await fill("released.fifo", ["a"]);
+  const { ReceiptHandle } = await receive("released.fifo");
+  await openBlocked("released.fifo");
+  await grid().getByText("in flight").click();
+  await press("Release");
+  const giveBack = { QueueUrl: "released.fifo", ReceiptHandle, VisibilityTimeout: 0 };
+  await server.run("ChangeMessageVisibility", giveBack);
+  assert.ok(await receive("released.fifo"));
+  await assert.rejects(runCopied(page, "dialog[open]"), /received again/);
+  await press("Release message");
+  await page.getByText("The message was not released: it was received again").waitFor();
+  assert.equal(await receive("released.fifo"), undefined);
+
+  await grid().getByText("in flight").click();
+  await press("Release");
+  await press("Release message");
+  await page.getByText("No message group is blocked.").waitFor();
+  assert.equal((await receive("released.fifo")).Body, "step 1 of a");
+});
+
+test("a message in flight moves only by force", async () => {
+  await fill("stuck.fifo", ["a"]);
+  await fill("parked.fifo", []);
+  await receive("stuck.fifo");
+  await openBlocked("stuck.fifo");
+  await grid().getByText("in flight").click();
+  await press("Move");
+  await page.getByLabel("Destination queue").fill("parked.fifo");
+  await press("Move 1 message");
+  await page.getByRole("alert").getByText("it is in flight").waitFor();
+  await page.getByLabel("Force").check();
+  await press("Move 1 message");
+  await page.getByText("No message group is blocked.").waitFor();
+  assert.equal((await receive("parked.fifo")).Body, "step 1 of a");
+  assert.equal((await receive("stuck.fifo")).Body, "step 2 of a");
+});
+
+test("a failed listing is not shown as an empty or partial one", async () => {
+  await fill("failing.fifo", ["a"]);
+  await receive("failing.fifo");
+  await openBlocked("failing.fifo");
+  await grid().getByText("in flight").waitFor();
+  const json = { code: "Unavailable", message: "A partition is unavailable." };
+  await page.route("**/ListBlockedGroups", (route) => route.fulfill({ status: 503, json }), {
+    times: 1,
+  });
+  await page.keyboard.press("r");
+  await page.getByText(json.message).waitFor();
+  await grid().getByText("could not be listed").waitFor();
+  assert.ok(await grid().getByText("in flight").isHidden());
+});
+
+test("arrow keys reach every tab, and a standard queue has none for groups", async () => {
+  await fill("tabs.fifo", []);
+  await openBlocked("tabs.fifo");
+  await page.getByRole("tab", { selected: true }).focus();
+  for (const [key, title] of [
+    ["ArrowRight", "Settings"],
+    ["ArrowRight", "Messages"],
+    ["ArrowLeft", "Settings"],
+  ]) {
+    await page.keyboard.press(key);
+    assert.equal(await page.getByRole("tab", { selected: true }).textContent(), title);
+  }
+  await server.run("CreateQueue", { QueueName: "standard" });
+  await openBlocked("standard");
+  await page.getByText("The queue is empty.").waitFor();
+  assert.deepEqual(await page.getByRole("tab").allTextContents(), ["Messages", "Settings"]);
+});
