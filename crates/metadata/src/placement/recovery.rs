@@ -35,6 +35,10 @@ pub fn next_recovery_step(
         if replicas.joining().or(replicas.leaving()).is_some() {
             return Some(abandon());
         }
+        // Removed first, so that it is never the only one left: a group must keep a voter.
+        if let Some((replica, _)) = replicas.abandoned() {
+            return Some(remove(replica));
+        }
         let here = replicas.on(node);
         let gone = replicas.members.iter().find(|(_, it)| is_gone(it));
         let is_last = replicas.members.len() == 1;

@@ -3,8 +3,8 @@
 use crate::harness::Cluster;
 use crate::moves;
 use hikyaku_metadata::{
-    Command, GroupKey, Member, NodeState, ReplicaDamaged, ReplicaId, Reply, Role,
-    next_recovery_step,
+    Command, GroupKey, JoinNode, Member, NodeState, ReplicaDamaged, ReplicaId, Reply, Role,
+    StartMove, next_recovery_step,
 };
 use hikyaku_queue::PartitionId;
 use proptest::collection::vec;
@@ -45,6 +45,44 @@ fn recover(cluster: &mut Cluster, kept: (ReplicaId, u64)) -> Vec<(ReplicaId, Mem
     panic!("no end of steps");
 }
 
+#[test]
+fn an_abandoned_replica_is_never_the_last_one() {
+    let mut cluster = Cluster::founded();
+    let join = JoinNode {
+        node: 14,
+        address: "a:1".to_owned(),
+        zone: String::new(),
+        certificate_name: None,
+        storage: true,
+    };
+    let start = StartMove {
+        group: GROUP,
+        version: 1,
+        add: Some((ReplicaId(100), 14)),
+        remove: None,
+    };
+    let damaged = |id| {
+        Command::ReplicaDamaged(ReplicaDamaged {
+            group: GROUP,
+            replica: ReplicaId(id),
+        })
+    };
+    cluster.ask_all(1, vec![join.into(), start.into(), damaged(11), damaged(13)]);
+    assert!(
+        cluster
+            .metadata
+            .replicas(GROUP)
+            .unwrap()
+            .joining()
+            .is_some()
+    );
+
+    // The only voter is on the node of the new replica, so the recovery cannot finish.
+    let left = recover(&mut cluster, (NEW, 12));
+    let roles: Vec<Role> = left.iter().map(|(_, member)| member.role).collect();
+    assert_eq!(roles, [Role::Damaged]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 256,
@@ -65,8 +103,9 @@ proptest! {
         let members = cluster.metadata.replicas(GROUP).unwrap().members.clone();
         let is_whole = |it: &Member| !matches!(it.role, Role::Damaged | Role::Abandoned);
         let kept = if is_new {
-            // The metadata do not give up the last whole replica that they know.
-            let elsewhere = |node| members.values().any(|it| is_whole(it) && it.node != node);
+            // The metadata never removes the last voter that it knows.
+            let votes = |it: &Member| matches!(it.role, Role::Voter | Role::Leaving);
+            let elsewhere = |node| members.values().any(|it| votes(it) && it.node != node);
             let nodes = cluster.metadata.cluster().unwrap().nodes.iter();
             let takes = nodes.filter(|it| it.storage && it.state == NodeState::Active);
             let takes: Vec<u64> = takes.map(|it| it.node).filter(|node| elsewhere(*node)).collect();
