@@ -429,6 +429,13 @@ impl Checker {
                 core.admit().await;
                 true
             }
+            // Both destroy the evidence that the volume is stale. Without the marks, its other replicas could vote after
+            // a restart.
+            Decision::Replace | Decision::Restart { .. }
+                if !self.remembered.marks_are_durable() =>
+            {
+                false
+            }
             Decision::Replace => {
                 core.log.give_up("an old copy of what it had confirmed");
                 true

@@ -32,6 +32,8 @@ struct Known {
     own: ProgressByGroup,
     /// Local replicas that must not vote.
     marks: BTreeSet<(Mark, ReplicaKey)>,
+    /// The marks in the note on disk.
+    durable_marks: BTreeSet<(Mark, ReplicaKey)>,
 }
 
 /// A replica by its group and its own id.
@@ -56,7 +58,8 @@ impl RememberedReplicas {
             tracing::warn!(%error, "what other replicas had confirmed cannot be read");
             None
         });
-        let known = note.map(|note| decode(&note)).unwrap_or_default();
+        let mut known = note.map(|note| decode(&note)).unwrap_or_default();
+        known.durable_marks = known.marks.clone();
         Self {
             log,
             work,
@@ -120,6 +123,12 @@ impl RememberedReplicas {
         self.lock().marks.clone()
     }
 
+    /// Whether every mark would survive a restart.
+    pub fn marks_are_durable(&self) -> bool {
+        let known = self.lock();
+        known.marks.is_subset(&known.durable_marks)
+    }
+
     /// The groups whose local replica has this mark.
     pub fn marked_groups(&self, mark: Mark) -> Vec<u64> {
         let marked = self.marks().into_iter().filter(|(it, _)| *it == mark);
@@ -149,7 +158,7 @@ impl RememberedReplicas {
             }
             None => here.contains_key(&GroupId(group)),
         };
-        let note = {
+        let (note, marks) = {
             let mut known = self.lock();
             if !std::mem::take(&mut known.changed) {
                 return;
@@ -157,13 +166,15 @@ impl RememberedReplicas {
             known
                 .replicas
                 .retain(|(group, replica), _| is_member(*group, *replica));
-            encode(&known)
+            (encode(&known), known.marks.clone())
         };
         let log = self.log.clone();
-        let kept = on_disk(self.work, move || log.keep_note(&note)).await;
-        if let Err(error) = kept {
-            tracing::warn!(%error, "what other replicas have confirmed cannot be written");
-            self.lock().changed = true;
+        match on_disk(self.work, move || log.keep_note(&note)).await {
+            Ok(()) => self.lock().durable_marks = marks,
+            Err(error) => {
+                tracing::warn!(%error, "failed to persist replica progress and stale marks; retrying");
+                self.lock().changed = true;
+            }
         }
     }
 

@@ -104,6 +104,25 @@ async fn a_volume_stays_stale_after_a_restart_without_the_replica_that_proved_it
     assert_eq!(second.node.old_copies(), [1], "the new replica is intact");
 }
 
+#[tokio::test(start_paused = true)]
+async fn no_stale_replica_is_replaced_until_the_stale_marks_are_durable() {
+    let it = scenario(2).await;
+    connect_third(&it.setup, LinkState::Up);
+    let _first = it.setup.start(1, &it.first).await;
+    let mut second = it.setup.start_empty(2, &it.image).await;
+    it.image.set_capacity(Some(it.image.used_bytes()));
+    for group in [1, 2] {
+        let opened = open(&second.node, group, 2).await;
+        second.groups.push(opened.expect("opens"));
+    }
+    sleep(LONG).await;
+    assert_eq!(second.node.damaged().len(), 0);
+    assert_eq!(second.node.old_copies(), [1, 2]);
+
+    it.image.set_capacity(None);
+    until("both are replaced", || second.node.damaged().len() == 2).await;
+}
+
 /// Starts nodes 1 and 2, which commit `entries` of their own.
 async fn diverge(it: &Scenario, entries: u64) -> [Member; 2] {
     let majority = [
