@@ -43,7 +43,8 @@ pub struct Log {
 }
 
 impl Log {
-    /// Opens the log on a disk, founding it when the disk is empty. Recovery is done on return.
+    /// Opens the log on a disk, founding it when the disk is empty. On return, recovery is done, and the reserve
+    /// for a full disk exists if there was space for it.
     ///
     /// Blocks. `Work::Task` has to be called within a tokio runtime with its timer enabled.
     pub fn open(disk: Arc<dyn Disk>, config: LogConfig, work: Work) -> Result<Log, OpenError> {
@@ -54,6 +55,7 @@ impl Log {
             writer,
             findings,
         } = recover(disk, &config)?;
+        files.fill_reserve(config.reserve_segments)?;
         let shared = Shared::new(files, config, work, state, findings);
         let engine = Arc::new(Engine::new(shared, writer));
         let workers = Arc::new(Workers::start(engine.clone())?);

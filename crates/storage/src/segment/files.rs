@@ -210,6 +210,18 @@ impl Files {
         })
     }
 
+    /// Creates spares until the pool has `count` of them or the disk is full.
+    pub(crate) fn fill_reserve(&self, count: usize) -> io::Result<()> {
+        while self.spare_count() < count {
+            match self.create_spare(0) {
+                Ok(spare) => self.give(spare),
+                Err(error) if is_full(&error) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
     /// Removes a spare's file.
     pub(crate) fn discard(&self, spare: Spare) -> io::Result<()> {
         self.disk.remove(&spare_path(spare.number))

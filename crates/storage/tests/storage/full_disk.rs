@@ -52,3 +52,14 @@ fn an_older_checkpoint_stays_where_the_newest_is_damaged() {
     let read = sim.group().read_body(id(1, 0), 0);
     assert_eq!(read.unwrap(), body(0, 0, 8_000));
 }
+
+#[test]
+fn the_reserve_exists_as_soon_as_the_log_is_open() {
+    let config = LogConfig::small();
+    let entries = config.segment_bytes / 8_000 + 1;
+    let sim = Sim::open(SimDisk::new(1), config);
+    sim.disk.set_capacity(Some(sim.disk.used_bytes()));
+    for index in 0..entries {
+        assert!(sim.append(GROUP, vec![entry(1, index, &[8_000])]));
+    }
+}
