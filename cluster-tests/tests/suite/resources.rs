@@ -1,6 +1,6 @@
-//! The server under a memory limit, and on a full copy-on-write file system.
+//! The server under a memory limit, and on a full file system.
 //!
-//! These tests mount file systems, so they need root, and `.ci/run` runs the first where it can:
+//! These tests mount file systems, so they need root, and `.ci/run` runs them where it can:
 //! `cargo test -p hikyaku-cluster-tests --test suite -- --ignored resources::`.
 
 use std::fs::File;
@@ -15,6 +15,7 @@ use hikyaku_cluster_tests::process::{Server, binary};
 use super::volume::Volume;
 
 const MIB: u64 = 1 << 20;
+const MESSAGES: usize = 20;
 
 /// For a private mount namespace: simulates cgroups with a memory limit of `$1`, and prints the configuration of `$0`.
 const UNDER_LIMIT: &str = r#"
@@ -70,11 +71,8 @@ fn fill(directory: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "known to fail: the connection closes; needs root, btrfs and a loop device"]
-async fn receives_and_deletes_continue_on_a_full_btrfs() -> anyhow::Result<()> {
-    const MESSAGES: usize = 20;
-    let volume = Volume::new("btrfs", 160 * MIB)?;
+/// Starts a server on the volume and sends [`MESSAGES`] to a queue. Returns the queue's URL too.
+async fn server_with_backlog(volume: &Volume) -> anyhow::Result<(Server, String)> {
     let mut server = Server::alone(&[])?;
     server.place(volume.mounted().join("data"));
     server.restart().await?;
@@ -83,6 +81,12 @@ async fn receives_and_deletes_continue_on_a_full_btrfs() -> anyhow::Result<()> {
     for number in 0..MESSAGES {
         connection.send_text(&url, &number.to_string()).await?;
     }
+    Ok((server, url))
+}
+
+/// Receives and deletes the backlog, and fills the volume before each message.
+async fn drain_while_full(server: &Server, volume: &Volume, url: &str) -> anyhow::Result<()> {
+    let mut connection = server.connect().await?;
     for number in 0..MESSAGES {
         fill(&volume.mounted())?;
         let wanted = Wanted {
@@ -91,13 +95,38 @@ async fn receives_and_deletes_continue_on_a_full_btrfs() -> anyhow::Result<()> {
             wait: Some(10),
         };
         let failed = |action| format!("{action} {number} on a full disk\n{}", server.log_tail());
-        let received = connection.receive(&url, wanted).await;
+        let received = connection.receive(url, wanted).await;
         let mut received = received.with_context(|| failed("receive"))?;
         let message = received.pop().with_context(|| failed("empty receive"))?;
-        let deleted = connection.delete(&url, &[message.receipt_handle]).await;
+        let deleted = connection.delete(url, &[message.receipt_handle]).await;
         for entry in deleted.with_context(|| failed("delete"))? {
             entry.with_context(|| failed("delete"))?;
         }
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root, btrfs and a loop device"]
+async fn receives_and_deletes_continue_on_a_full_btrfs() -> anyhow::Result<()> {
+    let volume = Volume::new("btrfs", 160 * MIB)?;
+    let (server, url) = server_with_backlog(&volume).await?;
+    drain_while_full(&server, &volume, &url).await
+}
+
+/// Neither the catalogue cache nor the end of the bootstrap can be written.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root, btrfs and a loop device"]
+async fn a_node_restarts_on_a_full_btrfs() -> anyhow::Result<()> {
+    let volume = Volume::new("btrfs", 160 * MIB)?;
+    let (mut server, url) = server_with_backlog(&volume).await?;
+    server.kill()?;
+    // As if the disk had filled just before the node recorded that its bootstrap was complete.
+    let membership = server.data_dir().join("cluster");
+    let text = std::fs::read_to_string(&membership)?.replace("groups founded", "groups new");
+    ensure!(text.contains("groups new"), "{text}");
+    std::fs::write(&membership, text)?;
+    fill(&volume.mounted())?;
+    server.restart().await?;
+    drain_while_full(&server, &volume, &url).await
 }

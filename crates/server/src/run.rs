@@ -18,9 +18,9 @@ use crate::shutdown::{Shutdown, StopReason, stop_requested};
 use crate::startup::{self, LocalTenant, StartupHook};
 use crate::storage_metrics;
 use crate::traces::Exporter;
-use crate::volume::catalogue_store::SledCopy;
+use crate::volume::catalogue_store;
 use crate::volume::level_marker::LevelMarker;
-use crate::volume::membership::Membership;
+use crate::volume::membership::{Membership, retry_while_full};
 use crate::volume::node_id;
 use crate::volume::permissions;
 use crate::volume::time_notes::VolumeTime;
@@ -32,7 +32,7 @@ use hikyaku_cluster::{
 use hikyaku_gateway::StartupGate;
 use hikyaku_metadata::{JoinNode, PlacementLimits};
 use hikyaku_raft::{FoundingPeers, Identity, Net, Peers, Process, RaftNode, certificate_name};
-use hikyaku_storage::{Catalogue, Disk, Log, LogConfig, OpenError, RealDisk, Work, quarantine};
+use hikyaku_storage::{Disk, Log, LogConfig, OpenError, RealDisk, Work, quarantine};
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
@@ -217,7 +217,7 @@ async fn run_storage(
         storage_metrics::write(&shown.stats(), page);
     }));
     let directory = config.data_dir.join(CATALOGUE_DIR);
-    let catalogue = blocking(move || Catalogue::open(directory)).await?;
+    let catalogue = blocking(move || catalogue_store::open(&directory)).await?;
 
     let identity = match config.cluster.address() {
         Some(address) => Identity::new(id).in_process(Process {
@@ -258,7 +258,7 @@ async fn run_storage(
         replicas: Some(Arc::new(raft)),
         clock,
         entropy,
-        catalogue: Arc::new(SledCopy::new(catalogue)),
+        catalogue,
         time_notes: Some(Arc::new(time_notes)),
         observer: None,
     };
@@ -272,7 +272,7 @@ async fn run_storage(
     operators.set_node(&node);
     let groups_founded = async {
         node.groups_founded().await;
-        match founding.groups_founded() {
+        match retry_while_full(|| founding.groups_founded()).await {
             Ok(()) => std::future::pending().await,
             Err(error) => RunError::Membership(error),
         }

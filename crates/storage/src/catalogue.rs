@@ -6,6 +6,7 @@
 //! sled 0.34's `flush` uses `sync_file_range`, which flushes neither the device cache nor the
 //! file's metadata (sled#1452); a second handle on its `db` file does the real fdatasync.
 
+use crate::disk::is_full;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
@@ -21,6 +22,13 @@ pub enum CatalogueError {
     /// The file system failed.
     #[error("catalogue cache: {0}")]
     Io(#[from] std::io::Error),
+}
+
+impl CatalogueError {
+    /// Whether the disk is full. The cache itself may be intact.
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, Self::Io(error) | Self::Sled(sled::Error::Io(error)) if is_full(error))
+    }
 }
 
 /// Keys with their values.
@@ -58,11 +66,12 @@ const LOCK_PAUSE: Duration = Duration::from_millis(20);
 const REVISION: &[u8] = b"revision";
 
 impl Catalogue {
-    /// Opens the directory. Whatever is wrong with it, it is deleted and the catalogue is empty.
+    /// Opens the directory. After any failure but a full disk, it is deleted and the catalogue is empty.
     pub fn open(dir: impl AsRef<Path>) -> Result<Catalogue, CatalogueError> {
         let dir = dir.as_ref().to_path_buf();
         match Catalogue::open_patiently(&dir) {
             Ok(catalogue) => Ok(catalogue),
+            Err(error) if error.is_disk_full() => Err(error),
             Err(error) => {
                 tracing::warn!(%error, dir = %dir.display(), "catalogue cache unusable, rebuilding");
                 match std::fs::remove_dir_all(&dir) {

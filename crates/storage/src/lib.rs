@@ -34,7 +34,7 @@ pub use disk::fault::{Fault, Operation};
 pub use disk::real::RealDisk;
 pub use disk::sim::{CrashKind, SimDisk};
 pub use disk::space::{DiskSpace, SpaceLevel};
-pub use disk::{Disk, DiskFile};
+pub use disk::{Disk, DiskFile, is_full};
 pub use error::{CheckpointError, ClaimError, OpenError, ReadError};
 pub use integrity::damage::{Damages, Grade};
 pub use integrity::quarantine::{acknowledge_loss, is_quarantined, quarantine};

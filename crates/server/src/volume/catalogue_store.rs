@@ -3,17 +3,32 @@
 //! sled blocks on the disk, so every write runs on tokio's pool for blocking work.
 
 use futures_util::future::BoxFuture;
-use hikyaku_cluster::{CatalogueCopy, CopyUpdate, Pairs};
-use hikyaku_storage::CatalogueStore;
+use hikyaku_cluster::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};
+use hikyaku_storage::{Catalogue, CatalogueError, CatalogueStore};
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
+/// Opens the copy in a directory. Blocks.
+///
+/// A node with a full disk must still start, so that consumers can drain it. It then keeps the copy in memory.
+pub fn open(directory: &Path) -> Result<Arc<dyn CatalogueCopy>, CatalogueError> {
+    match Catalogue::open(directory) {
+        Ok(catalogue) => Ok(Arc::new(SledCopy::new(catalogue))),
+        Err(error) if error.is_disk_full() => {
+            tracing::warn!(%error, "the disk is full; caching the catalogue in memory until the next restart");
+            Ok(Arc::new(MemoryCopy::default()))
+        }
+        Err(error) => Err(error),
+    }
+}
+
 /// Implements the cluster's [`CatalogueCopy`] with the catalogue of the storage crate.
-pub struct SledCopy<S>(Arc<S>);
+struct SledCopy<S>(Arc<S>);
 
 impl<S: CatalogueStore + 'static> SledCopy<S> {
     /// Wraps an open catalogue.
-    pub fn new(store: S) -> Self {
+    fn new(store: S) -> Self {
         Self(Arc::new(store))
     }
 }

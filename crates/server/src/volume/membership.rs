@@ -9,10 +9,11 @@
 
 use crate::volume::small_file;
 use hikyaku_cluster::{Founded, FoundingStage, FoundingVolume};
-use hikyaku_storage::Disk;
+use hikyaku_storage::{Disk, is_full};
 use std::fmt::Write as _;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The file, in the root of the volume.
 const FILE: &str = "cluster";
@@ -29,6 +30,9 @@ const COPY_FORM: &str = "hikyaku cluster 2";
 
 /// The text in the file that marks a copy, for operators.
 const COPY_TEXT: &str = "This volume was started while its node ran with another one.\n";
+
+/// How often a write is retried on a full disk.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The membership file of a volume.
 pub struct Membership {
@@ -100,6 +104,23 @@ impl FoundingVolume for Membership {
 
     fn store(&self, stage: &FoundingStage) -> io::Result<()> {
         small_file::replace(&*self.disk, FILE, &show(stage))
+    }
+}
+
+/// Repeats a write of the file until the disk has space for it. For a node that already serves clients: it must keep
+/// running, so that consumers can drain it.
+pub async fn retry_while_full(write: impl Fn() -> io::Result<()>) -> io::Result<()> {
+    let mut is_logged = false;
+    loop {
+        match write() {
+            Err(error) if is_full(&error) => {
+                if !std::mem::replace(&mut is_logged, true) {
+                    tracing::warn!(%error, file = FILE, "failed to update the membership file; retrying");
+                }
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+            result => return result,
+        }
     }
 }
 
@@ -216,6 +237,22 @@ mod tests {
             disk = Arc::new(disk.crash(CrashKind::PowerCut));
             assert_eq!(load(&disk), stage);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_end_of_the_bootstrap_is_recorded_once_a_full_disk_has_space() {
+        let disk = Arc::new(SimDisk::new(1));
+        let volume = Membership::new(Arc::clone(&disk) as _);
+        volume.store(&member(false)).unwrap();
+        disk.set_capacity(Some(disk.used_bytes()));
+        let mut write = std::pin::pin!(retry_while_full(|| volume.store(&member(true))));
+        let waited = tokio::time::timeout(10 * RETRY_INTERVAL, &mut write).await;
+        assert!(waited.is_err(), "{waited:?}");
+        assert_eq!(volume.load().unwrap(), member(false));
+
+        disk.set_capacity(None);
+        write.await.unwrap();
+        assert_eq!(volume.load().unwrap(), member(true));
     }
 
     /// Files of the first version must stay readable.
