@@ -151,7 +151,7 @@ async fn only_who_proves_itself_is_of_the_cluster() -> anyhow::Result<()> {
     let mut stranger = Server::joining_on(&servers, STRANGER)?;
     own.give_to(&mut stranger);
     stranger.launch()?;
-    servers[0].logged("a peer's connection was refused").await?;
+    servers[0].logged("rejected a peer connection").await?;
     assert!(!stranger.is_ready().await);
     stranger.kill()?;
 
@@ -163,7 +163,7 @@ async fn only_who_proves_itself_is_of_the_cluster() -> anyhow::Result<()> {
     renamed.argue(&["--log-level", "info,hikyaku_cluster=debug"]);
     renamed.launch()?;
     renamed
-        .logged("the certificate is not for 127.0.0.3")
+        .logged("the certificate is not valid for 127.0.0.3")
         .await?;
     assert!(!renamed.is_ready().await);
     renamed.kill()?;

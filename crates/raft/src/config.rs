@@ -78,7 +78,7 @@ pub enum RaftConfigError {
         max: u64,
     },
     /// openraft refused what was derived from the settings.
-    #[error("raft settings refused: {0}")]
+    #[error("invalid Raft settings: {0}")]
     Refused(String),
 }
 

@@ -317,7 +317,7 @@ impl RaftNode {
                 stop.wait_for(|stop| *stop).await.ok();
             };
             if let Err(error) = server.serve_with_incoming_shutdown(incoming, stopped).await {
-                tracing::error!(%error, "peers are no longer answered");
+                tracing::error!(%error, "the peer listener failed");
             }
         });
         *self
@@ -416,7 +416,7 @@ impl RaftNode {
             .await
             .is_err()
         {
-            tracing::warn!("not every group was checkpointed before the stop");
+            tracing::warn!("not all groups were checkpointed before shutdown");
         }
         let shutdowns = groups.iter().map(|core| async {
             // A core that panicked has nothing left to stop.

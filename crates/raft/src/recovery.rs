@@ -105,13 +105,13 @@ pub async fn continue_alone(
         .group(group)
         .filter(|core| core.replica == replica);
     let Some(core) = core else {
-        let refused = format!("replica {replica:x} of group {group:x} is not open here");
+        let refused = format!("replica {replica:x} of group {group:x} is not open on this node");
         return wire::ContinueAloneResponse { refused };
     };
     tracing::warn!(
         group,
         replica,
-        "an operator makes this replica the only voter of its group"
+        "forced recovery: making this replica the only voter of its group"
     );
     let done = core.continue_alone(above_term).await;
     let refused = done.err().map(|error| error.to_string());

@@ -17,7 +17,7 @@ pub enum OpenError {
     /// Bytes that were durable are damaged where votes, markers or framing may have been.
     /// Every group named may have lost records: its replica must be dropped, never guessed. See
     /// `quarantine`.
-    #[error("segment {segment:016x} is damaged at offset {offset}: {what}; groups {groups:?}")]
+    #[error("segment {segment:016x} is corrupted at offset {offset}: {what}; groups {groups:?}")]
     Damaged {
         /// The damaged segment.
         segment: u64,
@@ -29,7 +29,9 @@ pub enum OpenError {
         groups: Vec<GroupId>,
     },
     /// A file has a format that this version does not know.
-    #[error("segment {segment:016x} has format version {version}, this program knows {known}")]
+    #[error(
+        "segment {segment:016x} has format version {version}, but this release supports up to {known}"
+    )]
     Version {
         /// The segment.
         segment: u64,
@@ -44,7 +46,7 @@ pub enum OpenError {
 #[derive(Debug, thiserror::Error)]
 pub enum ClaimError {
     /// The group's records here belong to another replica, which has to be dropped first.
-    #[error("group {group} is replica {here:x} here, not {asked:x}")]
+    #[error("the local replica of group {group} is {here:x}, not {asked:x}")]
     OtherReplica {
         /// The group.
         group: GroupId,
@@ -62,7 +64,7 @@ pub enum ClaimError {
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The body is not here: it was deleted and reclaimed, or never was.
-    #[error("entry {entry} ordinal {ordinal} of group {group} is gone")]
+    #[error("entry {entry} ordinal {ordinal} of group {group} no longer exists")]
     Gone {
         /// The group.
         group: GroupId,
@@ -72,7 +74,9 @@ pub enum ReadError {
         ordinal: u32,
     },
     /// The bytes are there and wrong, or missing where they must be.
-    #[error("group {group} index {index} is damaged in segment {segment:016x} at {offset}: {what}")]
+    #[error(
+        "group {group} index {index} is corrupted in segment {segment:016x} at offset {offset}: {what}"
+    )]
     Damaged {
         /// The group.
         group: GroupId,
@@ -86,7 +90,7 @@ pub enum ReadError {
         what: &'static str,
     },
     /// An entry is there, but not all of its bodies: another replica has them.
-    #[error("entry {entry} of group {group} is damaged in the bodies {ordinals:?}")]
+    #[error("entry {entry} of group {group} has corrupted message bodies {ordinals:?}")]
     Bodies {
         /// The group.
         group: GroupId,

@@ -26,10 +26,7 @@ pub(crate) fn read(disk: &dyn Disk) -> io::Result<Option<Bytes>> {
     let bytes = Bytes::from(read_exact_at(&*file, length, 0)?);
     let whole = bytes.len() >= HEAD && bytes[..HEAD] == sum(&bytes[HEAD..]);
     if !whole {
-        tracing::warn!(
-            file = FILE,
-            "a note beside the log is damaged; it counts as absent"
-        );
+        tracing::warn!(file = FILE, "ignoring a corrupted replica progress file");
     }
     Ok(whole.then(|| bytes.slice(HEAD..)))
 }

@@ -32,7 +32,7 @@ pub enum CodecError {
     UnknownEntry { index: u64, kind: u8 },
     #[error("entry {index} has an empty head")]
     EmptyHead { index: u64 },
-    #[error("membership refused: {0}")]
+    #[error("invalid membership: {0}")]
     Membership(String),
     #[error("cannot decode: {0}")]
     Protobuf(#[from] prost::DecodeError),

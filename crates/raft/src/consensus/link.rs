@@ -71,7 +71,7 @@ impl Link {
         let what = match answer {
             Answer::Failure(failure) => failure.detail,
             Answer::Append(_) | Answer::Vote(_) | Answer::Transfer(_) | Answer::Submitted(_) => {
-                "an answer to another question".to_owned()
+                "the response does not match the request".to_owned()
             }
         };
         let text = format!(

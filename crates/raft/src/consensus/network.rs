@@ -149,7 +149,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
                 Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
             }),
-            None => Err(Unreachable::new(&AnyError::error("one request, no answer")).into()),
+            None => {
+                Err(Unreachable::new(&AnyError::error("no response to the append request")).into())
+            }
         }
     }
 

@@ -228,12 +228,16 @@ where
             Some(Verdict::Success(_)) => Ok(sent.last),
             Some(Verdict::Conflict(_)) => match sent.prev {
                 Some(prev) => Err(StreamAppendError::Conflict(prev)),
-                None => return Err(malformed("a conflict before the first entry")),
+                None => {
+                    return Err(malformed(
+                        "the follower reported a conflict before the first entry",
+                    ));
+                }
             },
             Some(Verdict::HigherVote(vote)) => {
                 Err(StreamAppendError::HigherVote(codec::vote_from_wire(vote)))
             }
-            None => return Err(malformed("an append answer without a result")),
+            None => return Err(malformed("the append response has no result")),
         })
     }
 }

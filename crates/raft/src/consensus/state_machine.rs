@@ -44,7 +44,7 @@ pub struct AppliedPoint {
 const YIELD_BYTES: usize = 128 << 10;
 
 /// The error for a core that was replaced.
-const SUPERSEDED: &str = "the group was opened again";
+const SUPERSEDED: &str = "the group was reopened";
 
 /// A machine and what belongs to it at the same entry.
 pub struct HostedMachine<M> {
@@ -419,7 +419,12 @@ pub fn apply_or_fail(
     entry: &Entry,
 ) -> io::Result<AnyReply> {
     let applied = catch_unwind(AssertUnwindSafe(|| machine.apply(generation, entry)));
-    let panicked = |_| MachineError(format!("the machine panicked at entry {}", entry.log_id));
+    let panicked = |_| {
+        MachineError(format!(
+            "the state machine panicked at entry {}",
+            entry.log_id
+        ))
+    };
     applied
         .unwrap_or_else(|panic| Err(panicked(panic)))
         .map_err(io::Error::other)
@@ -463,7 +468,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
                     // An error here would end the replica, which can do without a newer checkpoint. openraft
                     // leaves an older one aside.
                     Err(error) if error.is_disk_full() => {
-                        tracing::warn!(%error, "no checkpoint: the disk is full");
+                        tracing::warn!(%error, "skipping a checkpoint: the disk is full");
                     }
                     Err(error) => return Err(io::Error::other(error)),
                 }

@@ -17,11 +17,11 @@ pub struct Directory {
 /// A request names a replica that is not on this node.
 #[derive(Debug, thiserror::Error)]
 pub enum NoSuchReplica {
-    #[error("no replica of group {0:x} here")]
+    #[error("this node has no replica of group {0:x}")]
     Group(u64),
-    #[error("the replica of group {group:x} here is {here:x}, not {meant:x}")]
+    #[error("the local replica of group {group:x} is {here:x}, not {meant:x}")]
     Replica { group: u64, here: u64, meant: u64 },
-    #[error("the replica of group {0:x} here may be an old copy, and takes no part")]
+    #[error("the local replica of group {0:x} may be stale and rejects requests")]
     Unchecked(u64),
 }
 

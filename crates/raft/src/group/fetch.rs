@@ -65,7 +65,7 @@ impl BodyFetcher {
         .await;
         if let Err(error) = written {
             // They stay on the list of damage.
-            tracing::warn!(group, %error, "fetched bodies cannot be written");
+            tracing::warn!(group, %error, "failed to write repaired message bodies");
         }
     }
 
@@ -136,7 +136,7 @@ impl BodyFetcher {
         {
             Ok(answer) => Some(answer.into_inner()),
             Err(error) => {
-                tracing::debug!(node = format_args!("{node:016x}"), %error, "no bodies");
+                tracing::debug!(node = format_args!("{node:016x}"), %error, "failed to fetch message bodies from a peer");
                 None
             }
         }

@@ -101,10 +101,10 @@ fn judge_space(directory: &Directory, peers: &Peers, own: DiskSpace, before: usi
         tracing::warn!(
             groups = refusing,
             others = format_args!("{short:016x?}"),
-            "new messages are refused: no majority has space for them"
+            "rejecting sends: no majority of replicas has disk space"
         );
     } else if before > 0 && refusing == 0 {
-        tracing::info!("new messages are taken again: a majority has space for them");
+        tracing::info!("accepting sends again: a majority of replicas has disk space");
     }
     refusing
 }
@@ -140,16 +140,19 @@ impl ClockCheck {
             if far_off {
                 tracing::error!(
                     skew_ms,
-                    "wall clock far off: this node leads only if no other can"
+                    "excessive clock skew: this node becomes leader only if no other node can"
                 );
             } else {
-                tracing::info!(skew_ms, "this node may campaign again");
+                tracing::info!(skew_ms, "this node is eligible for leadership again");
             }
         } else if alarmed != self.alarmed {
             if alarmed {
-                tracing::warn!(skew_ms, "wall clock off the voters' median");
+                tracing::warn!(
+                    skew_ms,
+                    "clock skew detected: the wall clock differs from the median of the voters"
+                );
             } else {
-                tracing::info!(skew_ms, "wall clock agrees with the voters' again");
+                tracing::info!(skew_ms, "clock skew resolved");
             }
         }
         (self.alarmed, self.far_off) = (alarmed, far_off);

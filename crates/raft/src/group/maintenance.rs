@@ -122,7 +122,11 @@ pub async fn checkpoint_until(core: &GroupCore, is_done: impl Fn() -> bool) {
         }
     };
     if applied > 0 && tokio::time::timeout(CHECKPOINT_LIMIT, built).await.is_err() {
-        tracing::warn!(group = core.id, applied, "checkpoint takes unusually long");
+        tracing::warn!(
+            group = core.id,
+            applied,
+            "a checkpoint is taking unusually long"
+        );
     }
 }
 

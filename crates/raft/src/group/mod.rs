@@ -133,14 +133,14 @@ pub struct Barrier {
 #[derive(Debug, thiserror::Error)]
 pub enum ProposeError {
     /// This replica did not lead, and the entry was not taken: it has no effect.
-    #[error("not the leader; the leader's node is {leader_node:?}")]
+    #[error("not the leader; the leader is on node {leader_node:?}")]
     NotLeader {
         /// Where to go, when known.
         leader_node: Option<u64>,
     },
     /// Leadership was lost or the group stopped while the entry was under way: it may still be
     /// applied. Only a retry with the same request id is safe.
-    #[error("the outcome is unknown; the leader's node is {leader_node:?}")]
+    #[error("the outcome is unknown; the leader is on node {leader_node:?}")]
     Unknown {
         /// Where to go, when known.
         leader_node: Option<u64>,

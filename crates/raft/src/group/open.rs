@@ -58,7 +58,7 @@ pub enum OpenGroupError {
     #[error(transparent)]
     Config(#[from] RaftConfigError),
     /// The group's checkpoint or log cannot be read.
-    #[error("group {group:x} cannot be opened: {source}")]
+    #[error("cannot open group {group:x}: {source}")]
     Storage {
         /// The group.
         group: u64,
@@ -66,7 +66,7 @@ pub enum OpenGroupError {
         source: io::Error,
     },
     /// The volume holds the records of another replica, which has to be dropped first.
-    #[error("group {group:x} is replica {here:x} here, not {asked:x}")]
+    #[error("the local replica of group {group:x} is {here:x}, not {asked:x}")]
     OtherReplica {
         /// The group.
         group: u64,
@@ -76,7 +76,7 @@ pub enum OpenGroupError {
         asked: u64,
     },
     /// The group is open here, or being opened.
-    #[error("group {group:x} is open already")]
+    #[error("group {group:x} is already open")]
     AlreadyOpen {
         /// The group.
         group: u64,
@@ -87,7 +87,7 @@ pub enum OpenGroupError {
 #[derive(Debug, thiserror::Error)]
 pub enum DropGroupError {
     /// The records here are another replica's, which stays.
-    #[error("group {group:x} is replica {here:x} here, not {asked:x}")]
+    #[error("the local replica of group {group:x} is {here:x}, not {asked:x}")]
     OtherReplica {
         /// The group.
         group: u64,
@@ -97,7 +97,7 @@ pub enum DropGroupError {
         asked: u64,
     },
     /// The log failed. The replica is closed; it is whole or gone, and asking again decides.
-    #[error("group {group:x} cannot be dropped: {source}")]
+    #[error("cannot drop the replica of group {group:x}: {source}")]
     Storage {
         /// The group.
         group: u64,
@@ -404,12 +404,18 @@ async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
             .send_if_modified(|now| std::mem::take(&mut now.serving));
         if core.log.is_lost() {
             let group = parts.spec.group;
-            tracing::error!(group, "the replica is damaged; it stays closed");
+            tracing::error!(
+                group,
+                "the replica is corrupted or stale and will not be reopened"
+            );
             return;
         }
         if !core.alone_order.is_given() && !core.first_entry.is_pending(&core.log) {
             let group = parts.spec.group;
-            tracing::error!(group, "raft core died; opening the group again");
+            tracing::error!(
+                group,
+                "the Raft core stopped unexpectedly; reopening the group"
+            );
         }
         loop {
             tokio::time::sleep(REOPEN_PAUSE).await;
@@ -440,7 +446,7 @@ async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
                     break;
                 }
                 Err(error) => {
-                    tracing::error!(group = parts.spec.group, %error, "group cannot be opened");
+                    tracing::error!(group = parts.spec.group, %error, "failed to open the group");
                 }
             }
         }

@@ -140,7 +140,7 @@ async fn repair_all(directory: &Directory, log: &Log, fetcher: &BodyFetcher) {
 /// A damaged replica must not vote or lead any more.
 async fn stop(directory: &Directory, group: u64) {
     if let Some(core) = directory.group(group) {
-        tracing::error!(group, "a damaged replica stops");
+        tracing::error!(group, "stopping a corrupted or stale replica");
         // A core that died has nothing left to stop.
         core.raft().shutdown().await.ok();
         core.leadership.send_modify(|now| {
@@ -183,7 +183,7 @@ async fn repair_group(fetcher: &BodyFetcher, core: &GroupCore, names: &[BodyName
             tracing::warn!(
                 group,
                 bodies = nowhere.len(),
-                "no node has these damaged bodies"
+                "no node has an intact copy of these corrupted message bodies"
             );
             core.log.forget_damage(&nowhere);
         }

@@ -44,7 +44,7 @@ pub enum TransferError {
     #[error("not the leader")]
     NotLeader,
     /// It is no voter, lacks too much of the log, or is not heard from.
-    #[error("replica {0:x} could not lead at once")]
+    #[error("replica {0:x} is not ready to become leader")]
     Unfit(u64),
 }
 
@@ -53,7 +53,7 @@ pub enum TransferError {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum MembersError {
     /// This replica does not lead (any longer).
-    #[error("not the leader; the leader's node is {leader_node:?}")]
+    #[error("not the leader; the leader is on node {leader_node:?}")]
     NotLeader {
         /// Where to go, when known.
         leader_node: Option<u64>,
@@ -68,7 +68,7 @@ pub enum MembersError {
         behind: u64,
     },
     /// The group cannot have these voters, or not from where it is.
-    #[error("refused: {0}")]
+    #[error("rejected: {0}")]
     Refused(String),
     /// The deadline passed, or leadership was lost, while a step was under way.
     #[error("the outcome is unknown")]

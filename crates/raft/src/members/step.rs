@@ -33,7 +33,9 @@ pub fn next_step(view: &View, goal: &BTreeMap<u64, u64>) -> Result<Step, String>
         &begun
     };
     if voters.is_disjoint(&wanted) {
-        return Err(format!("none of the voters {voters:?} would stay"));
+        return Err(format!(
+            "the change would remove all current voters {voters:?}"
+        ));
     }
     if !view.settled {
         return Ok(Step::Settle);
@@ -90,11 +92,11 @@ fn without(
 /// What no group can have.
 fn check(view: &View, goal: &BTreeMap<u64, u64>) -> Result<(), String> {
     if goal.is_empty() {
-        return Err("a group needs voters".to_owned());
+        return Err("a group needs at least one voter".to_owned());
     }
     let nodes: BTreeSet<u64> = goal.values().copied().collect();
     if nodes.len() < goal.len() {
-        return Err("two voters on one node".to_owned());
+        return Err("two voters cannot be on the same node".to_owned());
     }
     for (replica, node) in goal {
         if let Some(placed) = view.nodes.get(replica).filter(|placed| *placed != node) {

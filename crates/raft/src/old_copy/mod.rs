@@ -369,7 +369,7 @@ impl Checker {
             core.participation.needs_comparison.send_replace(false);
             let caught_up = here.last >= Some(from) && is_durable(&core.log).await;
             if caught_up {
-                tracing::info!(group = core.id, "an old copy has caught up");
+                tracing::info!(group = core.id, "a stale replica has caught up");
                 core.admit().await;
             }
             return caught_up;
@@ -411,7 +411,7 @@ impl Checker {
                 group = core.id,
                 has = %here,
                 had_confirmed = %remembered,
-                "the log here is an old copy: this replica does not vote"
+                "the replica is stale and does not vote"
             );
         }
         if !is_complete {
@@ -437,7 +437,9 @@ impl Checker {
                 false
             }
             Decision::Replace => {
-                core.log.give_up("an old copy of what it had confirmed");
+                core.log.give_up(
+                    "the replica is stale: it lacks votes or entries that it had acknowledged",
+                );
                 true
             }
             Decision::Restart { from, term } => restart(core, here, remembered, from, term).await,
@@ -507,7 +509,7 @@ async fn restart(
         group = core.id,
         starts_from = kept,
         may_be_missing = confirmed.saturating_sub(kept),
-        "most replicas are old copies: the group starts from the most complete one, and entries after it are lost"
+        "a majority of replicas is stale: the group resumes from the most complete one, and later entries are lost"
     );
     match from {
         Some(from) if here.last < Some(from) => {

@@ -55,7 +55,7 @@ impl RememberedReplicas {
     /// Reads the note. Without one nothing is remembered, which is safe: only less is found. Blocks.
     pub fn open(log: Log, work: Work) -> Self {
         let note = log.note().unwrap_or_else(|error| {
-            tracing::warn!(%error, "what other replicas had confirmed cannot be read");
+            tracing::warn!(%error, "failed to read the stored replica progress and stale marks");
             None
         });
         let mut known = note.map(|note| decode(&note)).unwrap_or_default();
@@ -203,7 +203,7 @@ fn encode(known: &Known) -> Vec<u8> {
 
 fn decode(note: &[u8]) -> Known {
     let note = wire::RememberedReplicas::decode(note).unwrap_or_else(|error| {
-        tracing::warn!(%error, "what other replicas had confirmed cannot be read");
+        tracing::warn!(%error, "failed to read the stored replica progress and stale marks");
         wire::RememberedReplicas::default()
     });
     let replicas = note.replicas.iter();

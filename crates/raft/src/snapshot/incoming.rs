@@ -69,7 +69,7 @@ impl Incoming {
         // Losing the wait for a piece ends the transfer.
         tokio::select! {
             biased;
-            _ = closed.wait_for(|closed| *closed) => Err(refused("the group was closed here")),
+            _ = closed.wait_for(|closed| *closed) => Err(refused("the group was closed on this node")),
             there = something => there,
         }
     }

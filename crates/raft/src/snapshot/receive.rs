@@ -87,13 +87,13 @@ impl Stage {
         match self {
             Self::Start(directory) => {
                 let Part::Manifest(manifest) = part(chunks).await? else {
-                    return Err(refused("a snapshot starts with its manifest"));
+                    return Err(refused("a snapshot must start with its manifest"));
                 };
                 let receiving = Receiving::begin(&directory, manifest).await?;
                 Ok((receiving.progress, Some(Self::Pieces(receiving))))
             }
             Self::Pieces(receiving) => match receiving.next_part(chunks).await? {
-                Part::Manifest(_) => Err(refused("a second manifest")),
+                Part::Manifest(_) => Err(refused("the snapshot has a second manifest")),
                 Part::Bodies(bodies) => receiving.add(|partial| partial.add_bodies(bodies)).await,
                 Part::StatePiece(piece) => {
                     receiving
@@ -140,10 +140,12 @@ impl Stage {
 
 async fn part(chunks: &mut Streaming<wire::SnapshotChunk>) -> Result<Part, Status> {
     match tokio::time::timeout(STALL_TIMEOUT, chunks.message()).await {
-        Ok(Ok(Some(chunk))) => chunk.part.ok_or_else(|| refused("a chunk without a part")),
+        Ok(Ok(Some(chunk))) => chunk
+            .part
+            .ok_or_else(|| refused("a snapshot chunk is empty")),
         Ok(Ok(None)) => Err(Status::aborted("the snapshot ended before its state")),
         Ok(Err(status)) => Err(status),
-        Err(_) => Err(Status::aborted("the sender says nothing")),
+        Err(_) => Err(Status::aborted("timed out waiting for the sender")),
     }
 }
 
@@ -162,15 +164,15 @@ impl Receiving {
         let vote = manifest
             .vote
             .take()
-            .ok_or_else(|| refused("a manifest without a vote"))?;
+            .ok_or_else(|| refused("the manifest has no vote"))?;
         let announced = manifest.state.take();
         let last = manifest
             .last
-            .ok_or_else(|| refused("a manifest without a log id"))?;
+            .ok_or_else(|| refused("the manifest has no log id"))?;
         let membership = manifest
             .membership
             .clone()
-            .ok_or_else(|| refused("a manifest without a membership"))?;
+            .ok_or_else(|| refused("the manifest has no membership"))?;
         let meta = SnapshotMeta {
             last_log_id: Some(codec::log_id_from_wire(last)),
             last_membership: codec::stored_membership_from_wire(membership)
@@ -232,7 +234,7 @@ impl Receiving {
         let mut receiving = self;
         on_disk(work, move || {
             let partial = receiving.slot.as_mut();
-            let partial = partial.ok_or_else(|| internal("no transfer under way"))?;
+            let partial = partial.ok_or_else(|| internal("no snapshot transfer is in progress"))?;
             match add(partial) {
                 Ok(()) => {
                     partial.touched = Instant::now();
@@ -251,7 +253,7 @@ impl Receiving {
 
     async fn install(mut self, state: wire::SnapshotState) -> Result<wire::Vote, Status> {
         let partial = self.slot.take();
-        let partial = partial.ok_or_else(|| internal("no transfer under way"))?;
+        let partial = partial.ok_or_else(|| internal("no snapshot transfer is in progress"))?;
         let _installing = Arc::clone(&self.core.incoming.installing);
         drop(self.slot);
         let received = on_disk(self.core.work, move || partial.finish(state)).await?;
@@ -295,10 +297,12 @@ impl Partial {
 
     fn add_bodies(&mut self, bodies: wire::SnapshotBodies) -> Result<(), Status> {
         for body in bodies.bodies {
-            let entry = body.entry.ok_or_else(|| refused("a body without a name"))?;
+            let entry = body
+                .entry
+                .ok_or_else(|| refused("a message body has no id"))?;
             let name = (entry.index, body.ordinal);
             if name < self.next {
-                return Err(refused("a body out of order"));
+                return Err(refused("a message body is out of order"));
             }
             let added = self.install.add(log_id(entry), body.ordinal, body.body);
             added.map_err(|error: CheckpointError| internal(error))?;

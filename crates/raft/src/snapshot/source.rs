@@ -38,7 +38,7 @@ pub struct Position {
 /// Why the pieces cannot be produced.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
-    #[error("a live body cannot be read: {0}")]
+    #[error("cannot read a message body: {0}")]
     Unreadable(#[from] ReadError),
     #[error(
         "the state has {bytes} bytes, but the receiver's release accepts at most {max}; upgrade that node"

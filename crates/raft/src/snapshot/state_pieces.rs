@@ -23,13 +23,13 @@ pub struct ReceivedState {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PieceError {
     /// The announced size cannot be allocated.
-    #[error("no memory for a state of {0} bytes")]
+    #[error("not enough memory for a state of {0} bytes")]
     NoMemory(u64),
     /// The pieces are larger or smaller than announced.
     #[error("the state does not have the size that the manifest announced")]
     WrongSize,
     /// A live run ends after the checkpoint's log id.
-    #[error("a run of bodies that was not applied")]
+    #[error("the snapshot refers to message bodies of entries that it has not applied")]
     NotApplied,
 }
 

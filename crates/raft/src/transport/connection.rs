@@ -52,7 +52,7 @@ pub struct PeerStream {
 /// Why there is no connection to a peer.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    #[error("the address of node {0:016x} is not known")]
+    #[error("the address of node {0:016x} is unknown")]
     Unknown(u64),
     #[error("cannot connect to node {node:016x} at {address}: {cause}")]
     Failed {
@@ -60,7 +60,7 @@ pub enum ConnectError {
         address: String,
         cause: String,
     },
-    #[error("node {node:016x} refuses the stream: {cause}")]
+    #[error("node {node:016x} rejected the stream: {cause}")]
     Refused { node: u64, cause: String },
 }
 

@@ -30,7 +30,7 @@ pub trait FoundingCalls: Send + Sync + 'static {
 
 /// A founding peer did not answer.
 #[derive(Debug, thiserror::Error)]
-#[error("{address} does not answer: {message}")]
+#[error("{address} is unreachable: {message}")]
 pub struct FoundingError {
     /// The peer's address.
     pub address: String,
@@ -97,7 +97,7 @@ async fn within<T>(
     let message = match tokio::time::timeout(limit, call).await {
         Ok(Ok(response)) => return Ok(response.into_inner()),
         Ok(Err(status)) => status.to_string(),
-        Err(_) => "not in time".to_owned(),
+        Err(_) => "timed out".to_owned(),
     };
     Err(FoundingError {
         address: address.to_owned(),

@@ -31,7 +31,7 @@ pub async fn open(
         StreamKind::Forward => client.forward(messages).await,
     };
     let outbound = PollSender::new(outbound);
-    let outbound = outbound.sink_map_err(|_| Status::cancelled("ended by the peer"));
+    let outbound = outbound.sink_map_err(|_| Status::cancelled("closed by the peer"));
     Ok(PeerStream {
         outbound: Box::pin(outbound),
         inbound: inbound?.into_inner().boxed(),

@@ -173,11 +173,11 @@ impl Process {
 /// Why a request is refused by its head.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeadError {
-    #[error("the request's head lacks {0}")]
+    #[error("the request has no {0} header")]
     Missing(&'static str),
-    #[error("the request's {0} cannot be read")]
+    #[error("the request has an invalid {0} header")]
     Malformed(&'static str),
-    #[error("this node speaks protocol {PROTOCOL}, not {0:?}")]
+    #[error("this node uses protocol {PROTOCOL}, not {0:?}")]
     Protocol(String),
     #[error("this node belongs to cluster {own:032x}, not to {theirs:032x}")]
     Cluster { own: u128, theirs: u128 },

@@ -64,7 +64,7 @@ impl Peers {
         {
             let address = address.clone();
             let why = OtherProcess::Elsewhere { node, address };
-            tracing::warn!(from = process.address, %why, "a process is refused");
+            tracing::warn!(from = process.address, %why, "rejected a second process with the same node id");
             self.processes().refuse(node, process.id, why.clone());
             return Err(why);
         }
@@ -83,7 +83,7 @@ impl Peers {
                     node = format_args!("{node:016x}"),
                     was = last,
                     is = new,
-                    "a node has moved"
+                    "a node has changed its address"
                 );
                 self.found_at(node, new.clone());
             }

@@ -74,7 +74,7 @@ macro_rules! node_requests {
                 let sender = request.extensions().get::<Sender>();
                 let sender = sender.map(|sender| sender.node);
                 let sender = sender
-                    .ok_or_else(|| Status::internal("the head of the request was not checked"))?;
+                    .ok_or_else(|| Status::internal("the request headers were not validated"))?;
                 let answer = self.calls()?.control(sender, request.into_inner());
                 Ok(Response::new(answer.await))
             }
@@ -137,10 +137,10 @@ node_requests! {
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
     /// The node's address is not known.
-    #[error("the address of node {0:016x} is not known")]
+    #[error("the address of node {0:016x} is unknown")]
     Unknown(u64),
     /// No answer came in time.
-    #[error("node {0:016x} did not answer in time")]
+    #[error("the request to node {0:016x} timed out")]
     TimedOut(u64),
     /// The node does not know this request.
     #[error("node {0:016x} runs an earlier release")]
@@ -207,7 +207,7 @@ impl Peers {
                 Answer::Submitted(response) => Ok(response),
                 Answer::Failure(failure) => Err(failed(failure.detail)),
                 Answer::Append(_) | Answer::Vote(_) | Answer::Transfer(_) => {
-                    Err(failed("the answer to another request".to_owned()))
+                    Err(failed("the response does not match the request".to_owned()))
                 }
             },
             Ok(Err(lost)) => Err(failed(lost.to_string())),
@@ -264,7 +264,7 @@ impl NodeService {
     }
 
     fn calls(&self) -> Result<&Arc<dyn NodeCalls>, Status> {
-        let starting = || Status::unavailable("this node takes no part yet");
+        let starting = || Status::unavailable("this node is still starting");
         self.handler.get().ok_or_else(starting)
     }
 }

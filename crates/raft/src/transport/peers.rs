@@ -143,7 +143,7 @@ struct Peer {
 
 /// A node showed another's certificate.
 #[derive(Debug, thiserror::Error)]
-#[error("the certificate is not for {name}, which is node {node:016x}")]
+#[error("the certificate is not valid for {name}, the name of node {node:016x}")]
 pub struct WrongCertificate {
     node: u64,
     name: String,

@@ -23,7 +23,7 @@ const REMEMBERED_MAX: usize = 4_096;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OtherProcess {
     /// The node is another process.
-    #[error("node {node:016x} runs at {address}; what was asked came from a copy of its volume")]
+    #[error("node {node:016x} runs at {address}; the request came from a copy of its volume")]
     Elsewhere {
         /// The node.
         node: u64,
@@ -31,7 +31,7 @@ pub enum OtherProcess {
         address: String,
     },
     /// Nothing answers where the node was, for too short a time to be sure that it has moved.
-    #[error("node {node:016x} was at {address} until lately, and may come back there")]
+    #[error("node {node:016x} was recently at {address} and may return there")]
     MayComeBack {
         /// The node.
         node: u64,

@@ -73,7 +73,7 @@ pub struct Answered {
 
 /// The stream to the peer was lost, or could not be opened. The request may have had its effect.
 #[derive(Debug, thiserror::Error)]
-#[error("the stream to node {0:016x} is lost")]
+#[error("the stream to node {0:016x} is disconnected")]
 pub struct Lost(pub u64);
 
 /// A request under way.
@@ -234,13 +234,13 @@ impl Drop for Unanswered<'_> {
 enum Broken {
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    #[error("lost: {0}")]
+    #[error("connection lost: {0}")]
     Failed(#[from] Status),
-    #[error("ended by the peer")]
+    #[error("closed by the peer")]
     Ended,
     #[error("the node was removed")]
     Removed,
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Silent(Duration),
 }
 
@@ -264,7 +264,7 @@ impl Task {
             let broken = match self.open().await {
                 Ok(stream) => {
                     if reported {
-                        tracing::info!(node = format_args!("{:016x}", self.node), stream = ?self.kind, "peer reached again");
+                        tracing::info!(node = format_args!("{:016x}", self.node), stream = ?self.kind, "peer is reachable again");
                     }
                     (pause, reported) = (PAUSE_MIN, false);
                     self.counters.opened();
@@ -287,9 +287,9 @@ impl Task {
             };
             // A warning once for each loss; repeated failures are logged at debug level.
             if reported {
-                tracing::debug!(node = format_args!("{:016x}", self.node), stream = ?self.kind, %broken, "peer not reached");
+                tracing::debug!(node = format_args!("{:016x}", self.node), stream = ?self.kind, %broken, "peer is still unreachable");
             } else {
-                tracing::warn!(node = format_args!("{:016x}", self.node), stream = ?self.kind, %broken, "peer lost");
+                tracing::warn!(node = format_args!("{:016x}", self.node), stream = ?self.kind, %broken, "peer is unreachable");
             }
             reported = true;
             self.pause(pause).await;

@@ -119,7 +119,7 @@ impl Peer for PeerService {
             ..
         } = &self.server;
         let survivors = recovery::survivors(directory, remembered, log);
-        let opening = || Status::aborted("it still opens its replicas");
+        let opening = || Status::aborted("the node is still opening its replicas");
         survivors.map(Response::new).ok_or_else(opening)
     }
 

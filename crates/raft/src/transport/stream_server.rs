@@ -159,7 +159,7 @@ impl Conversation {
                 _ => false,
             };
             if self.is_crowded(parks) {
-                let answer = Some(failure(Reason::Crowded, "too many requests wait"));
+                let answer = Some(failure(Reason::Crowded, "too many pending requests"));
                 self.finish(Done { sequence, answer });
                 continue;
             }
@@ -229,7 +229,7 @@ impl Conversation {
 /// Runs a command for another node's router.
 async fn run(handler: HandlerSlot, request: wire::PeerRequest) -> Answer {
     let Some(calls) = handler.get() else {
-        return failure(Reason::Stopped, "this node takes no part yet");
+        return failure(Reason::Stopped, "this node is still starting");
     };
     match request.request {
         Some(Content::Submit(submit)) => Answer::Submitted(calls.submit(submit).await),
@@ -237,7 +237,7 @@ async fn run(handler: HandlerSlot, request: wire::PeerRequest) -> Answer {
         Some(
             Content::Append(_) | Content::Vote(_) | Content::Transfer(_) | Content::GivenUp(_),
         )
-        | None => failure(Reason::Malformed, "not a command"),
+        | None => failure(Reason::Malformed, "the request is not a command"),
     }
 }
 
@@ -254,7 +254,7 @@ async fn answer(server: RequestServer, request: wire::PeerRequest) -> Done {
     let answer = match tokio::time::timeout(server.timeout, put).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(refusal)) => refusal.into(),
-        Err(_) => failure(Reason::Slow, "the replica did not answer in time"),
+        Err(_) => failure(Reason::Slow, "the replica did not respond in time"),
     };
     Done {
         sequence,
@@ -267,9 +267,9 @@ async fn answer(server: RequestServer, request: wire::PeerRequest) -> Done {
 enum Refusal {
     #[error(transparent)]
     NoSuchReplica(#[from] NoSuchReplica),
-    #[error("the replica does not run: {0}")]
+    #[error("the replica is not running: {0}")]
     Stopped(String),
-    #[error("the replica votes for one with a more complete log")]
+    #[error("the replica only votes for a candidate with a more complete log")]
     TooShort,
     #[error(transparent)]
     Diverged(#[from] Conflict),

@@ -167,14 +167,14 @@ impl Handshakes {
     fn check(&self, shown: Option<&[CertificateDer<'_>]>) -> io::Result<PeerCertificate> {
         let refused = |what: String| io::Error::new(io::ErrorKind::PermissionDenied, what);
         let first = shown.and_then(|chain| chain.first());
-        let first = first.ok_or_else(|| refused("no certificate was shown".to_owned()))?;
+        let first = first.ok_or_else(|| refused("the peer presented no certificate".to_owned()))?;
         let certificate = PeerCertificate(first.clone().into_owned());
         if certificate.is_for(&self.cluster_name) {
             Ok(certificate)
         } else {
             let name = &self.cluster_name;
             Err(refused(format!(
-                "the certificate is not for cluster {name}"
+                "the certificate is not valid for cluster {name}"
             )))
         }
     }
@@ -234,9 +234,7 @@ impl Net for SecureNet {
                     };
                     // A failed handshake concerns one connection, not the port.
                     Ok(proven
-                        .inspect_err(
-                            |error| tracing::warn!(%error, "a peer's connection was refused"),
-                        )
+                        .inspect_err(|error| tracing::warn!(%error, "rejected a peer connection"))
                         .ok())
                 }
             });

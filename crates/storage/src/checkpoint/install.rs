@@ -74,7 +74,12 @@ impl Install {
         let cold = match &mut self.cold {
             Some(cold) => cold,
             None => {
-                let full = || io::Error::new(io::ErrorKind::StorageFull, "no segment for bodies");
+                let full = || {
+                    io::Error::new(
+                        io::ErrorKind::StorageFull,
+                        "no disk space for the message bodies of a snapshot",
+                    )
+                };
                 let tag = self.mint()?;
                 // The head of a segment is a few sectors.
                 let room = (Purpose::Install, cost + 2 * FRAME);
@@ -117,7 +122,7 @@ impl Install {
             if !is_full(&error) {
                 self.engine
                     .shared
-                    .die("cannot write installed bodies", &error);
+                    .die("cannot write the message bodies of a snapshot", &error);
             }
             error.into()
         })

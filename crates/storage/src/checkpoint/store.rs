@@ -31,7 +31,7 @@ impl Shared {
             known.and_then(|group| group.kept.last().copied())
         };
         if newest.is_some_and(|newest| newest.index > checkpoint.id.index) {
-            let text = format!("checkpoint {} is older than the newest kept", checkpoint.id);
+            let text = format!("checkpoint {} is older than the latest one", checkpoint.id);
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text).into());
         }
         match checkpoint::write(self.disk(), group, checkpoint) {
@@ -92,7 +92,7 @@ impl Shared {
                 let Some(purged) = purged else {
                     return Ok(None);
                 };
-                let what = format!("the log is purged up to {purged} and no checkpoint is whole");
+                let what = format!("the log is purged up to {purged} and no checkpoint is intact");
                 let place = Place::Checkpoint(group, purged);
                 self.damage.lost(group, Grade::Checkpoint, place, &what);
                 return Err(CheckpointError::Damaged { group, what });
@@ -121,7 +121,7 @@ impl Shared {
         self.damage.checkpoint(group, id);
         if lost {
             // What is in memory of the machine is whole: a new checkpoint may still save the replica.
-            tracing::error!(%group, "no checkpoint is whole until a new one is written");
+            tracing::error!(%group, "no intact checkpoint remains until a new one is written");
         }
     }
 

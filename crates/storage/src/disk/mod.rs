@@ -90,7 +90,7 @@ pub(crate) fn write_all_at(
             Ok(0) => {
                 return Err(io::Error::new(
                     io::ErrorKind::WriteZero,
-                    "disk takes no bytes",
+                    "the write made no progress",
                 ));
             }
             Ok(written) => written,
@@ -115,7 +115,7 @@ pub(crate) fn read_exact_at(file: &dyn DiskFile, len: usize, offset: u64) -> io:
     if got < len {
         return Err(io::Error::new(
             io::ErrorKind::UnexpectedEof,
-            "file ends early",
+            "unexpected end of file",
         ));
     }
     Ok(buffer)

@@ -139,7 +139,7 @@ impl DamageLedger {
             return false;
         }
         self.found[grade as usize].add(1);
-        tracing::error!(%grade, %place, what, "damage on the disk");
+        tracing::error!(%grade, %place, what, "data corruption detected");
         true
     }
 
@@ -174,7 +174,12 @@ impl DamageLedger {
         names: impl IntoIterator<Item = BodyName>,
     ) {
         let mut known = self.lock();
-        self.record(&mut known, Grade::Body, place, "a message body is wrong");
+        self.record(
+            &mut known,
+            Grade::Body,
+            place,
+            "a message body is corrupted",
+        );
         let open: usize = known.open.bodies.values().map(BTreeSet::len).sum();
         let room = BODIES_MAX.saturating_sub(open);
         let of_group = known.open.bodies.entry(group).or_default();
@@ -200,7 +205,7 @@ impl DamageLedger {
         known.open.lost.entry(group).or_insert_with(story);
         drop(known);
         if new {
-            tracing::error!(%group, %place, what, "the replica is lost; it is to be replaced");
+            tracing::error!(%group, %place, what, "the replica is unusable and must be replaced");
             self.notify();
         }
     }
@@ -219,7 +224,7 @@ impl DamageLedger {
             &mut known,
             Grade::Checkpoint,
             place,
-            "a checkpoint is wrong",
+            "a checkpoint is corrupted",
         );
         known.open.checkpoints.insert(group);
         drop(known);

@@ -51,7 +51,7 @@ pub fn quarantine(disk: &dyn Disk) -> io::Result<Vec<String>> {
             let name = free(dir);
             disk.rename(dir, &name)?;
             disk.sync_dir("")?;
-            tracing::error!(dir, name, "damaged storage set aside");
+            tracing::error!(dir, name, "quarantined corrupted storage");
             names.push(name);
         }
     }

@@ -30,7 +30,7 @@ pub(crate) fn repair_bodies(
     }
     install.finish_bodies()?;
     engine.shared.damage.resolved(group, &names, true);
-    tracing::info!(%group, bodies = names.len(), "damaged message bodies repaired");
+    tracing::info!(%group, bodies = names.len(), "repaired corrupted message bodies");
     engine.shared.reclaim_signal.raise();
     Ok(())
 }
@@ -45,7 +45,7 @@ impl Shared {
             line.length as usize == body.len() && line.crc == crc32c::crc32c(body)
         });
         if !right {
-            tracing::error!(%group, %id, ordinal, "another replica has another body of this name");
+            tracing::error!(%group, %id, ordinal, "a message body from another replica does not match the local checksum");
         }
         right
     }

@@ -50,7 +50,7 @@ impl Scrubber {
             }
             next = segment.epoch() + 1;
             if let Err(error) = scrub_segment(shared, &segment, &pace) {
-                tracing::warn!(segment = segment.epoch(), %error, "a segment cannot be scrubbed now");
+                tracing::warn!(segment = segment.epoch(), %error, "failed to scrub a segment");
             }
         }
         scrub_active(shared, &pace);
@@ -122,7 +122,7 @@ fn scrub_header(shared: &Shared, segment: &Segment) -> io::Result<()> {
     let place = Place::Segment(segment.epoch(), 0);
     shared
         .damage
-        .derived(place, "the header of the segment is wrong");
+        .derived(place, "the segment header is corrupted");
     let before = || {
         let state = shared.state();
         let mut older = state.sealed.range(..segment.epoch()).rev();
@@ -190,12 +190,12 @@ fn scrub_active(shared: &Shared, pace: &dyn Fn(u64)) {
     let wrong = match found {
         Ok(mut wrong) => {
             if !SegmentHeader::parse(&sector).is_ok_and(|header| header.tag == tag) {
-                wrong.push((0, "the header of the segment is wrong"));
+                wrong.push((0, "the segment header is corrupted"));
             }
             wrong
         }
         Err(error) => {
-            tracing::warn!(segment = tag.epoch, %error, "a segment cannot be scrubbed now");
+            tracing::warn!(segment = tag.epoch, %error, "failed to scrub a segment");
             return;
         }
     };
@@ -247,7 +247,7 @@ fn scrub_checkpoints(shared: &Shared, group: GroupId, pace: &dyn Fn(u64)) {
             // Removed meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                tracing::warn!(%group, %id, %error, "a checkpoint cannot be scrubbed now")
+                tracing::warn!(%group, %id, %error, "failed to scrub a checkpoint")
             }
         }
     }
@@ -306,7 +306,12 @@ impl Chain<'_> {
             Ok(records) => records
                 .iter()
                 .find(|record| record.bodies.is_none())
-                .map(|record| (batch.offset + record.offset, "a body of a record is wrong")),
+                .map(|record| {
+                    (
+                        batch.offset + record.offset,
+                        "a message body in a record is corrupted",
+                    )
+                }),
         })
     }
 }

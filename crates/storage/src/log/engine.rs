@@ -47,7 +47,12 @@ impl Engine {
         if self.shared.work == Work::Task {
             self.drive_inline();
         }
-        let stuck = || io::Error::new(io::ErrorKind::StorageFull, "the log waits for disk space");
+        let stuck = || {
+            io::Error::new(
+                io::ErrorKind::StorageFull,
+                "the log is waiting for disk space",
+            )
+        };
         match self.shared.work {
             Work::Thread => receiver.recv().unwrap_or_else(|_| Err(dead_error())),
             Work::Task => match receiver.try_recv() {

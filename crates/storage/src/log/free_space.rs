@@ -72,11 +72,13 @@ impl Shared {
         let free_bytes = now.free_bytes;
         let needed_bytes = self.needs().for_messages(true);
         match now.level {
-            SpaceLevel::Enough => tracing::info!(free_bytes, "the disk has space again"),
+            SpaceLevel::Enough => {
+                tracing::info!(free_bytes, "the disk has enough free space again")
+            }
             SpaceLevel::Low => tracing::warn!(
                 free_bytes,
                 needed_bytes,
-                "the disk is nearly full: new messages are refused where this node is needed to store them"
+                "the disk is nearly full: sends that need this node for a quorum are rejected"
             ),
             SpaceLevel::Reserve => tracing::warn!(
                 free_bytes,

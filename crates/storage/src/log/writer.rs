@@ -311,7 +311,7 @@ impl Writer {
                 self.marked = true;
             }
             Err(error) if is_full(&error) => {}
-            Err(error) => shared.die("cannot write a mark", &error),
+            Err(error) => shared.die("cannot write a durability mark", &error),
         }
     }
 

@@ -95,7 +95,7 @@ impl Shared {
                 index,
                 segment.epoch(),
                 0,
-                "a footer section makes no sense",
+                "a footer section is invalid",
             )
         })
     }
@@ -138,7 +138,7 @@ impl Shared {
     /// Makes a lost or damaged footer anew by reading its segment.
     pub(crate) fn rebuild_footer(&self, segment: &Arc<Segment>) -> io::Result<Arc<Segment>> {
         let place = Place::Footer(segment.epoch());
-        self.damage.derived(place, "the footer is wrong");
+        self.damage.derived(place, "the footer is corrupted");
         let rebuilt = rebuild(segment)?;
         self.damage.made_anew(1);
         let mut state = self.state();

@@ -111,7 +111,7 @@ impl Shared {
                     let (epoch, offset) = (copy.tag.epoch, copy.at.offset);
                     worst = (
                         place,
-                        damaged(group, id.index, epoch, offset, "bad checksum"),
+                        damaged(group, id.index, epoch, offset, "checksum mismatch"),
                     );
                     continue;
                 }
@@ -230,7 +230,11 @@ impl Shared {
         let (epoch, offset, what) = match wrong {
             Some(wrong) => wrong,
             None => match holes() {
-                Some(epoch) => (epoch, 0, "not found, and this segment is damaged"),
+                Some(epoch) => (
+                    epoch,
+                    0,
+                    "the entry was not found, and this segment is corrupted",
+                ),
                 None => {
                     return Err(ReadError::Gone {
                         group,
@@ -259,9 +263,9 @@ fn body_of(copies: &[Copy], ordinal: u32) -> Result<Bytes, Option<Wrong>> {
         // A disk that cannot read a sector has lost it as well as one that reads something else.
         let what = match read_exact_at(&*copy.file, line.length as usize, offset) {
             Ok(bytes) if crc32c::crc32c(&bytes) == line.crc => return Ok(Bytes::from(bytes)),
-            Ok(_) => "bad body",
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => "the file is cut short",
-            Err(_) => "the disk cannot read it",
+            Ok(_) => "a message body is corrupted",
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => "the file is truncated",
+            Err(_) => "the disk returned a read error",
         };
         // The place is that of the record, as the scrub reports it too: it is counted once.
         wrong = Some((copy.tag.epoch, copy.at.offset, what));

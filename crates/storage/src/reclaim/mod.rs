@@ -76,7 +76,7 @@ impl Reclaimer {
                 Ok(false) => break,
                 Err(error) if is_full(&error) => break,
                 Err(error) => {
-                    shared.die("cannot reclaim", &error);
+                    shared.die("cannot reclaim log space", &error);
                     return;
                 }
             }
@@ -415,7 +415,7 @@ pub(crate) fn names(shared: &Shared, group: GroupId, id: LogId) -> Option<checkp
             None
         }
         Err(error) => {
-            tracing::warn!(%group, %id, %error, "cannot read a checkpoint's names");
+            tracing::warn!(%group, %id, %error, "failed to read the live messages of a checkpoint");
             None
         }
     }

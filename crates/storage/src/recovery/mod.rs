@@ -67,12 +67,7 @@ pub(crate) fn recover(disk: Arc<dyn Disk>, config: &LogConfig) -> Result<Recover
             Tail::default()
         }
         None => {
-            return Err(damaged(
-                0,
-                0,
-                "no hot segment, but a log was here",
-                Vec::new(),
-            ));
+            return Err(damaged(0, 0, "the active segment is missing", Vec::new()));
         }
     };
     let Tail {
@@ -164,7 +159,7 @@ impl Recovery {
             return Err(damaged(
                 tag.epoch,
                 offset,
-                "a batch below a mark is bad",
+                "a durable batch is corrupted",
                 groups,
             ));
         }
@@ -174,7 +169,7 @@ impl Recovery {
         for batch in proven {
             let found = scan::records(&bytes, tag, batch).map_err(|offset| {
                 let groups = groups_in(&bytes, tag, &batches);
-                damaged(tag.epoch, offset, "a record below a mark is bad", groups)
+                damaged(tag.epoch, offset, "a durable record is corrupted", groups)
             })?;
             for record in &found {
                 self.replay_proven(&mut tail, record, tag, &bytes)
@@ -292,7 +287,12 @@ impl Recovery {
             // An epoch that tells replicas apart need not be one of a file.
             self.files.saw_epoch(owner.since.cold);
         }
-        let full = || io::Error::new(io::ErrorKind::StorageFull, "no segment to go on in");
+        let full = || {
+            io::Error::new(
+                io::ErrorKind::StorageFull,
+                "no disk space for a new segment",
+            )
+        };
         let (files, purpose) = (&self.files, Purpose::Compactor);
         let started = start_segment(files, purpose, 0, previous, persisted, carried)?;
         started.ok_or_else(full)
@@ -355,7 +355,7 @@ fn nonsense(segment: u64, record: &FoundRecord<'_>) -> OpenError {
     damaged(
         segment,
         record.offset,
-        "a record contradicts the log",
+        "a record is inconsistent with the log",
         vec![record.view.group],
     )
 }

@@ -91,7 +91,7 @@ impl Recovery {
                 return Err(damaged(
                     epoch,
                     0,
-                    "the header names another segment",
+                    "the header belongs to another segment",
                     vec![],
                 ));
             }
@@ -117,7 +117,8 @@ impl Recovery {
         let footer = self
             .read_footer(epoch)?
             .filter(|footer| footer.tag.epoch == epoch);
-        let footer = footer.ok_or_else(|| damaged(epoch, 0, "the header is bad", vec![]))?;
+        let footer =
+            footer.ok_or_else(|| damaged(epoch, 0, "the segment header is corrupted", vec![]))?;
         let header = SegmentHeader {
             tag: footer.tag,
             previous: None,
@@ -126,10 +127,8 @@ impl Recovery {
         write_at(file, &header.encode(), 0)?;
         file.sync_data()?;
         let place = Place::Segment(epoch, 0);
-        self.findings.push(Finding::Derived(
-            place,
-            "the header of the segment is wrong",
-        ));
+        self.findings
+            .push(Finding::Derived(place, "the segment header is corrupted"));
         Ok(header)
     }
 
@@ -174,7 +173,7 @@ impl Recovery {
                     if self.footers.contains(epoch) {
                         let place = Place::Footer(*epoch);
                         self.findings
-                            .push(Finding::Derived(place, "the footer is wrong"));
+                            .push(Finding::Derived(place, "the footer is corrupted"));
                     }
                     self.rebuild(segment, end)?
                 }
@@ -219,7 +218,7 @@ impl Recovery {
         let content = scan::content(&bytes, tag, FIRST_BATCH, end);
         if content.damaged {
             let place = Place::Segment(tag.epoch, content.end);
-            let what = "records cannot be read, and the footer is wrong";
+            let what = "both the records and the footer are corrupted";
             self.findings.push(Finding::Derived(place, what));
         }
         let footer = Bytes::from(Footer::encode(
@@ -266,7 +265,7 @@ pub(super) fn damaged(
     what: &'static str,
     groups: Vec<GroupId>,
 ) -> OpenError {
-    tracing::error!(segment, offset, what, ?groups, "the log is damaged");
+    tracing::error!(segment, offset, what, ?groups, "the log is corrupted");
     OpenError::Damaged {
         segment,
         offset,

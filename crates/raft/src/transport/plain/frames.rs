@@ -54,7 +54,10 @@ impl<Received> FrameCodec<Received> {
     }
 
     fn too_large(&self, bytes: usize, kind: io::ErrorKind) -> io::Error {
-        let text = format!("a message of {bytes} bytes is over {}", self.bytes_max);
+        let text = format!(
+            "a message of {bytes} bytes exceeds the limit of {}",
+            self.bytes_max
+        );
         io::Error::new(kind, text)
     }
 }

@@ -36,7 +36,7 @@ const OPENING_BYTES_MAX: usize = 16 << 10;
 pub enum OpenError {
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("refused: {0}")]
+    #[error("rejected: {0}")]
     Refused(String),
 }
 

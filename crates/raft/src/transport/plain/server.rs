@@ -87,7 +87,7 @@ impl PlainServer {
             Ok(Ok(Begun::Tunnel(tunnel, stream))) => tunnel.serve(stream).right_future(),
             Ok(Ok(Begun::Http(stream))) => return Some(stream),
             Ok(Err(error)) => {
-                tracing::debug!(%error, "a peer's connection ended before its stream was open");
+                tracing::debug!(%error, "a peer connection closed before its stream was established");
                 return None;
             }
             Err(_) => return None,
@@ -180,6 +180,6 @@ async fn answer(
     tokio::select! {
         // The peer tells the loss of a stream in its log.
         _ = pin!(answering) => {}
-        () = silence => tracing::info!("a silent peer's stream is closed"),
+        () = silence => tracing::info!("closing the stream of an unresponsive peer"),
     }
 }

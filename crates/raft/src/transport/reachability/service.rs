@@ -26,7 +26,7 @@ impl Reachability for ProbeService {
         let peers = &self.0;
         let sender = request.extensions().get::<Sender>();
         let sender =
-            sender.ok_or_else(|| Status::internal("the head of the request was not checked"))?;
+            sender.ok_or_else(|| Status::internal("the request headers were not validated"))?;
         let mut response = wire::ProbeResponse::default();
         // A process at another address may run on a copy of the volume, and has to prove itself there (`node_search`).
         let process = sender.process.as_ref();
