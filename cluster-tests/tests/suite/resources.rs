@@ -114,7 +114,7 @@ async fn receives_and_deletes_continue_on_a_full_btrfs() -> anyhow::Result<()> {
     drain_while_full(&server, &volume, &url).await
 }
 
-/// Neither the catalogue cache nor the end of the bootstrap can be written.
+/// At startup, the node writes to its catalogue cache and records the end of its bootstrap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root, btrfs and a loop device"]
 async fn a_node_restarts_on_a_full_btrfs() -> anyhow::Result<()> {
