@@ -1,6 +1,6 @@
 //! Actions of the SQS API for one tenant: on the admin port, or with access keys at any SQS endpoint.
 
-use super::connection::Connection;
+use super::connection::{Connection, RefusedAction};
 use super::endpoint::EndpointQueues;
 use super::{DEFAULT_TENANT, TenantArgs};
 use anyhow::{bail, ensure};
@@ -42,7 +42,10 @@ impl TenantQueues {
     /// Runs an admin operation. `QueueUrl` may be a queue's name.
     pub async fn operate<O: QueueOperation>(&mut self, request: &O) -> anyhow::Result<O::Response> {
         match self {
-            Self::Operator { connection, tenant } => connection.operate(tenant, request).await,
+            Self::Operator { connection, tenant } => {
+                let response = connection.operate(tenant, request).await;
+                response.map_err(explain_older_node)
+            }
             Self::Endpoint(_) => bail!(
                 "{} is not part of the SQS API: use --admin to connect to a node's admin port",
                 O::DECLARATION.name
@@ -73,6 +76,35 @@ impl TenantQueues {
         match self {
             Self::Operator { connection, tenant } => connection.sqs(tenant, action, input).await,
             Self::Endpoint(queues) => queues.run(action, input).await,
+        }
+    }
+}
+
+/// A typed request is always well-formed, so a node that cannot parse it lacks the operation or one of its fields.
+fn explain_older_node(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast_ref::<RefusedAction>().map(|it| &*it.code) {
+        Some("UnknownOperationException" | "SerializationException") => {
+            error.context("the node runs an older release that does not support this command")
+        }
+        Some(_) | None => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{RefusedAction, explain_older_node};
+
+    #[test]
+    fn only_an_unknown_operation_or_field_is_attributed_to_an_older_node() {
+        for (code, is_older) in [
+            ("UnknownOperationException", true),
+            ("SerializationException", true),
+            ("QueueDoesNotExist", false),
+        ] {
+            let (code, message) = (code.to_owned(), String::new());
+            let error = explain_older_node(RefusedAction { code, message }.into());
+            assert_eq!(error.to_string().contains("older release"), is_older);
+            assert!(error.is::<RefusedAction>());
         }
     }
 }
