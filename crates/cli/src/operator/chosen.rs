@@ -34,6 +34,7 @@ pub struct Message {
 enum Command {
     /// Delete messages, including those in flight.
     #[command(group = ArgGroup::new("scope").args(["ids", "all_matching"]).required(true))]
+    #[command(override_usage = "hikyaku message delete [OPTIONS] <QUEUE> <ID...|--all-matching>")]
     Delete {
         #[command(flatten)]
         selection: Selection,
@@ -67,6 +68,7 @@ enum Command {
     /// Make in-flight messages visible at once. A message that is received again in the meantime stays in flight.
     #[command(group = ArgGroup::new("scope").args(["ids", "all_matching"]).required(true))]
     #[command(mut_arg("in_flight", |it| it.hide(true)))]
+    #[command(override_usage = "hikyaku message release [OPTIONS] <QUEUE> <ID...|--all-matching>")]
     Release {
         #[command(flatten)]
         selection: Selection,
@@ -365,7 +367,7 @@ impl Selection {
         let is_given = !self.ids.is_empty() || self.filter.is_given();
         ensure!(
             is_given,
-            "no messages specified: pass message ids, --find or --group"
+            "no messages specified: pass message ids, --find, --group or --in-flight"
         );
         let mut queues = TenantQueues::open(args).await?;
         let max = self.max.unwrap_or(DEFAULT_MAX.max(self.ids.len()));

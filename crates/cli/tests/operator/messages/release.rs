@@ -84,7 +84,9 @@ fn an_in_flight_message_behind_a_backlog_is_found() {
     let id = server.ok("send q held");
     server.ok("receive q");
     assert_eq!(
-        server.ok(&format!("message release q {id} --look-at 1 --yes -o name")),
+        server.ok(&format!(
+            "message release q {id} --scan-limit 1 --yes -o name"
+        )),
         id
     );
 }
