@@ -252,13 +252,13 @@ impl NodeCalls for PeerRequestHandler {
         use wire::peek_response::Result as Answer;
         Box::pin(async move {
             let handle = self.view.router.partition(PartitionId(request.partition));
-            let result = match handle.filter(|handle| handle.leadership().serving) {
+            let most_bytes = usize::try_from(request.most_bytes).unwrap_or(usize::MAX);
+            let queue = QueueId(request.queue);
+            let mut look = look_from_wire(request);
+            let result = match handle.filter(|handle| handle.serves_peek(look.filter)) {
                 Some(handle) => {
-                    let most_bytes = usize::try_from(request.most_bytes).unwrap_or(usize::MAX);
                     let share = self.view.peers.message_bytes_max() / 4;
                     let most_bytes = most_bytes.min(BODY_BYTES_MAX).min(share);
-                    let queue = QueueId(request.queue);
-                    let mut look = look_from_wire(request);
                     look.max = look.max.min(share / PEEKED_BYTES);
                     let peeked = handle.peek(queue, &look, most_bytes).await;
                     Answer::Peeked(messages_to_wire(peeked))

@@ -49,6 +49,12 @@ pub struct PeekedMessage {
 }
 
 impl PartitionHandle {
+    /// Whether this replica may respond to a look. A leader that has lost its quorum may have been replaced, and its
+    /// filtered list would miss what the new leader has delivered since.
+    pub fn serves_peek(&self, filter: PeekFilter) -> bool {
+        self.leadership().serving && (filter == PeekFilter::All || !self.is_cut_off())
+    }
+
     /// The messages of a look at a queue here, as far as their bodies have at most `most_bytes`; one has any
     /// size. Nothing is delivered. A message whose body was deleted meanwhile, or is corrupt, is left out, unless it
     /// stands for a blocked group: then its body is empty and its send time 0.

@@ -47,7 +47,7 @@ impl Router {
         let leader = route.leader().node?;
         if leader == self.node {
             let handle = route.replica()?;
-            return match handle.leadership().serving {
+            return match handle.serves_peek(look.filter) {
                 true => Some(handle.peek(queue, look, most_bytes).await),
                 false => None,
             };
