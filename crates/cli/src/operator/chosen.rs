@@ -177,7 +177,12 @@ async fn delete(args: &TenantArgs, selection: &Selection, yes: bool) -> anyhow::
         };
         selection.apply(&found, remove).await
     };
-    selection.print(args, &outcome, json!({ "Removed": outcome.done }))?;
+    selection.print(
+        args,
+        &outcome,
+        "deleted",
+        json!({ "Removed": outcome.done }),
+    )?;
     result?;
     selection.check_complete(&found, &outcome)
 }
@@ -220,6 +225,7 @@ async fn move_messages(
     selection.print(
         args,
         &outcome,
+        "moved",
         json!({ "Moved": outcome.done, "Left": outcome.left }),
     )?;
     result?;
@@ -270,7 +276,7 @@ async fn release(
         selection.apply(&found, send).await
     };
     let json = json!({ "Released": outcome.done, "Left": outcome.left });
-    selection.print(args, &outcome, json)?;
+    selection.print(args, &outcome, "released", json)?;
     result?;
     selection.check_complete(&found, &outcome)
 }
@@ -394,7 +400,13 @@ impl Selection {
         Ok(())
     }
 
-    fn print(&self, args: &TenantArgs, outcome: &Outcome, mut json: Value) -> anyhow::Result<()> {
+    fn print(
+        &self,
+        args: &TenantArgs,
+        outcome: &Outcome,
+        verb: &str,
+        mut json: Value,
+    ) -> anyhow::Result<()> {
         let mut table = Table::new(&["MESSAGE"]);
         for id in &outcome.done {
             table.row([id.as_str()]);
@@ -405,7 +417,7 @@ impl Selection {
         }
         args.connection.output.print(&table, || json)?;
         for SkippedMessage { message_id, reason } in &outcome.left {
-            note(&format!("{message_id} was not moved: {reason}"));
+            note(&format!("{message_id} was not {verb}: {reason}"));
         }
         Ok(())
     }

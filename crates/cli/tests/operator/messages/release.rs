@@ -47,7 +47,10 @@ fn a_later_delivery_stays_in_flight() {
         server.ok(&release);
         server.ok(&format!("receive {queue}"));
         server.fails(&format!("{release} --dry-run"), "another receive number");
-        server.fails(&release, &format!("{id} stays: it was received again"));
+        server.fails(
+            &release,
+            &format!("{id} was not released: it was received again"),
+        );
         assert!(server.contents(queue).contains("in flight"));
     }
 }
