@@ -4,11 +4,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Mutex;
 
 use hikyaku_admin_api::operations::QueueRequest;
-use hikyaku_aws::protocol::Protocol;
+use hikyaku_aws::protocol::{Input, Protocol};
 use hikyaku_metadata::TenantId;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::request::{Envelope, Request};
 use tokio::sync::watch;
 
 use super::{Gateway, NO_HOST};
@@ -16,12 +15,12 @@ use crate::auth::tenant::Tenant;
 use crate::http::client::RequestSource;
 use crate::operator;
 use crate::pipeline::unknown_target;
-use crate::services::sqs::actions;
-use crate::services::sqs::authorise::authorise;
+use crate::services::Service;
+use crate::services::sqs::Sqs;
 use crate::services::sqs::call::Call;
 
 impl Gateway {
-    /// Runs an action as the root of a tenant: one of SQS, or one of those in `operator`. Input and output
+    /// Runs an action as the root of a tenant: an SQS action or an admin operation. Input and output
     /// are JSON; the output is empty for an action without one.
     pub async fn operate(
         &self,
@@ -31,14 +30,25 @@ impl Gateway {
     ) -> Result<Vec<u8>, SqsError> {
         let node = self.node.get().ok_or_else(SqsError::service_unavailable)?;
         let tenant = Tenant::new(tenant);
+        if let Some(request) = QueueRequest::parse(action, json) {
+            let request = request
+                .map_err(|error| SqsError::new(ErrorCode::Serialization, error.to_string()))?;
+            let call = operator::call::Call {
+                node,
+                tenant: &tenant,
+                region: &self.config.region,
+            };
+            return operator::run(request, &call).await;
+        }
+        let action = Action::from_name(action).ok_or_else(|| unknown_target(action))?;
         let access = self.access();
         let local = format!("http://{NO_HOST}");
-        // Never true: the operator's port ends its requests by itself.
+        // Never true: the admin port cancels its own requests at shutdown.
         let (_stop, stop) = watch::channel(false);
         let mut call = Call {
             node,
             access: &access,
-            action: Action::from_name(action).unwrap_or(Action::ListQueues),
+            action,
             protocol: Protocol::Json,
             tenant: &tenant,
             granted: None,
@@ -61,19 +71,8 @@ impl Gateway {
             stop: &stop,
             permits: Mutex::default(),
         };
-        if let Some(request) = QueueRequest::parse(action, json) {
-            let request = request
-                .map_err(|error| SqsError::new(ErrorCode::Serialization, error.to_string()))?;
-            return operator::run(request, &call).await;
-        }
-        let action = Action::from_name(action).ok_or_else(|| unknown_target(action))?;
-        let envelope = Envelope {
-            path: "/",
-            trace_header: None,
-            region: call.accepted_regions,
-        };
-        let request = Request::from_json(action, json, envelope)?;
-        call.granted = authorise(&request, &call).await?;
-        actions::run(request, &call).await
+        let request = Sqs::parse(Input::Json(json), &call)?;
+        call.granted = Sqs::authorise(&request, &call).await?;
+        Sqs::run(request, &call).await
     }
 }

@@ -6,21 +6,19 @@ use hikyaku_admin_api::operations::{
     BlockedGroup, BlockedGroups, ListBlockedGroups, OldestMessage,
 };
 use hikyaku_cluster::Peeked;
-use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::PeekFilter;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::queue_url::QueueRef;
 
 use super::Handler;
+use super::call::Call;
 use super::selection::{Scan, decode};
-use crate::services::sqs::call::Call;
 
 /// The default and maximum page size.
 const GROUPS_MAX: usize = 1_000;
 
 impl Handler for ListBlockedGroups {
     async fn handle(self, call: &Call<'_>) -> Result<BlockedGroups, SqsError> {
-        let queue = call.read_queue(&QueueRef::parse(&self.queue_url)?).await?;
+        let queue = call.read_queue(&self.queue_url).await?;
         if !queue.is_fifo() {
             let name = &queue.name;
             let text = format!(
@@ -39,7 +37,7 @@ impl Handler for ListBlockedGroups {
             max,
             scan_max: max,
         };
-        let (groups, progress) = scan.run(&queue, call, |it| group(it, &queue, call)).await?;
+        let (groups, progress) = scan.run(&queue, call, |it| group(it, call)).await?;
         Ok(BlockedGroups {
             groups,
             position: progress.position,
@@ -47,8 +45,8 @@ impl Handler for ListBlockedGroups {
     }
 }
 
-fn group(oldest: Peeked, queue: &QueueRecord, call: &Call<'_>) -> Option<BlockedGroup> {
-    let oldest_message = decode(&oldest, queue, call).map(|message| OldestMessage {
+fn group(oldest: Peeked, call: &Call<'_>) -> Option<BlockedGroup> {
+    let oldest_message = decode(&oldest, call).map(|message| OldestMessage {
         in_flight: message.is_in_flight(),
         message_id: message.message_id,
         sent_timestamp: oldest.sent_at_ms,

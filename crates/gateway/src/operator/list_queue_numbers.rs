@@ -5,7 +5,7 @@ use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
 use hikyaku_sqs::error::SqsError;
 
 use super::Handler;
-use crate::services::sqs::call::Call;
+use super::call::Call;
 use crate::services::sqs::errors;
 
 /// The maximum number of queues in one response.

@@ -3,6 +3,7 @@
 //! The admin port has authorised the caller's role. Queue policies do not apply, so that a `Deny` cannot keep an operator
 //! from unblocking a queue. A handler finds queues only through its [`Call`], which confines it to one tenant.
 
+pub(crate) mod call;
 mod list_blocked_groups;
 mod list_queue_numbers;
 mod move_messages;
@@ -17,7 +18,8 @@ use hikyaku_cluster::{ControlError, OperateError};
 use hikyaku_metadata::PauseQueueError;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 
-use crate::services::sqs::call::{Call, NO_OUTPUT};
+use self::call::Call;
+use crate::services::sqs::call::NO_OUTPUT;
 use crate::services::sqs::errors;
 
 /// The implementation of an operation.

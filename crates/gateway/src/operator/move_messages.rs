@@ -10,16 +10,15 @@ use hikyaku_admin_api::operations::{MoveMessages, MovedMessages};
 use hikyaku_cluster::OperateError;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::queue_url::QueueRef;
 
+use super::call::Call;
 use super::selection::{Match, batches, select};
 use super::{Handler, of_operation};
-use crate::services::sqs::call::Call;
 
 impl Handler for MoveMessages {
     async fn handle(self, call: &Call<'_>) -> Result<MovedMessages, SqsError> {
         let destination = match &self.destination_queue_url {
-            Some(name) => Some(find(name, call).await?),
+            Some(name) => Some(call.read_queue(name).await?),
             None => None,
         };
         let selected = select(&self.selection, call).await?;
@@ -43,7 +42,7 @@ impl Handler for MoveMessages {
             let target = match &destination {
                 Some(queue) => Ok(Arc::clone(queue)),
                 None if name.is_empty() => Err(SqsError::no_dead_letter_queue()),
-                None => find(&name, call).await,
+                None => call.read_queue(&name).await,
             };
             let target = match target.and_then(|target| checked(&selected.queue, target)) {
                 Ok(target) => target.descriptor.id,
@@ -106,10 +105,6 @@ fn not_moved(Match { message, .. }: &Match, force: bool) -> String {
     }
     "a consumer received or deleted it, or its partition has too many moves in progress: try again"
         .to_owned()
-}
-
-async fn find(name: &str, call: &Call<'_>) -> Result<Arc<QueueRecord>, SqsError> {
-    call.read_queue(&QueueRef::parse(name)?).await
 }
 
 /// The target, if messages of the queue can move there.

@@ -2,10 +2,9 @@
 
 use hikyaku_admin_api::operations::{PauseQueue, PauseTarget, ResumeQueue};
 use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::queue_url::QueueRef;
 
+use super::call::Call;
 use super::{Handler, of_operation};
-use crate::services::sqs::call::Call;
 
 impl Handler for PauseQueue {
     async fn handle(self, call: &Call<'_>) -> Result<(), SqsError> {
@@ -20,9 +19,7 @@ impl Handler for ResumeQueue {
 }
 
 async fn set_paused(target: PauseTarget, paused: bool, call: &Call<'_>) -> Result<(), SqsError> {
-    let queue = call
-        .read_queue(&QueueRef::parse(&target.queue_url)?)
-        .await?;
+    let queue = call.read_queue(&target.queue_url).await?;
     let change = hikyaku_metadata::PauseQueue {
         queue: queue.descriptor.id,
         message_group: target.message_group_id,

@@ -4,8 +4,8 @@ use hikyaku_admin_api::operations::{PeekMessages, PeekedMessages};
 use hikyaku_sqs::error::SqsError;
 
 use super::Handler;
+use super::call::Call;
 use super::selection::select;
-use crate::services::sqs::call::Call;
 
 impl Handler for PeekMessages {
     async fn handle(self, call: &Call<'_>) -> Result<PeekedMessages, SqsError> {

@@ -3,9 +3,9 @@
 use hikyaku_admin_api::operations::{ReleaseMessages, ReleasedMessages};
 use hikyaku_sqs::error::SqsError;
 
+use super::call::Call;
 use super::selection::{Match, batches, select};
 use super::{Handler, of_operation};
-use crate::services::sqs::call::Call;
 
 /// Why a message that was found in flight is not released.
 const DELIVERY_ENDED: &str = "it was received again, or its delivery has already ended";

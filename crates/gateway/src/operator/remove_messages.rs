@@ -3,9 +3,9 @@
 use hikyaku_admin_api::operations::{RemoveMessages, RemovedMessages};
 use hikyaku_sqs::error::SqsError;
 
+use super::call::Call;
 use super::selection::{batches, select};
 use super::{Handler, of_operation};
-use crate::services::sqs::call::Call;
 
 impl Handler for RemoveMessages {
     async fn handle(self, call: &Call<'_>) -> Result<RemovedMessages, SqsError> {

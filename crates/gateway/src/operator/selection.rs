@@ -11,14 +11,12 @@ use hikyaku_cluster::{Page, Peeked, Position};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{ChosenMessage, Name, PartitionId, PeekFilter, Place};
 use hikyaku_sqs::actions::receive_message::{CheckedReceive, Delivery};
-use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_name::QueueName;
-use hikyaku_sqs::queue_url::QueueRef;
 
+use super::call::Call;
 use super::of_operation;
-use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
 
 /// The maximum number of messages in one response.
@@ -91,9 +89,7 @@ impl Match {
 
 /// Finds the selected messages, and changes nothing.
 pub(super) async fn select(selection: &Selection, call: &Call<'_>) -> Result<Selected, SqsError> {
-    let queue = call
-        .read_queue(&QueueRef::parse(&selection.queue_url)?)
-        .await?;
+    let queue = call.read_queue(&selection.queue_url).await?;
     let max = selection.max_number_of_messages;
     let scan = Scan {
         filter: match selection.in_flight {
@@ -109,7 +105,7 @@ pub(super) async fn select(selection: &Selection, call: &Call<'_>) -> Result<Sel
         },
     };
     let keep = |peeked| {
-        let message = decode(&peeked, &queue, call).filter(|it| selection.includes(it))?;
+        let message = decode(&peeked, call).filter(|it| selection.includes(it))?;
         Some(Match { peeked, message })
     };
     let (messages, progress) = scan.run(&queue, call, keep).await?;
@@ -197,12 +193,11 @@ pub(super) fn batches(messages: &[Match]) -> Vec<(PartitionId, Vec<&Match>)> {
 }
 
 /// A message as `ReceiveMessage` returns it, with its state. `None` if it cannot be decoded.
-pub(super) fn decode(peeked: &Peeked, queue: &QueueRecord, call: &Call<'_>) -> Option<Message> {
+pub(super) fn decode(peeked: &Peeked, call: &Call<'_>) -> Option<Message> {
     let source = peeked.dead_letter_source.as_deref();
-    let source = source.and_then(QueueName::try_new).map(|name| QueueArn {
-        name,
-        ..call.arn_of(queue)
-    });
+    let source = source
+        .and_then(QueueName::try_new)
+        .map(|name| call.arn(name));
     let mut stored = StoredMessage::decode(&peeked.body).ok()?;
     if let Some(redriven) = peeked.redriven {
         stored.id = MessageId(redriven.id(hikyaku_queue::MessageId(stored.id.0)).0);
