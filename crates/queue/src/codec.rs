@@ -17,7 +17,7 @@ pub enum DecodeError {
     UnknownVersion(u8),
     /// The cluster was finalized by a newer release.
     #[error(
-        "the cluster writes format level {0}, which this release does not know: upgrade this node"
+        "the cluster uses format level {0}, which this release does not support: upgrade this node"
     )]
     NewerLevel(u32),
     /// A choice byte has no meaning.

@@ -64,7 +64,7 @@ pub(super) fn answer(name: &str) -> Answer {
         },
         None => Answer::text(
             StatusCode::NOT_FOUND,
-            "there is no such file; the console is at /console/",
+            "file not found; the console is at /console/",
         ),
     }
 }

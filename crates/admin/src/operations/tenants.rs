@@ -235,7 +235,7 @@ pub(super) async fn find(node: &Node, meant: &str) -> Result<TenantId, Status> {
         .iter()
         .filter(|(record, _)| record.state != TenantState::Deleted);
     let found = living.find(|(record, _)| record.name == meant);
-    let none = || Status::not_found(format!("there is no tenant {meant:?}"));
+    let none = || Status::not_found(format!("tenant {meant:?} does not exist"));
     found.map(|(record, _)| record.tenant).ok_or_else(none)
 }
 

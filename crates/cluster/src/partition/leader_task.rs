@@ -98,7 +98,7 @@ pub trait DescriptorSource: Send + Sync + 'static {
 
 /// The metadata leader did not answer.
 #[derive(Debug, thiserror::Error)]
-#[error("the metadata cannot be reached")]
+#[error("the metadata leader is unreachable")]
 pub struct MetadataUnreachable;
 
 type Proposal = BoxFuture<'static, (Result<Applied<Vec<Outcome>>, ProposeError>, Vec<Call>)>;

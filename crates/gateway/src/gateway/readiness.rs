@@ -46,7 +46,7 @@ fn answer(free_on_full_disk: Option<u64>, memory_is_used_up: bool) -> String {
         ));
     }
     if memory_is_used_up {
-        answer.push_str("limits.memory_bytes is used up: sends are throttled\n");
+        answer.push_str("limits.memory_bytes is exhausted: sends are throttled\n");
     }
     answer
 }

@@ -143,7 +143,7 @@ pub enum PeerError {
     #[error("the request to node {0:016x} timed out")]
     TimedOut(u64),
     /// The node does not know this request.
-    #[error("node {0:016x} runs an earlier release")]
+    #[error("node {0:016x} runs an older release")]
     Unsupported(u64),
     /// The connection failed or the node refused.
     #[error("node {node:016x}: {message}")]
