@@ -102,6 +102,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "hikyaku queue pause orders            # add --group to pause one FIFO message group",
     ),
     ("queue resume", DEV, "hikyaku queue resume orders"),
+    (
+        "queue blocked",
+        DEV,
+        "hikyaku queue create tasks.fifo ContentBasedDeduplication=true\nhikyaku send tasks.fifo 'task 1' --group customer-7\nhikyaku receive tasks.fifo\nhikyaku queue blocked tasks.fifo",
+    ),
     ("queue purge", DEV, "hikyaku queue purge orders --yes"),
     (
         "queue delete",
@@ -136,6 +141,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "message move",
         DEV,
         "hikyaku send orders 'order 3'\nhikyaku message move orders --find 'order 3' --to failed",
+    ),
+    (
+        "message release",
+        DEV,
+        "hikyaku message release tasks.fifo --group customer-7 --all-matching --yes",
     ),
     ("tenant create", DEV, "hikyaku tenant create acme"),
     ("tenant list", DEV, "hikyaku tenant list"),

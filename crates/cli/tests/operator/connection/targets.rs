@@ -120,7 +120,7 @@ fn connection_flags_may_precede_the_subcommand() {
     assert_exit(
         &at("--no-headers --tenant none key list"),
         1,
-        &["no tenant"],
+        &["tenant \"none\" does not exist"],
     );
     assert_exit(&at("--tenant queue node list"), 2, &["--tenant"]);
     assert_exit(&at("config example"), 0, &["ignores --admin"]);
