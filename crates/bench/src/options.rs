@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 /// The flags of `hikyaku bench`.
 #[derive(Clone, Debug, Args)]
 pub struct Options {
-    /// The SQS endpoint: http://HOST:PORT or https://HOST.
+    /// The SQS endpoint: an HTTP or HTTPS URL without a path.
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:9324")]
     pub(crate) endpoint: String,
     /// Trust the CA certificates in this PEM file instead of the system's.
@@ -103,7 +103,7 @@ pub(crate) enum Phase {
     Sends,
     /// Receive and delete a preloaded backlog, until the time is up or the backlog is empty.
     Receives,
-    /// Send, receive and delete concurrently. `lives` is an alias, and the name in the JSON report.
+    /// Send, receive and delete concurrently. Alias: `lives`, which the JSON report uses.
     #[value(name = "lifecycle", alias = "lives")]
     Lives,
 }

@@ -27,13 +27,15 @@ pub struct Dev {
     queues: Option<PathBuf>,
 
     /// The 12-digit account id in queue URLs and ARNs.
+    ///
+    /// Defaults to 000000000000.
     #[arg(long, value_name = "ID", value_parser = TenantId::parse)]
     account_id: Option<TenantId>,
 
     /// Use the defaults of the container image.
     ///
-    /// Listens on 0.0.0.0:9324, keeps data in /var/lib/hikyaku/dev, reads /etc/hikyaku/queues.toml if it exists, and has no
-    /// cooldown after a queue is deleted or purged. Ignores `HIKYAKU_DATA_DIR`.
+    /// Listens on 0.0.0.0:9324, keeps data in /var/lib/hikyaku/dev, reads /etc/hikyaku/queues.toml if it exists, and
+    /// disables the 60-second cooldown after a queue is deleted or purged. Ignores `HIKYAKU_DATA_DIR`.
     #[arg(long)]
     container: bool,
 

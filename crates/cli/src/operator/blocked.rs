@@ -22,7 +22,7 @@ pub struct Blocked {
     #[arg(long, value_name = "GROUPS", default_value = "1000")]
     max: NonZeroUsize,
 
-    /// Resume at the position that an earlier command printed.
+    /// Continue a truncated listing from the position it printed.
     #[arg(long, value_name = "POSITION")]
     from: Option<String>,
 }

@@ -26,7 +26,7 @@ pub struct Cluster {
 enum Command {
     /// Show cluster health. Exits with 3 if the cluster is unhealthy.
     Status,
-    /// Set the replication factor of all partitions and the metadata.
+    /// Set the replication factor of all partitions and the metadata group.
     ///
     /// Replicas are added or removed one at a time, in the background.
     Replication {
@@ -35,17 +35,17 @@ enum Command {
     },
     /// Finalize an upgrade: enable the new release's formats. This cannot be undone.
     ///
-    /// Until an upgrade is finalized, any node can be rolled back to the previous release. All members must be upgraded
-    /// and reachable; otherwise the command lists those that are not, changes nothing and exits with 3. Routers (nodes
-    /// without storage) may still run an older release. The command prompts for confirmation only on a terminal, and is
-    /// safe to repeat.
+    /// Until an upgrade is finalized, any node can be rolled back to the previous release. All storage nodes must be
+    /// upgraded and reachable; otherwise the command lists those that are not, changes nothing and exits with 3.
+    /// Routers may still run an older release. The command prompts for confirmation only on a terminal, and is safe to
+    /// repeat.
     Finalize(Finalize),
-    /// Force a waiting node to bootstrap a single-node cluster without its peers.
+    /// Bootstrap a single-node cluster without waiting for the node's peers.
     ///
     /// A cluster normally bootstraps automatically once every node in `cluster.peers` is reachable. Use this command if
     /// that can never finish, for example because the node chosen to bootstrap the cluster lost its volume. The other
-    /// nodes then join the new cluster; a node that had already agreed to bootstrap with the lost one needs an empty
-    /// volume first.
+    /// nodes then join the new cluster. A node that had accepted the lost node's bootstrap request must first be
+    /// restarted with an empty volume.
     ///
     /// Run it on one node only, and make sure that no peer belongs to a cluster or is about to bootstrap one. Otherwise
     /// you get two separate clusters.

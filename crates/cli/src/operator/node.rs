@@ -33,7 +33,7 @@ enum Command {
     },
     /// Show a node's state, version, free disk space and replicas.
     Show(One),
-    /// Stop placing new replicas on a node, and move its leaderships to other nodes where possible.
+    /// Stop placing new replicas on a node, and transfer Raft leadership away where possible.
     Cordon(One),
     /// Return a node to service. Reverts a cordon, a drain or an unfinished decommission.
     Uncordon(One),
@@ -43,7 +43,7 @@ enum Command {
     Decommission(Emptied),
     /// Gracefully shut down the node at the first --admin address.
     ///
-    /// The node completes requests in progress, transfers its leaderships and exits. It keeps its replicas; use `node
+    /// The node completes requests in progress, transfers Raft leadership and exits. It keeps its replicas; use `node
     /// drain` to move them. The command exits with 3 if the node stopped before completing these steps.
     Stop(Stop),
 }

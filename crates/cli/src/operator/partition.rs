@@ -20,7 +20,7 @@ pub struct Partition {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List the Raft groups (all partitions and the metadata) with their leaders and replicas.
+    /// List all partitions and the metadata group, with their leaders and replicas.
     List,
     /// Show a partition's replicas with their nodes, roles and replication lag.
     Show {

@@ -54,7 +54,7 @@ enum Command {
         #[command(flatten)]
         one: One,
 
-        /// SQS queue attributes, such as `VisibilityTimeout=60`. An empty value removes a policy.
+        /// SQS queue attributes, such as `VisibilityTimeout=60`. To remove a policy, use an empty value.
         #[arg(value_name = "NAME=VALUE", value_parser = pair, required = true)]
         attributes: Vec<(String, String)>,
     },
@@ -62,7 +62,7 @@ enum Command {
     Pause(Pause),
     /// Resume delivery from a paused queue.
     Resume(Pause),
-    /// List the message groups of a FIFO queue that are paused or wait for an in-flight message, with their consumers.
+    /// List FIFO message groups that are paused or blocked by an in-flight message, and their consumers.
     Blocked(Blocked),
     /// Delete all messages in a queue.
     Purge(Sure),
@@ -77,7 +77,7 @@ enum Command {
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
 
-        /// The maximum number of messages to move per second.
+        /// The rate limit, 1 to 500 messages per second. Unlimited by default.
         #[arg(long, value_name = "MESSAGES")]
         rate: Option<u32>,
     },

@@ -41,7 +41,7 @@ pub struct Receive {
     #[arg(long, default_value_t = 1)]
     max: u32,
 
-    /// How long to wait for a message (long polling), 0 to 20 seconds. With --follow, 0 means 2 seconds.
+    /// How long to wait for a message (long polling), 0 to 20 seconds. With --follow, 0 is treated as 2.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
 

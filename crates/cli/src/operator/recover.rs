@@ -12,11 +12,11 @@ use std::time::{Duration, UNIX_EPOCH};
 #[derive(Debug, Args)]
 pub struct Recover {
     /// A permanently lost node: its id, a prefix of its id, or its address. Repeat the flag for each lost node. Omit it
-    /// if all nodes are running but groups have no quorum after a restore.
+    /// if all nodes are running but Raft groups have no quorum after a restore from backup.
     #[arg(long, value_name = "NODE")]
     lost: Vec<String>,
 
-    /// Recreate partitions that have no surviving replica as empty partitions.
+    /// If a partition has no surviving replica, recreate it empty.
     #[arg(long)]
     start_empty: bool,
 

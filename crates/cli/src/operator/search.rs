@@ -34,7 +34,7 @@ pub struct Filter {
     )]
     look_at: usize,
 
-    /// Resume the scan at the position that an earlier command printed.
+    /// Continue an incomplete scan from the position it printed.
     #[arg(long, value_name = "POSITION")]
     from: Option<String>,
 }

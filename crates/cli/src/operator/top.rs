@@ -23,7 +23,7 @@ pub struct Top {
     #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = value_parser!(u64).range(1..=3_600))]
     interval: u64,
 
-    /// Exit after this many refreshes. By default, runs until `q` is pressed on a terminal, and prints once otherwise.
+    /// Exit after this many refreshes. By default, runs until you press `q`, or prints once if not on a terminal.
     #[arg(long, value_name = "COUNT")]
     count: Option<u64>,
 

@@ -37,37 +37,39 @@ keys! {
     listen =>
         "Listen address of the client port, ADDRESS:PORT. On every port, [::] listens on IPv4 and, where available, \
          IPv6";
-    public_url => "Base URL of queue URLs, http[s]://HOST[:PORT]. If empty, the host of each request is used";
+    public_url =>
+        "Scheme and host to use in queue URLs, http[s]://HOST[:PORT]. If empty, the host of each request is used";
     trusted_proxies =>
         "Proxies whose X-Forwarded-For, -Proto and -Host headers are trusted (ADDRESS[/BITS],...). They must \
          overwrite or remove these headers when clients send them. If empty, no proxy is trusted";
     cors_origins => "Allowed CORS origins (http[s]://HOST[:PORT],...), or * for any origin. If empty, CORS is disabled";
     region => "Region used in queue ARNs";
     data_dir => "Directory where the node stores all its data";
-    roles => "Roles of this node: storage,router stores replicas and serves requests; router only serves requests";
-    cluster.partitions => "Number of partitions, fixed when the cluster is bootstrapped";
+    roles => "Either `storage,router`, to store replicas and serve requests, or `router`, to only serve requests";
+    cluster.partitions => "Number of partitions (Raft groups that store messages), fixed at bootstrap";
     cluster.auto_finalize =>
-        "Finalize an upgrade as soon as all members run the new release, which prevents a rollback";
+        "Finalize an upgrade as soon as all members run the new release. Finalizing prevents a rollback";
     cluster.grow_queues => "Spread standard queues over more partitions automatically as their load grows";
     cluster.cooldown_ms =>
         "Time before a deleted queue's name can be reused, and minimum time between purges of a queue, in ms. Applies \
          to the whole cluster; the last node to start sets it. If empty, the cluster keeps its current value, \
          initially 60000";
-    cluster.peer_listen => "Listen address for connections from other nodes, ADDRESS:PORT";
+    cluster.peer_listen =>
+        "Listen address of the peer port, ADDRESS:PORT. Required on storage nodes of a multi-node cluster";
     cluster.advertise =>
-        "Address that other nodes use to reach this node, HOST:PORT. If empty, cluster.peer_listen is used. Routers \
-         need neither";
+        "Address that other nodes use to reach this node, HOST:PORT. If empty, cluster.peer_listen is used. Not needed \
+         on routers";
     cluster.replication =>
         "Replication factor of a new cluster: replicas per Raft group, limited by the number of nodes";
     cluster.replace_after_ms => "Time a node can be unreachable before its replicas are rebuilt on other nodes, in ms";
     cluster.zone =>
         "Failure domain of this node, such as a rack or an availability zone. If empty, the zone is unknown";
     cluster.peers =>
-        "Nodes that bootstrap the cluster (HOST:PORT,...). Include this node if it is a storage node. If empty, this \
-         node forms a single-node cluster";
+        "Peer addresses used to bootstrap or join the cluster (HOST:PORT,...). Include this node if it is a storage \
+         node. If empty, this node forms a single-node cluster";
     cluster.tls.name =>
-        "Cluster name that every node's certificate must contain in addition to the node's own name. If empty, peer \
-         TLS is disabled and all nodes must use loopback addresses";
+        "DNS name of the cluster, which every peer certificate must contain in addition to the node's host name. If \
+         empty, peer TLS is disabled and all nodes must use loopback addresses";
     cluster.tls.cert_file => "PEM file with this node's peer certificate and its chain";
     cluster.tls.key_file => "PEM file with the private key for cluster.tls.cert_file";
     cluster.tls.ca_file => "PEM file with the CA certificates used to verify other nodes";
@@ -75,7 +77,7 @@ keys! {
         "Disable authentication: signatures are not verified, and any client that can reach the client port has full \
          access";
     auth.keys =>
-        "Static access keys (TENANT:ACCESS_KEY_ID:SECRET,...). Use @FILE in place of SECRET to read it from a file";
+        "Configured access keys (TENANT:ACCESS_KEY_ID:SECRET,...). Use @FILE in place of SECRET to read it from a file";
     auth.users =>
         "Access keys restricted by an IAM user policy (ACCESS_KEY_ID:NAME:POLICY_FILE,...). Other keys have full \
          access to their tenant's queues";
@@ -86,8 +88,8 @@ keys! {
     auth.strict_region => "Reject requests signed for any region other than the configured one";
     auth.anonymous => "Allow unsigned requests where a queue's policy grants access to Principal \"*\"";
     auth.organisation_id =>
-        "Value of aws:PrincipalOrgID in policies, for all accounts. If empty, conditions on that key are never \
-         satisfied";
+        "Value of aws:PrincipalOrgID in policies, for all accounts. If empty, a condition on that key never matches in \
+         an Allow and always matches in a Deny";
     admin.listen =>
         "Listen address of the admin port, ADDRESS:PORT. A non-loopback address requires a token and TLS. If empty, \
          the admin port is disabled";
@@ -102,19 +104,20 @@ keys! {
     tls.key_file => "PEM file with the private key for tls.cert_file";
     tls.reload_ms =>
         "Interval between checks for changed certificate files (including cluster.tls) and sealing keys, in ms. \
-         Changes take effect without a restart";
+         Changed files are reloaded without a restart";
     tls.handshake_timeout_ms => "Timeout for a client's TLS handshake, in ms";
     limits.threads =>
         "Number of worker threads, not counting disk I/O threads. If empty, TOKIO_WORKER_THREADS or half the number \
          of CPUs is used";
     limits.memory_bytes =>
-        "Memory budget for queue state, in bytes. The default is lowered if the process's memory limit is below 2GiB";
+        "Memory budget for queue state, excluding message bodies, in bytes. The default is lowered if the process's \
+         memory limit is below 2GiB";
     limits.connections => "Maximum number of concurrent client connections";
     limits.connections_per_address =>
         "Maximum number of concurrent client connections from one IP address or IPv6 /64 network";
     limits.request_bytes => "Maximum size of a request body, in bytes";
     limits.bodies_bytes =>
-        "Memory budget for the request bodies and response messages of all requests in progress, in bytes";
+        "Memory budget for the bodies of all requests and responses in progress, in bytes";
     limits.unproved_bytes => "Memory budget for all requests whose signature is not yet verified, in bytes";
     limits.tenant_requests_per_second =>
         "Rate limit per tenant on this node, in requests per second. Excess requests are throttled. If empty, there \
@@ -132,18 +135,19 @@ keys! {
         "Timeout for idle client connections, in ms. Keep it above your load balancer's idle timeout";
     limits.request_budget_ms => "Maximum time a request is retried within the cluster, in ms";
     limits.stop_delay_ms =>
-        "Time a node keeps serving requests, while reporting not ready, before it closes its port on shutdown, in ms";
+        "Shutdown delay, in ms, during which the node reports not ready but still serves requests";
     limits.stop_timeout_ms =>
-        "Time allowed after limits.stop_delay_ms for a graceful shutdown to finish requests in progress and transfer \
-         leadership, in ms";
+        "Timeout for a graceful shutdown to finish requests and transfer leadership, in ms. Starts after \
+         limits.stop_delay_ms";
     raft.heartbeat_ms => "Interval between leader heartbeats, in ms";
-    raft.election_min_ms => "Lower bound of the randomized part of the election timeout, in ms";
-    raft.election_max_ms => "Upper bound of the randomized part of the election timeout, in ms";
+    raft.election_min_ms => "Minimum random delay added to raft.election_max_ms to form the election timeout, in ms";
+    raft.election_max_ms => "Base election timeout, and the maximum random delay added to it, in ms";
     raft.checkpoint_every_entries => "Number of log entries a Raft group applies between checkpoints";
     storage.segment_bytes => "Size of a log segment, in bytes";
     storage.first_segment_bytes =>
         "Initial size of log segments, in bytes. Segments grow with the log, up to storage.segment_bytes";
-    storage.purge_budget_bytes => "Amount of log retained so that lagging followers can catch up, in bytes";
+    storage.purge_budget_bytes =>
+        "Size of the log retained for lagging followers, in bytes. Capped at a quarter of the volume";
     storage.cache_bytes => "Size of the in-memory cache of recent log entries, in bytes";
     storage.footer_cache_bytes =>
         "Size of the in-memory cache of segment footers, which locate older message bodies, in bytes";
@@ -154,9 +158,11 @@ keys! {
         "Rate limit for the background scrub that detects corruption, in bytes per second. 0 disables scrubbing";
     storage.scrub_pause_ms => "Pause between the end of one scrub pass and the start of the next, in ms";
     storage.min_free_bytes =>
-        "Free disk space below which sends are rejected, in bytes. The default is capped at one eighth of the volume";
+        "Free disk space required to accept sends, in addition to one log segment, in bytes. The default is capped at \
+         one eighth of the volume";
     log.format => "Log format: json or text";
-    log.level => "Log level: off, error, warn, info, debug or trace. Override it per module with info,MODULE=debug";
+    log.level =>
+        "Log level: off, error, warn, info, debug or trace. Per-module levels can follow, as in info,MODULE=debug";
     metrics.on_client_port =>
         "Serve /metrics on the client port, without authentication. The admin port always serves it";
     metrics.queues =>

@@ -43,7 +43,7 @@ pub struct Apply {
     #[command(flatten)]
     pruning: Pruning,
 
-    /// Skip the confirmation prompt, and allow a file without queues to delete all queues.
+    /// Skip the confirmation prompt. --delete-others needs it if the file has no queues.
     #[arg(long)]
     yes: bool,
 }
