@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::sync::Mutex;
 
+use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::Regions;
 use hikyaku_aws::protocol::{Answer, Protocol};
 use hikyaku_cluster::{BodyPermit, Node};
@@ -14,14 +15,13 @@ use crate::auth::tenant::Tenant;
 use crate::config::GatewayLimits;
 use crate::http::client::RequestSource;
 use crate::metrics::Metrics;
-use crate::services::Service;
 
-/// An authenticated request to the service `S`.
-pub(crate) struct RequestContext<'a, S: Service> {
+/// An authenticated request to a service with the actions `A` and the grants `G`.
+pub(crate) struct RequestContext<'a, A, G> {
     /// This node, through which the cluster is used.
     pub(crate) node: &'a Node,
     /// The action.
-    pub(crate) action: S::Action,
+    pub(crate) action: A,
     /// The protocol of the response.
     pub(crate) protocol: Protocol,
     /// The caller.
@@ -29,7 +29,7 @@ pub(crate) struct RequestContext<'a, S: Service> {
     /// All users and access keys, for policies that name a user.
     pub(crate) access: &'a Access,
     /// The one resource of another account that the request may use. Set by authorisation.
-    pub(crate) granted: Option<S::Grant>,
+    pub(crate) granted: Option<G>,
     /// The client's address, and whether its connection is encrypted.
     pub(crate) source: RequestSource,
     /// The path of the request's URL.
@@ -58,7 +58,7 @@ pub(crate) struct RequestContext<'a, S: Service> {
     pub(crate) permits: Mutex<Vec<BodyPermit>>,
 }
 
-impl<S: Service> RequestContext<'_, S> {
+impl<A: ApiAction, G> RequestContext<'_, A, G> {
     /// Keeps permits until the response is sent.
     pub(crate) fn keep(&self, permits: impl IntoIterator<Item = BodyPermit>) {
         let mut kept = self.permits.lock().expect("no panic under this lock");
@@ -71,7 +71,7 @@ impl<S: Service> RequestContext<'_, S> {
     }
 
     /// Waits until the server shuts down.
-    pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + use<S> {
+    pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + use<A, G> {
         let mut stop = self.stop.clone();
         async move {
             // An error means that the sender is gone, which is taken as a request to stop.

@@ -17,6 +17,7 @@ use crate::auth::policies::PolicyCache;
 use crate::config::GatewayConfig;
 use crate::limits::Limiter;
 use crate::metrics::{Metrics, MetricsSource};
+use crate::services::ServiceId;
 use crate::startup_gate::StartupGate;
 
 /// The host in queue URLs for a request without a `Host` header.
@@ -60,7 +61,7 @@ impl Gateway {
     ) -> Self {
         Self {
             limiter: Limiter::new(&config.limits),
-            metrics: Metrics::showing(&config.shown_queues),
+            metrics: Metrics::new(ServiceId::ALL.map(ServiceId::labels), &config.shown_queues),
             node: OnceLock::new(),
             startup_status,
             startup_gate: StartupGate::default(),

@@ -2,6 +2,7 @@
 //!
 //! [`Gateway`] accepts connections and routes each request by its method, path and headers. Every API request then goes
 //! through `pipeline`, which is the same for all `services`. `auth` and `limits` hold the checks that it applies.
+//! Each service implements the trait in `service`; the pipeline reaches it through the registry in `services`.
 //!
 //! A send is acknowledged only after the cluster has acknowledged it. A client that exceeds a limit is rejected without
 //! an effect on others. A graceful shutdown completes the requests in progress.
@@ -9,6 +10,7 @@
 //! Wire formats are in `hikyaku-aws` and `hikyaku-sqs`; queues and messages are in `hikyaku-cluster`. This crate has no
 //! state but counters and caches.
 
+mod action_label;
 mod auth;
 mod config;
 mod context;
@@ -19,6 +21,7 @@ mod limits;
 mod metrics;
 mod operator;
 mod pipeline;
+mod service;
 mod services;
 mod startup_gate;
 mod trace;

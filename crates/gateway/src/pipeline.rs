@@ -10,6 +10,7 @@
 //! The first stage that fails determines the error, so clients can observe this order.
 
 use std::borrow::Cow;
+use std::future::Future;
 use std::sync::Mutex;
 
 use bytes::Bytes;
@@ -38,7 +39,8 @@ use crate::http::responses::{response_of, success};
 use crate::http::route::Route;
 use crate::ids::draw_uuid;
 use crate::metrics::{SUCCESS, UNKNOWN_ACTION};
-use crate::services::{ActionId, Service, ServiceId};
+use crate::service::Service;
+use crate::services::{ActionId, AsyncVisitor, SIGNING_NAMES, ServiceId, Visitor};
 use crate::trace;
 
 /// One HTTP request on its way through the pipeline.
@@ -52,7 +54,7 @@ pub(crate) struct Pipeline<'a> {
 
 /// What is known so far about the request. It determines how an error is written and counted.
 #[derive(Clone, Copy)]
-pub(crate) struct Target {
+struct Target {
     protocol: Protocol,
     service: ServiceId,
     /// JSON requests name it in their head. That of a Query request is unknown until its form is parsed.
@@ -60,7 +62,7 @@ pub(crate) struct Target {
 }
 
 /// A request that is authenticated and within its rate limit, and whose service is selected.
-pub(crate) struct Admitted<'a> {
+struct Admitted<'a> {
     target: Target,
     node: &'a Node,
     caller: &'a Caller,
@@ -68,12 +70,41 @@ pub(crate) struct Admitted<'a> {
 }
 
 /// The response to a request, and what is recorded about it.
-pub(crate) struct Outcome {
+struct Outcome {
     response: Response,
     request_id: String,
     action: Option<ActionId>,
     /// The name of the error, if the request failed.
     error: Option<&'static str>,
+}
+
+/// Runs a request in the service that was selected for it.
+struct Serve<'a> {
+    pipeline: &'a Pipeline<'a>,
+    request: &'a Admitted<'a>,
+}
+
+impl AsyncVisitor for Serve<'_> {
+    type Output = Outcome;
+
+    fn visit<S: Service>(self) -> impl Future<Output = Outcome> {
+        self.pipeline.serve::<S>(self.request)
+    }
+}
+
+/// Writes a common error as a service's own.
+struct Reject<'a> {
+    pipeline: &'a Pipeline<'a>,
+    target: Target,
+    error: AwsError,
+}
+
+impl Visitor for Reject<'_> {
+    type Output = Outcome;
+
+    fn visit<S: Service>(self) -> Outcome {
+        self.pipeline.failed::<S>(self.target, &self.error.into())
+    }
 }
 
 impl Target {
@@ -108,7 +139,8 @@ impl Pipeline<'_> {
         let outcome = served.unwrap_or_else(|error| self.reject(target, error));
         self.meter(&outcome, begun);
         if let Some(span) = span {
-            trace::finish(&span, outcome.action, outcome.error, &outcome.response);
+            let action = outcome.action.map(ActionId::label);
+            trace::finish(&span, action, outcome.error, &outcome.response);
         }
         outcome.response
     }
@@ -171,7 +203,11 @@ impl Pipeline<'_> {
             caller: &caller,
             input,
         };
-        Ok(target.service.serve(self, &request).await)
+        let serve = Serve {
+            pipeline: self,
+            request: &request,
+        };
+        Ok(target.service.visit_async(serve).await)
     }
 
     /// Verifies the signature. Returns the caller, the body, and the memory that is reserved for the body.
@@ -182,7 +218,9 @@ impl Pipeline<'_> {
         let (gateway, outer_host) = (self.gateway, self.client.outer_host);
         let check_head = || {
             let node = gateway.node.get().map(|node| &**node);
-            gateway.access().check_head(self.head, outer_host, node)
+            gateway
+                .access()
+                .check_head(self.head, outer_host, SIGNING_NAMES, node)
         };
         // Stored access keys are unknown during startup. Other requests wait after their body is read, when no read timeout runs.
         if !gateway.startup_gate.is_open()
@@ -212,7 +250,7 @@ impl Pipeline<'_> {
     }
 
     /// Runs a request of the service `S`, and writes its response.
-    pub(crate) async fn serve<S: Service>(&self, request: &Admitted<'_>) -> Outcome {
+    async fn serve<S: Service>(&self, request: &Admitted<'_>) -> Outcome {
         let mut target = request.target;
         let action = match self.action::<S>(request) {
             Ok(action) => action,
@@ -258,7 +296,7 @@ impl Pipeline<'_> {
         // A policy that denies a user agent must also see one that is not ASCII.
         let user_agent = self.head.headers.get(USER_AGENT);
         let user_agent = user_agent.map(|it| String::from_utf8_lossy(it.as_bytes()));
-        let mut context = RequestContext::<S> {
+        let mut context = RequestContext {
             node: request.node,
             access: &access,
             action,
@@ -318,7 +356,7 @@ impl Pipeline<'_> {
     }
 
     /// Writes an error of the service `S`.
-    pub(crate) fn failed<S: Service>(&self, target: Target, error: &S::Error) -> Outcome {
+    fn failed<S: Service>(&self, target: Target, error: &S::Error) -> Outcome {
         let request_id = self.request_id();
         if let Some(detail) = error.detail() {
             tracing::info!(request_id, %error, detail, "request rejected");
@@ -332,21 +370,23 @@ impl Pipeline<'_> {
     }
 
     fn reject(&self, target: Target, error: AwsError) -> Outcome {
-        target.service.reject(self, target, error)
+        target.service.visit(Reject {
+            pipeline: self,
+            target,
+            error,
+        })
     }
 
     /// Counts, times and logs a request.
     fn meter(&self, outcome: &Outcome, begun: Instant) {
         let took = begun.elapsed();
-        self.gateway
-            .metrics
-            .requests
-            .count(outcome.action, outcome.error);
-        if let Some(action) = outcome.action {
+        let action = outcome.action.map(ActionId::label);
+        self.gateway.metrics.requests.count(action, outcome.error);
+        if let Some(action) = action {
             self.gateway.metrics.requests.time(action, took);
         }
         tracing::debug!(
-            action = outcome.action.map_or(UNKNOWN_ACTION, ActionId::name),
+            action = action.map_or(UNKNOWN_ACTION, |it| it.name),
             code = outcome.error.unwrap_or(SUCCESS),
             request_id = outcome.request_id,
             ms = took.as_millis(),

@@ -6,9 +6,9 @@ use http::HeaderMap;
 use opentelemetry::trace::{SpanContext, SpanKind, Status, TraceContextExt};
 use opentelemetry::{Context, KeyValue};
 
+use crate::action_label::ActionLabel;
 use crate::auth::tenant::Tenant;
 use crate::http::connection::Response;
-use crate::services::ActionId;
 
 /// The name of a span whose request names no action.
 const UNKNOWN: &str = "unknown";
@@ -71,17 +71,17 @@ pub(crate) fn count_messages(count: usize) {
 /// Names the span after its action, and adds how the request was answered.
 pub(crate) fn finish(
     span: &Context,
-    action: Option<ActionId>,
+    action: Option<ActionLabel>,
     error: Option<&'static str>,
     response: &Response,
 ) {
     let span = span.span();
     if let Some(action) = action {
-        let name = action.name();
+        let name = action.name;
         span.update_name(name);
         span.set_attribute(KeyValue::new("rpc.method", name));
         span.set_attribute(KeyValue::new("messaging.operation.name", name));
-        if let Some(kind) = action.operation_type() {
+        if let Some(kind) = action.operation_type {
             span.set_attribute(KeyValue::new("messaging.operation.type", kind));
         }
     }

@@ -21,7 +21,6 @@ use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 
 use crate::auth::tenant::Tenant;
-use crate::services::SIGNING_NAMES;
 
 /// Who may make requests.
 pub struct Access(Kind);
@@ -155,11 +154,13 @@ impl Access {
     }
 
     /// Checks the head of a request: form, date, scope and access key of its signature. `outer_host` is the host
-    /// that the client asked a proxy for, if the request has another; the signature may be for either.
+    /// that the client asked a proxy for, if the request has another; the signature may be for either. `services` are the
+    /// names that it may be signed for.
     pub(crate) fn check_head(
         &self,
         request: &Parts,
         outer_host: Option<&str>,
+        services: &[&str],
         node: Option<&Node>,
     ) -> Result<CheckedHead, AwsError> {
         match &self.0 {
@@ -169,7 +170,7 @@ impl Access {
                 outer_claim: None,
             }),
             Kind::Keys(keys) => {
-                let admitted = keys.check_head(request, outer_host, node);
+                let admitted = keys.check_head(request, outer_host, services, node);
                 admitted.map_err(|none| match none {
                     KeyError::Refused(refusal) => refused(&refusal),
                     KeyError::Unknown => AwsError::service_unavailable(),
@@ -184,13 +185,14 @@ impl Keys {
         &self,
         request: &Parts,
         outer_host: Option<&str>,
+        services: &[&str],
         node: Option<&Node>,
     ) -> Result<CheckedHead, KeyError> {
         let headers = request.headers.iter();
         let mut headers: Vec<(&str, &[u8])> = headers
             .map(|(name, value)| (name.as_str(), value.as_bytes()))
             .collect();
-        let claim = match self.claim(request, &headers) {
+        let claim = match self.claim(request, &headers, services) {
             Err(Refusal::NoCredentials) if self.anonymous => {
                 return Ok(CheckedHead {
                     tenant: Arc::new(Tenant::none()),
@@ -207,7 +209,7 @@ impl Keys {
             let host = headers.iter_mut().find(|(name, _)| *name == HOST.as_str());
             if let Some((_, host)) = host.filter(|(_, host)| *host != outer.as_bytes()) {
                 *host = outer.as_bytes();
-                outer_claim = Some(self.claim(request, &headers)?.bind(holder.key)?);
+                outer_claim = Some(self.claim(request, &headers, services)?.bind(holder.key)?);
             }
         }
         Ok(CheckedHead {
@@ -217,7 +219,12 @@ impl Keys {
         })
     }
 
-    fn claim(&self, request: &Parts, headers: &[(&str, &[u8])]) -> Result<Claim, Refusal> {
+    fn claim(
+        &self,
+        request: &Parts,
+        headers: &[(&str, &[u8])],
+        services: &[&str],
+    ) -> Result<Claim, Refusal> {
         let head = RequestHead {
             method: request.method.as_str(),
             path: request.uri.path(),
@@ -227,7 +234,7 @@ impl Keys {
         let policy = Policy {
             now_ms: self.clock.wall_ms(),
             region: self.region.as_deref(),
-            services: SIGNING_NAMES,
+            services,
         };
         Claim::read(&head, &policy)
     }

@@ -8,7 +8,6 @@ use hikyaku_aws::policy::{
 };
 
 use crate::context::RequestContext;
-use crate::services::Service;
 
 /// The resource of a request. It need not exist.
 pub(crate) struct Resource<'a> {
@@ -19,8 +18,8 @@ pub(crate) struct Resource<'a> {
 }
 
 /// Decides whether the caller may run an action on a resource. `request_tags` are those that it sets or removes.
-pub(crate) fn evaluate(
-    context: &RequestContext<'_, impl Service>,
+pub(crate) fn evaluate<A, G>(
+    context: &RequestContext<'_, A, G>,
     action: PolicyAction,
     request_tags: &[(&str, Option<&str>)],
     resource: &Resource<'_>,

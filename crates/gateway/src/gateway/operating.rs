@@ -15,7 +15,7 @@ use crate::auth::tenant::Tenant;
 use crate::http::client::RequestSource;
 use crate::operator;
 use crate::pipeline::unknown_target;
-use crate::services::Service;
+use crate::service::Service;
 use crate::services::sqs::Sqs;
 use crate::services::sqs::call::Call;
 

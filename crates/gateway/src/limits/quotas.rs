@@ -3,7 +3,6 @@
 use hikyaku_metadata::TenantId;
 
 use crate::context::RequestContext;
-use crate::services::Service;
 
 /// The quota that a request would exceed, with its value. Each service converts it to its own error.
 #[derive(Clone, Copy, Debug)]
@@ -14,7 +13,7 @@ pub(crate) enum QuotaExceeded {
 
 /// Checks that the caller may create another queue, by this node's copy of the metadata. Concurrent requests may
 /// exceed the quota.
-pub(crate) fn admit_queue(context: &RequestContext<'_, impl Service>) -> Result<(), QuotaExceeded> {
+pub(crate) fn admit_queue<A, G>(context: &RequestContext<'_, A, G>) -> Result<(), QuotaExceeded> {
     let Some(limit) = context.limits.tenant_queues else {
         return Ok(());
     };
@@ -31,8 +30,8 @@ pub(crate) fn admit_queue(context: &RequestContext<'_, impl Service>) -> Result<
 }
 
 /// Checks that `owner` may store messages of these sizes in bytes, whoever sends them. Returns one result per message.
-pub(crate) async fn admit_messages(
-    context: &RequestContext<'_, impl Service>,
+pub(crate) async fn admit_messages<A, G>(
+    context: &RequestContext<'_, A, G>,
     owner: TenantId,
     sizes: impl ExactSizeIterator<Item = u64>,
 ) -> Vec<Result<(), QuotaExceeded>> {

@@ -17,6 +17,7 @@ use self::messages::MessageMetrics;
 use self::requests::RequestMetrics;
 pub(crate) use self::requests::{SUCCESS, UNKNOWN_ACTION};
 pub use self::text::write_family;
+use crate::action_label::ActionLabel;
 use crate::config::ShownQueue;
 use crate::limits::connections::TooManyConnections;
 use crate::write_metrics;
@@ -25,7 +26,6 @@ use crate::write_metrics;
 pub type MetricsSource = Arc<dyn Fn(&mut String) + Send + Sync>;
 
 /// The gateway's counters.
-#[derive(Default)]
 pub(crate) struct Metrics {
     pub(crate) messages: MessageMetrics,
     pub(crate) requests: RequestMetrics,
@@ -69,11 +69,17 @@ impl From<TooManyConnections> for RefusedConnection {
 }
 
 impl Metrics {
-    /// Counters with series of their own for these queues.
-    pub(crate) fn showing(queues: &[ShownQueue]) -> Self {
+    /// Counters for the actions of each service, with series of their own for these queues.
+    pub(crate) fn new(
+        services: impl IntoIterator<Item = impl Iterator<Item = ActionLabel>>,
+        queues: &[ShownQueue],
+    ) -> Self {
         Self {
             messages: MessageMetrics::showing(queues),
-            ..Self::default()
+            requests: RequestMetrics::new(services),
+            connections_refused: Default::default(),
+            handshakes_failed: AtomicU64::default(),
+            polls_ended: AtomicU64::default(),
         }
     }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::text::write_family;
-use crate::services::{ActionId, ServiceId};
+use crate::action_label::ActionLabel;
 
 /// The label `action` for requests without a valid action.
 pub(crate) const UNKNOWN_ACTION: &str = "unknown";
@@ -18,15 +18,15 @@ pub(crate) const SUCCESS: &str = "OK";
 /// The request metrics of all services.
 pub(crate) struct RequestMetrics {
     /// By service, and by the position of the action in its table.
-    actions: [Box<[ActionMetrics]>; ServiceId::ALL.len()],
+    actions: Box<[Box<[ActionMetrics]>]>,
     /// By action and code. Errors are rare enough for a lock.
     failed: Mutex<BTreeMap<(&'static str, &'static str), u64>>,
     /// By action and query code, as the entries carry it.
     failed_entries: Mutex<BTreeMap<(&'static str, &'static str), u64>>,
 }
 
-#[derive(Default)]
 struct ActionMetrics {
+    name: &'static str,
     succeeded: AtomicU64,
     durations: Durations,
 }
@@ -54,31 +54,32 @@ struct Durations {
     sum_us: AtomicU64,
 }
 
-impl Default for RequestMetrics {
-    fn default() -> Self {
-        let of_service = |service: ServiceId| {
-            service
-                .actions()
-                .map(|_| ActionMetrics::default())
-                .collect()
+impl RequestMetrics {
+    /// Counters for the actions of each service. Both are in the order of the positions in their labels.
+    pub(super) fn new(
+        services: impl IntoIterator<Item = impl Iterator<Item = ActionLabel>>,
+    ) -> Self {
+        let of_action = |action: ActionLabel| ActionMetrics {
+            name: action.name,
+            succeeded: AtomicU64::default(),
+            durations: Durations::default(),
         };
+        let services = services.into_iter();
         Self {
-            actions: ServiceId::ALL.map(of_service),
+            actions: services.map(|it| it.map(of_action).collect()).collect(),
             failed: Mutex::default(),
             failed_entries: Mutex::default(),
         }
     }
-}
 
-impl RequestMetrics {
     /// Counts a request by its action and, if it failed, the name of its error.
-    pub(crate) fn count(&self, action: Option<ActionId>, error: Option<&'static str>) {
+    pub(crate) fn count(&self, action: Option<ActionLabel>, error: Option<&'static str>) {
         match (action, error) {
             (Some(action), None) => {
                 self.of(action).succeeded.fetch_add(1, Ordering::Relaxed);
             }
             (action, error) => {
-                let action = action.map_or(UNKNOWN_ACTION, ActionId::name);
+                let action = action.map_or(UNKNOWN_ACTION, |it| it.name);
                 let code = error.unwrap_or(SUCCESS);
                 let mut failed = self.failed.lock().expect("no panic under this lock");
                 *failed.entry((action, code)).or_default() += 1;
@@ -87,7 +88,7 @@ impl RequestMetrics {
     }
 
     /// Counts how long a request took.
-    pub(crate) fn time(&self, action: ActionId, took: Duration) {
+    pub(crate) fn time(&self, action: ActionLabel, took: Duration) {
         let durations = &self.of(action).durations;
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         let bucket = BUCKETS.iter().position(|(bound, _)| us <= *bound);
@@ -105,8 +106,8 @@ impl RequestMetrics {
         *counts.entry((action, code)).or_default() += 1;
     }
 
-    fn of(&self, action: ActionId) -> &ActionMetrics {
-        &self.actions[action.service as usize][action.index]
+    fn of(&self, action: ActionLabel) -> &ActionMetrics {
+        &self.actions[action.service][action.index]
     }
 
     pub(super) fn write(&self, page: &mut String) {
@@ -116,9 +117,9 @@ impl RequestMetrics {
     }
 
     fn write_requests(&self, page: &mut String) {
-        let succeeded = all_actions().map(|action| {
-            let count = self.of(action).succeeded.load(Ordering::Relaxed);
-            ((action.name(), SUCCESS), count)
+        let succeeded = self.actions.iter().flatten().map(|action| {
+            let count = action.succeeded.load(Ordering::Relaxed);
+            ((action.name, SUCCESS), count)
         });
         let succeeded = succeeded.filter(|(_, count)| *count > 0);
         let failed = self.failed.lock().expect("no panic under this lock");
@@ -143,14 +144,10 @@ impl RequestMetrics {
         let name = "hikyaku_request_duration_seconds";
         let help = "Time from the request headers to the response, by action; includes the wait of long polls.";
         write_family(page, ("histogram", name, help), [("", ""); 0]);
-        for action in all_actions() {
-            self.of(action).durations.write(page, name, action.name());
+        for action in self.actions.iter().flatten() {
+            action.durations.write(page, name, action.name);
         }
     }
-}
-
-fn all_actions() -> impl Iterator<Item = ActionId> {
-    ServiceId::ALL.into_iter().flat_map(ServiceId::actions)
 }
 
 fn by_action_and_code(((action, code), count): ((&str, &str), u64)) -> (String, u64) {
@@ -187,15 +184,28 @@ impl Durations {
 mod tests {
     use std::time::Duration;
 
-    use super::{ActionId, RequestMetrics};
+    use super::{ActionLabel, RequestMetrics};
 
-    fn send() -> ActionId {
-        ActionId::from_target("AmazonSQS.SendMessage").unwrap()
+    fn label(index: usize, name: &'static str) -> ActionLabel {
+        ActionLabel {
+            service: 0,
+            index,
+            name,
+            operation_type: None,
+        }
+    }
+
+    fn send() -> ActionLabel {
+        label(1, "SendMessage")
+    }
+
+    fn metrics() -> RequestMetrics {
+        RequestMetrics::new([[label(0, "PurgeQueue"), send()].into_iter()])
     }
 
     #[test]
     fn requests_are_counted_by_action_and_code() {
-        let metrics = RequestMetrics::default();
+        let metrics = metrics();
         metrics.count(Some(send()), None);
         metrics.count(Some(send()), None);
         metrics.count(Some(send()), Some("QueueDoesNotExist"));
@@ -214,7 +224,7 @@ hikyaku_requests_total{action=\"unknown\",code=\"UnknownOperationException\"} 1
 
     #[test]
     fn durations_are_a_cumulative_histogram_in_seconds() {
-        let metrics = RequestMetrics::default();
+        let metrics = metrics();
         for ms in [1, 3, 30_000] {
             metrics.time(send(), Duration::from_millis(ms));
         }

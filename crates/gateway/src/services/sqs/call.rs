@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_aws::arn::AccountId;
 use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_sqs::action::Action;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::batch::BatchFailure;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
@@ -11,10 +12,10 @@ use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::{QueueRef, QueueUrl};
 
 use crate::context::RequestContext;
-use crate::services::sqs::{Sqs, errors};
+use crate::services::sqs::errors;
 
 /// The context of an SQS request.
-pub(crate) type Call<'a> = RequestContext<'a, Sqs>;
+pub(crate) type Call<'a> = RequestContext<'a, Action, GrantedQueue>;
 
 /// A queue of another account that a request may use.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::request::{Envelope, Request};
 
 use self::call::{Call, GrantedQueue};
-use crate::services::{Running, Service};
+use crate::service::{Running, Service};
 
 /// The queue service.
 pub(crate) struct Sqs;

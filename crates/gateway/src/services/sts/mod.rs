@@ -7,9 +7,9 @@ use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::policy::Principal;
 use hikyaku_aws::protocol::{Input, Protocol, Reply};
 use hikyaku_aws::sigv4::refusal::Refusal;
+use hikyaku_sqs::error::SqsError;
 
-use crate::context::RequestContext;
-use crate::services::{DefaultService, Running, Service};
+use crate::service::{ContextOf, Running, Service};
 
 hikyaku_aws::actions! {
     /// The supported actions of STS.
@@ -32,19 +32,19 @@ impl Service for Sts {
     type Action = Action;
     type Request<'a> = ();
     type Grant = ();
-    /// STS has no errors of its own here.
-    type Error = <DefaultService as Service>::Error;
+    /// STS has no errors of its own here, and writes the common ones as SQS does.
+    type Error = SqsError;
 
     const LABELS_ACTIONS: bool = false;
 
-    fn parse<'a>(_: Input<'a>, _: &RequestContext<'a, Self>) -> Result<(), Self::Error> {
+    fn parse<'a>(_: Input<'a>, _: &ContextOf<'a, Self>) -> Result<(), Self::Error> {
         Ok(())
     }
 
     /// As in AWS, no policy can deny it; the request only has to be signed.
     async fn authorise<'a>(
         (): &Self::Request<'a>,
-        context: &RequestContext<'a, Self>,
+        context: &ContextOf<'a, Self>,
     ) -> Result<Option<()>, Self::Error> {
         if context.tenant.principal.is_anonymous() {
             return Err(Refusal::NoCredentials.to_error().into());
@@ -52,7 +52,7 @@ impl Service for Sts {
         Ok(None)
     }
 
-    fn run<'a>((): (), context: &'a RequestContext<'a, Self>) -> Running<'a, Self::Error> {
+    fn run<'a>((): (), context: &'a ContextOf<'a, Self>) -> Running<'a, Self::Error> {
         Box::pin(async { Ok(caller_identity(&context.tenant.principal)) })
     }
 

@@ -36,7 +36,7 @@ mod untag_queue;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::request::Request;
 
-use crate::services::Running;
+use crate::service::Running;
 use crate::services::sqs::call::Call;
 
 /// Runs a request.
