@@ -5,11 +5,55 @@
 use hikyaku_aws::protocol::Input;
 use hikyaku_aws::protocol::query::Form;
 
-use crate::action::Action;
-pub use crate::action::Request;
+use crate::action::{Action, sqs_actions};
+use crate::actions::{
+    add_permission, cancel_message_move_task, change_message_visibility,
+    change_message_visibility_batch, create_queue, delete_message, delete_message_batch,
+    delete_queue, get_queue_attributes, get_queue_url, list_dead_letter_source_queues,
+    list_message_move_tasks, list_queue_tags, list_queues, purge_queue, receive_message,
+    remove_permission, send_message, send_message_batch, set_queue_attributes,
+    start_message_move_task, tag_queue, untag_queue,
+};
 pub use crate::envelope::Envelope;
 use crate::error::SqsError;
+use crate::target::ActionRequest;
 pub use crate::target::Target;
+
+/// Generates [`Request`] from the table of actions.
+macro_rules! request_enum {
+    ($($(#[$doc:meta])+ $action:ident($request:ty): $sharing:ident,)+) => {
+        /// A well-formed request. Its values are validated once its queue is known.
+        #[derive(Debug)]
+        pub enum Request<'a> {
+            $($(#[$doc])+ $action($request),)+
+        }
+
+        impl<'a> Request<'a> {
+            /// Parses the request of an action.
+            pub fn parse(
+                action: Action,
+                input: Input<'a>,
+                envelope: Envelope<'a>,
+            ) -> Result<Self, SqsError> {
+                match action {
+                    $(Action::$action => {
+                        ActionRequest::read(input.parse(action)?, envelope).map(Self::$action)
+                    })+
+                }
+            }
+
+            /// The queue or queues that the request names.
+            #[must_use]
+            pub fn target(&self) -> Target<'_> {
+                match self {
+                    $(Self::$action(request) => request.target(),)+
+                }
+            }
+        }
+    };
+}
+
+sqs_actions!(request_enum);
 
 impl<'a> Request<'a> {
     /// Reads the JSON body of a request.

@@ -2,17 +2,15 @@
 
 use hikyaku_queue::{ExtensionTag, Feature};
 
-use super::table::QueueAttributeName;
-
-/// One row of the table.
+/// One row of the table. `Name` identifies another row.
 #[derive(Clone, Copy, Debug)]
-pub struct Definition {
+pub struct Definition<Name> {
     /// The values that a client may set; `None` for a read-only attribute.
     pub value_type: Option<ValueType>,
     /// The value of a new queue. An attribute without one is removed by setting it to the empty string.
     pub default: Option<&'static str>,
     /// The attribute that a queue must have for this one to be returned.
-    pub shown_with: Option<QueueAttributeName>,
+    pub shown_with: Option<Name>,
     /// Its tag in the descriptor's extension block, which includes the format level that it requires. `None` for
     /// the attributes that predate the block and have fields of their own.
     pub tag: Option<ExtensionTag>,
@@ -46,7 +44,7 @@ enum Queues {
     Standard,
 }
 
-impl Definition {
+impl<Name: Copy> Definition<Name> {
     /// An attribute whose value [`super::description::QueueDescription`] computes.
     pub(super) const READ_ONLY: Self = Self {
         value_type: None,
@@ -76,7 +74,7 @@ impl Definition {
         self
     }
 
-    pub(super) const fn shown_with(mut self, other: QueueAttributeName) -> Self {
+    pub(super) const fn shown_with(mut self, other: Name) -> Self {
         self.shown_with = Some(other);
         self
     }

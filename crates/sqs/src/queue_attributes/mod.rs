@@ -22,7 +22,7 @@ use crate::queue_name::QueueName;
 use changes::AttributeChanges;
 use redrive::{RedriveAllowPolicy, RedrivePolicy};
 use table::QueueAttributeName as Name;
-pub use values::{MAX_MESSAGE_BYTES, MAX_SPREAD};
+pub use table::{MAX_MESSAGE_BYTES, MAX_SPREAD};
 use values::{PER_MESSAGE_GROUP, SCOPE_MESSAGE_GROUP, Value, Values};
 
 /// The settable attributes of a queue, including those at their defaults.

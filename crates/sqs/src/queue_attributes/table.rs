@@ -4,9 +4,24 @@
 use hikyaku_queue::ExtensionTag;
 
 use super::definition::{Definition, ValueType};
-use super::values::{
-    MAX_MESSAGE_BYTES, MAX_SPREAD, PER_MESSAGE_GROUP, PER_QUEUE, SCOPE_MESSAGE_GROUP, SCOPE_QUEUE,
-};
+
+/// The largest message of a queue unless it asks for less, and the largest sum of a batch, in bytes.
+pub const MAX_MESSAGE_BYTES: u32 = 1_048_576;
+
+/// The most partitions that the owner of a standard queue may ask for.
+pub const MAX_SPREAD: u32 = 32;
+
+/// `DeduplicationScope`: ids are unique in the whole queue.
+pub const SCOPE_QUEUE: &str = "queue";
+
+/// `DeduplicationScope`: ids are unique in each message group.
+pub const SCOPE_MESSAGE_GROUP: &str = "messageGroup";
+
+/// `FifoThroughputLimit`: the quota, which is not enforced, applies to the whole queue.
+pub const PER_QUEUE: &str = "perQueue";
+
+/// `FifoThroughputLimit`: the quota applies to each message group.
+pub const PER_MESSAGE_GROUP: &str = "perMessageGroupId";
 
 /// Declares [`QueueAttributeName`]. A row is the variant, the API name if it differs, and the definition.
 macro_rules! attributes {
@@ -31,7 +46,7 @@ macro_rules! attributes {
 
             /// Its row of the table.
             #[must_use]
-            pub const fn definition(self) -> Definition {
+            pub const fn definition(self) -> Definition<Self> {
                 match self {
                     $(Self::$name => const { $definition },)+
                 }

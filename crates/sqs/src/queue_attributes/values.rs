@@ -6,25 +6,8 @@ use std::fmt;
 use super::definition::ValueType;
 use super::redrive::{RedriveAllowPolicy, RedrivePolicy, policy_text};
 use super::table::QueueAttributeName;
+pub use super::table::{PER_MESSAGE_GROUP, PER_QUEUE, SCOPE_MESSAGE_GROUP, SCOPE_QUEUE};
 use crate::error::SqsError;
-
-/// The largest message of a queue unless it asks for less, and the largest sum of a batch, in bytes.
-pub const MAX_MESSAGE_BYTES: u32 = 1_048_576;
-
-/// The most partitions that the owner of a standard queue may ask for.
-pub const MAX_SPREAD: u32 = 32;
-
-/// `DeduplicationScope`: ids are unique in the whole queue.
-pub const SCOPE_QUEUE: &str = "queue";
-
-/// `DeduplicationScope`: ids are unique in each message group.
-pub const SCOPE_MESSAGE_GROUP: &str = "messageGroup";
-
-/// `FifoThroughputLimit`: the quota, which is not enforced, applies to the whole queue.
-pub const PER_QUEUE: &str = "perQueue";
-
-/// `FifoThroughputLimit`: the quota applies to each message group.
-pub const PER_MESSAGE_GROUP: &str = "perMessageGroupId";
 
 /// The value of a settable attribute. It is displayed as the API returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]

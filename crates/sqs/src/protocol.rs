@@ -1,10 +1,28 @@
-//! What members are called in the Query protocol, where that differs from JSON: the one table.
+//! How SQS uses the wire protocols, and what members are called in the Query protocol where that differs from JSON.
 //!
 //! A member that is not listed is a text of the same name in both protocols.
 
+use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::protocol::query::{QueryName, Shape};
 
 use crate::action::Action;
+
+impl ApiAction for Action {
+    const SERVICE: &'static str = "sqs";
+    const TARGET_PREFIX: Option<&'static str> = Some("AmazonSQS.");
+    const XML_NAMESPACE: &'static str = "http://queue.amazonaws.com/doc/2012-11-05/";
+    const QUERY_JSON_RENAMED: &'static [(&'static str, &'static str)] = &RENAMED;
+    const QUERY_JSON_NULLABLE: &'static [(Self, &'static str)] = &NULLABLE;
+
+    fn query_name(self, member: &str) -> QueryName<'_> {
+        query_name(self, member)
+    }
+
+    /// A queue's path does not serve the actions on the whole account. It does serve `GetQueueUrl`.
+    fn is_served_at(self, path: &str) -> bool {
+        !matches!(self, Self::CreateQueue | Self::ListQueues) || path.trim_matches('/').is_empty()
+    }
+}
 
 /// Entries called by what they are.
 const NAMED: Shape = Shape::Map {
@@ -50,11 +68,10 @@ const BATCHES: [(Action, &str, &str); 3] = [
 ];
 
 /// Members that have another name in `Protocol::QueryJson` than in JSON.
-pub(crate) const RENAMED: [(&str, &str); 2] =
-    [("Messages", "messages"), ("QueueUrls", "queueUrls")];
+const RENAMED: [(&str, &str); 2] = [("Messages", "messages"), ("QueueUrls", "queueUrls")];
 
 /// Members that `Protocol::QueryJson` writes as null when they are absent.
-pub(crate) const NULLABLE: [(Action, &str); 4] = [
+const NULLABLE: [(Action, &str); 4] = [
     (Action::GetQueueAttributes, "Attributes"),
     (Action::ListQueues, "NextToken"),
     (Action::ListQueues, "queueUrls"),
@@ -62,7 +79,7 @@ pub(crate) const NULLABLE: [(Action, &str); 4] = [
 ];
 
 /// The name of a member of an action's request or answer.
-pub(crate) fn query_name(action: Action, member: &str) -> QueryName<'_> {
+fn query_name(action: Action, member: &str) -> QueryName<'_> {
     if matches!(member, "Entries" | "Successful") {
         let batch = BATCHES.into_iter().find(|(batch, ..)| *batch == action);
         if let Some((_, request, result)) = batch {
