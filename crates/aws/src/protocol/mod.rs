@@ -4,13 +4,17 @@
 //! its own headers; the server adds only `Content-Length` and `Date`.
 
 pub mod json;
+mod kind;
 pub mod members;
 pub mod query;
+mod reply;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use self::json::from_json;
+pub use self::kind::Protocol;
 use self::query::{Form, from_form, to_tree, to_xml};
+pub use self::reply::{Answer, Reply};
 use crate::action::ApiAction;
 use crate::error::{AwsError, CommonCode, ServiceError};
 use crate::hex::HexText;
@@ -40,30 +44,6 @@ pub fn request_id(random: [u8; 16]) -> String {
     HexText::uuid(&random).to_string()
 }
 
-/// What an operation answers: a struct with the members that JSON gives it.
-pub trait Answer: Serialize {
-    /// The body of the answer in JSON.
-    #[must_use]
-    fn to_json(&self) -> Vec<u8>;
-}
-
-impl<T: Serialize> Answer for T {
-    fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("answers have string keys and a Vec takes every byte")
-    }
-}
-
-/// The protocol of a request, which determines how its response is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
-    /// JSON in both directions.
-    Json,
-    /// A form, with a response in XML.
-    Query,
-    /// A form from a client that accepts JSON: the response is the XML tree, written as JSON.
-    QueryJson,
-}
-
 impl Protocol {
     /// Writes what an action answers.
     #[must_use]
@@ -78,17 +58,6 @@ impl Protocol {
             Self::QueryJson => to_tree(action, answer).to_json(),
         }
     }
-}
-
-/// A complete response.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reply {
-    /// The HTTP status.
-    pub status: u16,
-    /// Headers, names in the case that AWS sends.
-    pub headers: Vec<(&'static str, String)>,
-    /// The body; empty for operations without output.
-    pub body: Vec<u8>,
 }
 
 impl Reply {

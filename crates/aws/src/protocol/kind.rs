@@ -1,0 +1,12 @@
+//! The names of the wire protocols.
+
+/// The protocol of a request, which determines how its response is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// JSON in both directions.
+    Json,
+    /// A form, with a response in XML.
+    Query,
+    /// A form from a client that accepts JSON: the response is the XML tree, written as JSON.
+    QueryJson,
+}
