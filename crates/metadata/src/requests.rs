@@ -6,8 +6,8 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
+use crate::ensure::ensure;
 use crate::reply::Reply;
-use crate::state::invariants::ensure;
 use hikyaku_queue::RequestId;
 use std::collections::{BTreeMap, BTreeSet};
 

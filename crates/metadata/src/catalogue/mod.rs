@@ -6,6 +6,8 @@
 //! A process is sent only the kinds that its format level supports, and a digest of only those. So an older router
 //! keeps working, and an unknown kind is an error, never skipped.
 
+#[cfg(test)]
+mod note;
 pub(crate) mod record;
 pub(crate) mod table;
 
@@ -19,7 +21,7 @@ use crate::record::fingerprint::placement_fingerprint;
 use crate::record::queue::QueueRecord;
 use crate::record::replicas::{GroupKey, Replicas};
 use crate::record::tenant::TenantRecord;
-use record::{EncodedChange, Kind, RecordKey, Update};
+use record::{Kind, RecordKey, Update};
 use table::{AnyTable, Table};
 
 /// Declares the kinds. A row is the kind's byte, which is never reused, its name and type, its field of [`Records`],
@@ -109,20 +111,26 @@ macro_rules! kinds {
                 }
             }
 
-            pub(crate) fn tables(&self) -> impl Iterator<Item = &dyn AnyTable> {
-                [$($(#[$only])? { &self.$table as &dyn AnyTable }),+].into_iter()
+            pub(crate) fn tables(&self) -> impl Iterator<Item = &dyn AnyTable<RecordChange>> {
+                [$($(#[$only])? { &self.$table as &dyn AnyTable<RecordChange> }),+].into_iter()
             }
 
-            pub(crate) fn tables_mut(&mut self) -> impl Iterator<Item = &mut dyn AnyTable> {
-                [$($(#[$only])? { &mut self.$table as &mut dyn AnyTable }),+].into_iter()
+            pub(crate) fn tables_mut(&mut self) -> impl Iterator<Item = &mut dyn AnyTable<RecordChange>> {
+                [$($(#[$only])? { &mut self.$table as &mut dyn AnyTable<RecordChange> }),+].into_iter()
             }
         }
 
         $($(#[$only])? impl Kind for $record {
+            type Change = RecordChange;
+
             const LEVEL: FormatLevel = $level;
 
             fn change(update: Update<Self>) -> RecordChange {
                 RecordChange::$kind(update)
+            }
+
+            fn encoded_len(&self) -> usize {
+                self.encode().len()
             }
         })+
     };
@@ -132,7 +140,18 @@ kinds! {
     b't' Tenant(TenantRecord) in tenants since FormatLevel::FIRST,
     b'q' Queue(QueueRecord) in queues since FormatLevel::FIRST,
     #[cfg(test)]
-    b'~' Note(tests::Note) in notes since FormatLevel::LATEST,
+    b'~' Note(note::Note) in notes since FormatLevel::LATEST,
+}
+
+/// A change of one record, as it is sent and cached.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EncodedChange {
+    /// The record's kind.
+    pub kind: RecordKind,
+    /// Its key.
+    pub key: Vec<u8>,
+    /// The record; `None` if it is removed.
+    pub value: Option<Vec<u8>>,
 }
 
 impl Records {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use hikyaku_queue::{FormatLevel, PartitionId, QueueId};
 
-use super::{RecordChange, RecordKind};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
 use crate::record::fingerprint::Fingerprint;
@@ -45,10 +44,16 @@ pub(crate) trait Checkpointed: Record<Key: Coded, Remains: Coded> {
 
 /// Implemented by the table of kinds.
 pub(crate) trait Kind: Record {
+    /// A change of a record of any kind.
+    type Change;
+
     /// The lowest level that supports the kind.
     const LEVEL: FormatLevel;
 
-    fn change(update: Update<Self>) -> RecordChange;
+    fn change(update: Update<Self>) -> Self::Change;
+
+    /// The size of the record in a message.
+    fn encoded_len(&self) -> usize;
 }
 
 /// The version and format level of a checkpoint.
@@ -79,17 +84,6 @@ pub enum Update<R: Record> {
     Put(Arc<R>),
     /// The record is removed; a copy may never have had it.
     Remove(R::Key),
-}
-
-/// A change of one record, as it is sent and cached.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EncodedChange {
-    /// The record's kind.
-    pub kind: RecordKind,
-    /// Its key.
-    pub key: Vec<u8>,
-    /// The record; `None` if it is removed.
-    pub value: Option<Vec<u8>>,
 }
 
 impl<R: Record> Update<R> {

@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use hikyaku_queue::FormatLevel;
 
-use super::RecordChange;
 use super::record::{Checkpointed, Kind, Layout, Record, Update};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
-use crate::state::invariants::ensure;
+use crate::ensure::ensure;
 
 /// The size of a removal in a message.
 const REMOVAL_BYTES: usize = 10;
@@ -39,21 +38,21 @@ pub(crate) struct Removal<Key, Remains> {
     pub(crate) at_ms: u64,
 }
 
-/// The operations on a table that do not depend on its kind.
-pub(crate) trait AnyTable {
+/// The operations on a table that do not depend on its kind. `Change` is a change of a record of any kind.
+pub(crate) trait AnyTable<Change> {
     /// The lowest level that supports the kind.
     fn level(&self) -> FormatLevel;
 
     fn fingerprints(&self) -> u64;
 
     /// Appends every record.
-    fn all(&self, changes: &mut Vec<RecordChange>);
+    fn all(&self, changes: &mut Vec<Change>);
 
     /// Appends the removals in a range.
-    fn removed(&self, range: Revisions, changes: &mut Vec<RecordChange>);
+    fn removed(&self, range: Revisions, changes: &mut Vec<Change>);
 
     /// Appends the records whose last change is in a range, by revision.
-    fn changed(&self, range: Revisions, changes: &mut Vec<RecordChange>);
+    fn changed(&self, range: Revisions, changes: &mut Vec<Change>);
 
     /// The revision of the first record or removal after a revision.
     fn next_revision(&self, after: u64) -> Option<u64>;
@@ -152,11 +151,11 @@ fn is_in<R: Kind + Checkpointed>(layout: Layout) -> bool {
     layout.version >= R::FIRST_VERSION && layout.level.max(FormatLevel::FIRST) >= R::LEVEL
 }
 
-fn put<R: Kind>(record: &Arc<R>) -> RecordChange {
+fn put<R: Kind>(record: &Arc<R>) -> R::Change {
     R::change(Update::Put(Arc::clone(record)))
 }
 
-impl<R: Kind + Checkpointed> AnyTable for Table<R> {
+impl<R: Kind + Checkpointed> AnyTable<R::Change> for Table<R> {
     fn level(&self) -> FormatLevel {
         R::LEVEL
     }
@@ -165,16 +164,16 @@ impl<R: Kind + Checkpointed> AnyTable for Table<R> {
         self.fingerprints
     }
 
-    fn all(&self, changes: &mut Vec<RecordChange>) {
+    fn all(&self, changes: &mut Vec<R::Change>) {
         changes.extend(self.records.values().map(put));
     }
 
-    fn removed(&self, range: Revisions, changes: &mut Vec<RecordChange>) {
+    fn removed(&self, range: Revisions, changes: &mut Vec<R::Change>) {
         let keys = self.removals.range(range).map(|(_, it)| it.key.clone());
         changes.extend(keys.map(|key| R::change(Update::Remove(key))));
     }
 
-    fn changed(&self, range: Revisions, changes: &mut Vec<RecordChange>) {
+    fn changed(&self, range: Revisions, changes: &mut Vec<R::Change>) {
         let keys = self.revisions.range(range);
         changes.extend(keys.map(|(_, key)| put(&self.records[key])));
     }
@@ -188,10 +187,7 @@ impl<R: Kind + Checkpointed> AnyTable for Table<R> {
 
     fn bytes_at(&self, revision: u64) -> usize {
         match self.revisions.get(&revision) {
-            Some(key) => put(&self.records[key])
-                .encode()
-                .value
-                .map_or(0, |it| it.len()),
+            Some(key) => self.records[key].encoded_len(),
             None if self.removals.contains_key(&revision) => REMOVAL_BYTES,
             None => 0,
         }

@@ -2,56 +2,12 @@
 
 use hikyaku_queue::FormatLevel;
 
-use super::record::{Checkpointed, Layout, Record};
+use super::note::Note;
 use super::table::Removal;
 use super::{RecordChange, RecordKind, Records};
-use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::{Coded, fields, versioned};
-use crate::record::fingerprint::{Fingerprint, Fnv};
 use crate::{Changes, ClusterState, CreateTenant, REMOVAL_MEMORY_MS, TenantId};
 
 const OLDER: FormatLevel = FormatLevel(FormatLevel::LATEST.0 - 1);
-
-/// A record of the latest format level.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Note {
-    id: u64,
-    revision: u64,
-}
-
-fields! { Note { id, revision } }
-versioned!(Note, 1);
-
-impl Fingerprint for Note {
-    fn fingerprint(&self) -> u64 {
-        Fnv::EMPTY.number(self.id).number(self.revision).0
-    }
-}
-
-impl Record for Note {
-    type Key = u64;
-    type Remains = ();
-
-    fn key(&self) -> u64 {
-        self.id
-    }
-
-    fn revision(&self) -> u64 {
-        self.revision
-    }
-
-    fn downgrade(&mut self, _: FormatLevel) {}
-}
-
-impl Checkpointed for Note {
-    fn write_in(&self, writer: &mut Writer, _: Layout) {
-        self.write(writer);
-    }
-
-    fn read_in(reader: &mut Reader<'_>, _: Layout) -> Result<Self, DecodeError> {
-        Self::read(reader)
-    }
-}
 
 fn put(state: &mut ClusterState, id: u64) {
     let revision = state.next_revision();

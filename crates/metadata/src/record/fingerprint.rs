@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::cluster::ClusterRecord;
-use super::queue::QueueRecord;
 use super::replicas::{GroupKey, Replicas};
-use super::tenant::{AccessKeyState, TenantRecord, TenantState};
 
 /// A record that contributes to the digest.
 pub trait Fingerprint {
@@ -30,34 +28,6 @@ impl Fnv {
 
     pub(crate) fn number(self, number: u64) -> Self {
         self.bytes(&number.to_le_bytes())
-    }
-}
-
-impl Fingerprint for QueueRecord {
-    fn fingerprint(&self) -> u64 {
-        let numbers = [
-            self.descriptor.id.0,
-            self.descriptor.version,
-            self.revision,
-            self.tenant.number(),
-            self.modified_at_ms,
-        ];
-        let hash = numbers.into_iter().fold(Fnv::EMPTY, Fnv::number);
-        let hash = hash.bytes(self.name.as_bytes());
-        hash.bytes(self.settings.policy.as_bytes()).0
-    }
-}
-
-impl Fingerprint for TenantRecord {
-    fn fingerprint(&self) -> u64 {
-        let is_active = self.state == TenantState::Active;
-        let numbers = [self.tenant.number(), self.revision, is_active.into()];
-        let mut hash = numbers.into_iter().fold(Fnv::EMPTY, Fnv::number);
-        for (id, key) in &self.keys {
-            let is_active = key.state == AccessKeyState::Active;
-            hash = hash.bytes(id.as_bytes()).number(is_active.into());
-        }
-        hash.0
     }
 }
 

@@ -5,6 +5,7 @@
 use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
+use crate::record::fingerprint::{Fingerprint, Fnv};
 use crate::record::move_task::{MoveStatus, MoveTask};
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{
@@ -183,6 +184,22 @@ impl QueueRecord {
                 _ => Vec::new(),
             },
         })
+    }
+}
+
+/// Nodes of different releases compare digests, so the hashed fields must never change.
+impl Fingerprint for QueueRecord {
+    fn fingerprint(&self) -> u64 {
+        let numbers = [
+            self.descriptor.id.0,
+            self.descriptor.version,
+            self.revision,
+            self.tenant.number(),
+            self.modified_at_ms,
+        ];
+        let hash = numbers.into_iter().fold(Fnv::EMPTY, Fnv::number);
+        let hash = hash.bytes(self.name.as_bytes());
+        hash.bytes(self.settings.policy.as_bytes()).0
     }
 }
 

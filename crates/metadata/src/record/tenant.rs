@@ -11,6 +11,7 @@
 use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
+use crate::record::fingerprint::{Fingerprint, Fnv};
 use crate::record::sealed_secret::SealedSecret;
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Extensions, Feature, FormatLevel};
@@ -190,6 +191,20 @@ impl TenantRecord {
                 false => Extensions::default(),
             },
         })
+    }
+}
+
+/// Nodes of different releases compare digests, so the hashed fields must never change.
+impl Fingerprint for TenantRecord {
+    fn fingerprint(&self) -> u64 {
+        let is_active = self.state == TenantState::Active;
+        let numbers = [self.tenant.number(), self.revision, is_active.into()];
+        let mut hash = numbers.into_iter().fold(Fnv::EMPTY, Fnv::number);
+        for (id, key) in &self.keys {
+            let is_active = key.state == AccessKeyState::Active;
+            hash = hash.bytes(id.as_bytes()).number(is_active.into());
+        }
+        hash.0
     }
 }
 

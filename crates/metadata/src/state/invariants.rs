@@ -5,15 +5,13 @@
 
 use super::redrive::sources::Sources;
 use super::{ClusterState, DeletedQueue};
+use crate::ensure::{Checked, ensure};
 use crate::record::move_task::{MOVE_TASKS_LISTED, MoveStatus, MoveTask};
 use crate::record::node::NodeState;
 use crate::record::queue::{FifoThroughputLimit, QueueRecord};
 use crate::record::replicas::{GroupKey, MAX_REPLICATION, Replicas, Role};
 use hikyaku_queue::{DeduplicationScope, Descriptor, Feature, QueueKind, QueueState};
 use std::collections::BTreeSet;
-
-/// `Err` names the broken invariant.
-type Checked = Result<(), &'static str>;
 
 /// An upper bound for counters that rise by one: far from an overflow.
 const COUNTER_LIMIT: u64 = 1 << 62;
@@ -299,8 +297,4 @@ impl ClusterState {
         }
         Ok(())
     }
-}
-
-pub(crate) fn ensure(held: bool, belief: &'static str) -> Checked {
-    if held { Ok(()) } else { Err(belief) }
 }

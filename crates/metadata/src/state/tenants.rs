@@ -1,8 +1,8 @@
 //! Tenants and their access keys.
 
 use super::ClusterState;
-use super::invariants::ensure;
 use super::tenant_index::Tenants;
+use crate::ensure::ensure;
 use crate::record::tenant::{DEFAULT_TENANT_NAME, TenantRecord, TenantState};
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::QueueId;
