@@ -6,6 +6,7 @@
 //!
 //! The crate is pure: no clock, randomness or I/O.
 
+mod actions;
 mod declaration;
 mod message;
 pub mod operations;

@@ -22,8 +22,8 @@ use crate::authentication::Authenticator;
 use crate::connection_slots::{ConnectionSlots, PROBATION_MAX, Slot};
 use crate::console::Console;
 use crate::metrics_endpoint::{MetricsEndpoint, ProcessMetrics};
-use crate::operations::tenant_actions::REQUEST_BYTES_MAX;
 use crate::service::AdminService;
+use crate::tenant_actions::REQUEST_BYTES_MAX;
 use crate::token::Token;
 use hikyaku_proto::admin::admin_server::AdminServer;
 

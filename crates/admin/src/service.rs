@@ -1,18 +1,16 @@
-//! The state of the admin service, and the path of every operation through it: authorise, run, audit.
+//! The state of the admin service.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hikyaku_admin_api::Role;
 use hikyaku_cluster::{Founding, Node};
 use hikyaku_metadata::SealingKeys;
 use tokio::sync::{mpsc, watch};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::audit::AuditEvent;
-use crate::operations::Handler;
-use crate::operations::tenant_actions::TenantActions;
 use crate::stop::StopOrder;
+use crate::tenant_actions::TenantActions;
 
 /// The state of this node's start.
 #[derive(Clone)]
@@ -97,27 +95,5 @@ impl AdminService {
                 Err(Status::unavailable(text))
             }
         }
-    }
-
-    /// Runs an operation for an authenticated caller.
-    pub(crate) async fn run<O: Handler>(
-        &self,
-        role: Role,
-        request: O,
-    ) -> Result<O::Response, Status> {
-        let declaration = request.declaration();
-        let mut call = Call {
-            service: self,
-            audit: AuditEvent::new(declaration, role),
-        };
-        let result = if role.grants(declaration.permission) {
-            request.handle(&mut call).await
-        } else {
-            let message = format!("the {role:?} role does not permit {:?}", declaration.name);
-            Err(Status::permission_denied(message))
-        };
-        let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
-        call.audit.finish(format_args!("{code:?}"));
-        result
     }
 }

@@ -14,9 +14,9 @@ use tonic::codegen::{Body as HttpBody, Bytes, StdError};
 use tonic::{Code, Status};
 
 use super::answer::{Answer, JSON};
-use crate::operations::tenant_actions::REQUEST_BYTES_MAX;
 use crate::service::AdminService;
 use crate::status;
+use crate::tenant_actions::REQUEST_BYTES_MAX;
 
 /// Answers a request whose sender was checked. `path` is what follows `/console/api/`.
 pub(super) async fn answer<B>(

@@ -9,8 +9,8 @@ use zeroize::Zeroizing;
 
 use super::Console;
 use crate::authentication::Authenticator;
-use crate::operations::tenant_actions::REQUEST_BYTES_MAX;
 use crate::service::{AdminService, StartupState};
+use crate::tenant_actions::REQUEST_BYTES_MAX;
 use crate::token::Token;
 
 const TOKEN: &str = "cGxhbnRlZC10b2tlbi1vZi10aGUtdGVzdHM";

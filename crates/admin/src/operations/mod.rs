@@ -4,7 +4,7 @@
 //! generated from the table, and the console calls the same operations, so both go through [`AdminService::run`].
 
 mod cluster;
-pub(crate) mod tenant_actions;
+mod sqs;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -14,24 +14,8 @@ use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_server::Admin;
 use tonic::{Request, Response, Status};
 
+use crate::operation::{Handler, Operation};
 use crate::service::{AdminService, Call};
-
-/// The request of an admin operation.
-pub trait Operation {
-    /// Its response.
-    type Response;
-
-    /// Its name, permission and retry rule.
-    fn declaration(&self) -> Declaration<'_>;
-}
-
-/// The implementation of an operation.
-pub(crate) trait Handler: Operation {
-    fn handle(
-        self,
-        call: &mut Call<'_>,
-    ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
-}
 
 /// Implements [`Operation`] and [`Handler`] for each row, and the gRPC service for all of them.
 macro_rules! operations {

@@ -1,0 +1,48 @@
+//! What an admin operation is, and the path that every one takes: authorise, run, audit.
+
+use hikyaku_admin_api::{Declaration, Role};
+use tonic::{Code, Status};
+
+use crate::audit::AuditEvent;
+use crate::service::{AdminService, Call};
+
+/// The request of an admin operation.
+pub trait Operation {
+    /// Its response.
+    type Response;
+
+    /// Its name, permission and retry rule.
+    fn declaration(&self) -> Declaration<'_>;
+}
+
+/// The implementation of an operation.
+pub(crate) trait Handler: Operation {
+    fn handle(
+        self,
+        call: &mut Call<'_>,
+    ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
+}
+
+impl AdminService {
+    /// Runs an operation for an authenticated caller.
+    pub(crate) async fn run<O: Handler>(
+        &self,
+        role: Role,
+        request: O,
+    ) -> Result<O::Response, Status> {
+        let declaration = request.declaration();
+        let mut call = Call {
+            service: self,
+            audit: AuditEvent::new(declaration, role),
+        };
+        let result = if role.grants(declaration.permission) {
+            request.handle(&mut call).await
+        } else {
+            let message = format!("the {role:?} role does not permit {:?}", declaration.name);
+            Err(Status::permission_denied(message))
+        };
+        let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
+        call.audit.finish(format_args!("{code:?}"));
+        result
+    }
+}

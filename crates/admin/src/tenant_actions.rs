@@ -1,0 +1,27 @@
+//! Actions that run as the root of a tenant: those of SQS, and the queue operations of `hikyaku-admin-api`.
+
+use futures_util::future::BoxFuture;
+use hikyaku_metadata::TenantId;
+
+/// The largest request, in bytes: a message of one mebibyte as JSON. It is read after its token was checked.
+pub(crate) const REQUEST_BYTES_MAX: usize = 8 << 20;
+
+/// Runs SQS actions without the keys of the tenant.
+pub trait TenantActions: Send + Sync + 'static {
+    /// Runs an action with its JSON input. Gives the JSON output, empty for an action without one.
+    fn run<'a>(
+        &'a self,
+        tenant: TenantId,
+        action: &'a str,
+        input: &'a [u8],
+    ) -> BoxFuture<'a, Result<Vec<u8>, ActionError>>;
+}
+
+/// Why an action was refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ActionError {
+    /// The code, as SDKs show it.
+    pub code: String,
+    /// What is wrong.
+    pub message: String,
+}
