@@ -1,6 +1,6 @@
 //! The operations of the admin service, each declared once.
 //!
-//! A row of the table names the RPC of `admin.proto`, its permission, its retry rule and its handler. The gRPC service is
+//! A row of the table has the name in audit events, the RPC of `admin.proto`, its permission, its retry rule and its handler. The gRPC service is
 //! generated from the table, and the console calls the same operations, so both go through [`AdminService::run`].
 
 mod cluster;
@@ -19,14 +19,14 @@ use crate::service::{AdminService, Call};
 
 /// Implements [`Operation`] and [`Handler`] for each row, and the gRPC service for all of them.
 macro_rules! operations {
-    ($($rpc:ident($request:ident) -> $response:ident, $permission:ident, $kind:ident, $handler:path;)+) => {
+    ($($name:ident: $rpc:ident($request:ident) -> $response:ident, $permission:ident, $kind:ident, $handler:path;)+) => {
         $(
             impl Operation for wire::$request {
                 type Response = wire::$response;
 
                 fn declaration(&self) -> Declaration<'_> {
                     Declaration {
-                        name: stringify!($request).trim_end_matches("Request"),
+                        name: stringify!($name),
                         permission: Permission::$permission,
                         kind: RequestKind::$kind,
                     }
@@ -61,19 +61,19 @@ macro_rules! operations {
 }
 
 operations! {
-    survey(SurveyRequest) -> Survey, View, Repeatable, cluster::status;
-    set_node_state(SetNodeStateRequest) -> SetNodeStateResponse, ManageCluster, Change, cluster::set_node_state;
-    set_replication(SetReplicationRequest) -> SetReplicationResponse, ManageCluster, Change, cluster::set_replication;
-    finalize(FinalizeRequest) -> FinalizeResponse, ManageCluster, Once, cluster::finalize;
-    found(FoundRequest) -> FoundResponse, ManageCluster, Once, cluster::bootstrap;
-    recover(RecoverRequest) -> RecoverResponse, ManageCluster, Once, cluster::recover;
-    stop(StopRequest) -> StopReport, ManageCluster, Once, cluster::stop;
-    create_tenant(CreateTenantRequest) -> CreateTenantResponse, ManageTenants, Change, tenants::create;
-    list_tenants(ListTenantsRequest) -> ListTenantsResponse, View, Repeatable, tenants::list;
-    set_tenant_state(SetTenantStateRequest) -> SetTenantStateResponse, ManageTenants, Change, tenants::set_state;
-    create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse, ManageTenants, Change, tenants::create_key;
-    list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse, View, Repeatable, tenants::list_keys;
-    change_access_key(ChangeAccessKeyRequest) -> ChangeAccessKeyResponse, ManageTenants, Change, tenants::change_key;
+    ClusterStatus: survey(SurveyRequest) -> Survey, View, Repeatable, cluster::status;
+    SetNodeState: set_node_state(SetNodeStateRequest) -> SetNodeStateResponse, ManageCluster, Change, cluster::set_node_state;
+    SetReplication: set_replication(SetReplicationRequest) -> SetReplicationResponse, ManageCluster, Change, cluster::set_replication;
+    Finalize: finalize(FinalizeRequest) -> FinalizeResponse, ManageCluster, Once, cluster::finalize;
+    Bootstrap: found(FoundRequest) -> FoundResponse, ManageCluster, Once, cluster::bootstrap;
+    Recover: recover(RecoverRequest) -> RecoverResponse, ManageCluster, Once, cluster::recover;
+    Stop: stop(StopRequest) -> StopReport, ManageCluster, Once, cluster::stop;
+    CreateTenant: create_tenant(CreateTenantRequest) -> CreateTenantResponse, ManageTenants, Change, tenants::create;
+    ListTenants: list_tenants(ListTenantsRequest) -> ListTenantsResponse, View, Repeatable, tenants::list;
+    SetTenantState: set_tenant_state(SetTenantStateRequest) -> SetTenantStateResponse, ManageTenants, Change, tenants::set_state;
+    CreateAccessKey: create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse, ManageTenants, Change, tenants::create_key;
+    ListAccessKeys: list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse, View, Repeatable, tenants::list_keys;
+    ChangeAccessKey: change_access_key(ChangeAccessKeyRequest) -> ChangeAccessKeyResponse, ManageTenants, Change, tenants::change_key;
 }
 
 /// Runs a gRPC request with the role that the authenticator attached to it.

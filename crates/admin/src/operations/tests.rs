@@ -64,6 +64,14 @@ async fn operations_are_authorised_and_audited() {
     assert_eq!(peeks.count(), 2, "{events}");
     assert!(!events.contains("ListQueue"), "{events}");
 
+    let input = r#"{"QueueUrl":"jobs","MessageIds":["a","b"],"Text":"private"}"#;
+    let remove = wire::SqsRequest {
+        input: input.into(),
+        ..action("RemoveMessages")
+    };
+    assert!(service.run(Role::Admin, remove).await.is_err());
+    assert!(logged().contains("details=\"queue=jobs messages=2\""));
+
     let stop = wire::StopRequest::default();
     assert!(service.run(Role::Metrics, stop).await.is_err());
     assert!(orders.try_recv().is_err());
