@@ -11,15 +11,19 @@ use super::search::{Filter, Found, Page};
 use super::sqs::TenantQueues;
 use super::table::Table;
 use super::{TenantArgs, block_on, note};
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args, Subcommand};
 use hikyaku_admin_api::operations::{MoveMessages, ReleaseMessages, RemoveMessages};
 use hikyaku_admin_api::{self as api, ScanProgress, SkippedMessage};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::signal::unix::{SignalKind, signal};
 
 /// The default limit for messages that are selected by a filter.
 const DEFAULT_MAX: usize = 1_000;
+
+/// The number of in-flight messages that get a warning of their own.
+const WARNINGS_MAX: usize = 10;
 
 #[derive(Debug, Args)]
 pub struct Message {
@@ -65,7 +69,7 @@ enum Command {
         #[arg(long, requires = "force")]
         yes: bool,
     },
-    /// Make in-flight messages visible at once. A message that is received again in the meantime stays in flight.
+    /// Make in-flight messages visible at once. A message that is received again before you confirm stays in flight.
     #[command(group = ArgGroup::new("scope").args(["ids", "all_matching"]).required(true))]
     #[command(mut_arg("in_flight", |it| it.hide(true)))]
     #[command(override_usage = "hikyaku message release [OPTIONS] <QUEUE> <ID...|--all-matching>")]
@@ -77,7 +81,7 @@ enum Command {
         #[arg(long)]
         all_matching: bool,
 
-        /// Release only the delivery with this `ReceiveNumber`, as `-o json` of `peek` shows it.
+        /// Release only the delivery with this `ReceiveNumber`, from `peek -o json`.
         #[arg(long, value_name = "NUMBER")]
         receive_number: Option<u32>,
 
@@ -166,7 +170,7 @@ async fn delete(args: &TenantArgs, selection: &Selection, yes: bool) -> anyhow::
             .extend(messages(&found).map(|it| it.id.clone()));
         Ok(())
     } else {
-        let what = format!("permanently delete {count} messages from queue {queue:?}");
+        let what = format!("permanently delete {} from queue {queue:?}", counted(count));
         confirm(&what, yes || count == 0)?;
         let remove = async |selection| {
             let response = queues.operate(&RemoveMessages(selection)).await?;
@@ -206,7 +210,10 @@ async fn move_messages(
         predict_move(&mut queues, to.is_some(), force, &found, &mut outcome).await
     } else {
         let (queue, count) = (&selection.queue, messages(&found).count());
-        let what = format!("move {count} messages of queue {queue:?}, even if they are in flight");
+        let what = format!(
+            "move {} of queue {queue:?}, even if in flight",
+            counted(count)
+        );
         confirm(&what, !force || yes || count == 0)?;
         let send = async |selection| {
             let request = MoveMessages {
@@ -257,7 +264,7 @@ async fn release(
     } else {
         let (queue, count) = (&selection.queue, numbers.len());
         confirm(
-            &format!("release {count} messages of queue {queue:?}"),
+            &format!("release {} of queue {queue:?}", counted(count)),
             yes || count == 0,
         )?;
         let send = async |selection: api::Selection| {
@@ -281,14 +288,23 @@ async fn release(
     selection.check_complete(&found, &outcome)
 }
 
-/// Warns about each message in flight.
+/// Warns about the messages in flight.
 fn note_in_flight(found: &Found<Selected>, action: &str) {
-    for Selected { id, in_flight, .. } in messages(found) {
-        if let Some(state) = in_flight {
-            note(&format!(
-                "{id} is {state}; {action} it does not stop its consumer"
-            ));
-        }
+    let mut in_flight = messages(found).filter_map(|it| Some((&it.id, it.in_flight.as_ref()?)));
+    for (id, state) in in_flight.by_ref().take(WARNINGS_MAX) {
+        note(&format!(
+            "{id} is {state}; {action} it does not stop its consumer"
+        ));
+    }
+    if let more @ 1.. = in_flight.count() {
+        note(&format!("and {more} more in flight"));
+    }
+}
+
+fn counted(count: usize) -> String {
+    match count {
+        1 => "1 message".to_owned(),
+        _ => format!("{count} messages"),
     }
 }
 
@@ -390,12 +406,20 @@ impl Selection {
         found: &Found<Selected>,
         mut run: impl AsyncFnMut(api::Selection) -> anyhow::Result<(Vec<String>, ScanProgress)>,
     ) -> anyhow::Result<()> {
+        let mut interrupt = signal(SignalKind::interrupt())?;
         for page in &found.pages {
             let ids = Page {
                 start: page.start.clone(),
                 messages: page.messages.iter().map(|it| it.id.clone()).collect(),
             };
-            self.filter.apply(&self.queue, ids, &mut run).await?;
+            tokio::select! {
+                biased;
+                // An error instead of an exit, so that the results so far are printed.
+                _ = interrupt.recv() => bail!(
+                    "interrupted; more messages than those listed may have been changed"
+                ),
+                result = self.filter.apply(&self.queue, ids, &mut run) => result?,
+            }
         }
         Ok(())
     }
