@@ -247,7 +247,7 @@ async fn what_cannot_be_is_refused_and_what_is_so_stays_so() -> anyhow::Result<(
     let refused = operate(&nodes, &["node", "decommission", address]).await?;
     assert_eq!(refused.code, 1, "{refused:?}");
     assert!(
-        refused.said.contains("2 storage nodes are left"),
+        refused.said.contains("would leave 2 storage nodes"),
         "{refused:?}"
     );
     let unknown = operate(&nodes, &["node", "cordon", "127.0.0.1:1"]).await?;

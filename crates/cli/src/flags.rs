@@ -20,7 +20,11 @@ impl Args for ConfigFlags {
     fn augment_args(command: Command) -> Command {
         KEYS.iter().fold(command, |command, key| {
             let flag = Arg::new(key.name).long(key.flag()).value_name("VALUE");
-            let help = format!("{} [{}]", key.help, key.variable());
+            let default = match key.default_text() {
+                text if text.is_empty() => text,
+                text => format!(" [default: {text}]"),
+            };
+            let help = format!("{}{default} [{}]", key.help, key.variable());
             command.arg(flag.help(help).help_heading("Configuration"))
         })
     }
