@@ -405,12 +405,18 @@ impl RaftNode {
     }
 
     /// Stops all groups: a last checkpoint each, so that the next start replays nothing. Bounded: what
-    /// is not checkpointed in time is replayed.
+    /// is not checkpointed in time, or does not fit on the disk, is replayed.
     pub async fn stop(&self) {
         // Nothing is opened again from here on.
         self.abort_tasks();
         let groups = self.directory.all();
-        let checkpoints = groups.iter().map(|core| maintenance::checkpoint(core));
+        let is_full = || {
+            let mut machines = groups.iter().map(|core| &core.machine);
+            machines.any(|it| it.lacks_space().load(Ordering::Relaxed))
+        };
+        let checkpoints = groups
+            .iter()
+            .map(|core| maintenance::checkpoint_unless(core, is_full));
         let all = futures_util::stream::iter(checkpoints).buffer_unordered(CHECKPOINTS_AT_ONCE);
         if tokio::time::timeout(STOP_LIMIT, all.collect::<()>())
             .await

@@ -7,6 +7,7 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
@@ -60,6 +61,7 @@ pub struct HostedMachine<M> {
     applied: watch::Sender<AppliedPoint>,
     /// Outside `state`, so that reading it never waits for a checkpoint.
     history: Mutex<History>,
+    lacks_space: AtomicBool,
     make: Box<dyn Fn() -> M + Send + Sync>,
 }
 
@@ -107,6 +109,7 @@ impl<M: Machine> HostedMachine<M> {
             turn: Mutex::default(),
             applied: watch::Sender::default(),
             history: Mutex::default(),
+            lacks_space: AtomicBool::new(false),
             make,
         }
     }
@@ -184,6 +187,8 @@ pub trait AnyMachine: Send + Sync + 'static {
     fn apply(&self, generation: u64, entry: &Entry) -> Result<AnyReply, MachineError>;
     /// The state as of the last applied entry; `None` before the first.
     fn checkpoint(&self) -> Option<Checkpoint>;
+    /// Whether the latest checkpoint was skipped because the disk was full.
+    fn lacks_space(&self) -> &AtomicBool;
     fn leader_of(&self, index: u64) -> Option<LeaderId>;
     /// See [`Machine::begin_incarnation`].
     fn begin_incarnation(&self);
@@ -271,6 +276,10 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
         let checkpoint = self.lock().checkpoint(history_from);
         self.is_encoding.send_replace(false);
         checkpoint
+    }
+
+    fn lacks_space(&self) -> &AtomicBool {
+        &self.lacks_space
     }
 
     fn leader_of(&self, index: u64) -> Option<LeaderId> {
@@ -463,7 +472,10 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
                 let Some(checkpoint) = machine.checkpoint() else {
                     return Ok(());
                 };
-                match log.write_checkpoint(checkpoint) {
+                let written = log.write_checkpoint(checkpoint);
+                let is_full = written.as_ref().is_err_and(CheckpointError::is_disk_full);
+                machine.lacks_space().store(is_full, Ordering::Relaxed);
+                match written {
                     Ok(()) => {}
                     // An error here would end the replica, which can do without a newer checkpoint. openraft
                     // leaves an older one aside.

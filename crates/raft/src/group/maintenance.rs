@@ -101,10 +101,15 @@ fn entries_behind(core: &GroupCore) -> u64 {
 }
 
 /// Writes a checkpoint of what is applied now, unless the newest one covers it.
-pub async fn checkpoint(core: &GroupCore) {
+async fn checkpoint(core: &GroupCore) {
+    checkpoint_unless(core, || false).await;
+}
+
+/// The same, but gives up once `gives_up`.
+pub async fn checkpoint_unless(core: &GroupCore, gives_up: impl Fn() -> bool) {
     let applied = core.machine.applied().borrow().index;
     let newest = || core.log.checkpoint_ids().last().map_or(0, |id| id.index);
-    checkpoint_until(core, || newest() >= applied).await;
+    checkpoint_until(core, || newest() >= applied || gives_up()).await;
 }
 
 /// Writes checkpoints of what is applied until `is_done`.

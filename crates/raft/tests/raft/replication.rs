@@ -178,6 +178,23 @@ async fn a_follower_whose_disk_was_full_when_it_ended_catches_up_on_a_larger_one
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_node_with_a_full_disk_stops_without_its_last_checkpoints() {
+    let (setup, disks) = (Setup::default(), disks());
+    let members = setup.found(&disks).await;
+    let leader = leader_of(&members, 0).await;
+    add(&members[leader].groups[0], 1).await.expect("applied");
+    sums(&members, 1).await;
+    let full = (leader + 1) % 3;
+    disks[full].set_capacity(Some(disks[full].used_bytes()));
+    // Kubernetes kills a pod after 30 s.
+    let stopped = tokio::time::timeout(Duration::from_secs(10), members[full].node.stop()).await;
+    assert!(
+        stopped.is_ok(),
+        "it waits for a checkpoint that cannot be written"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_behind_a_silent_link_catches_up_when_it_carries_again() {
     let setup = Setup::default();
     let members = setup.found(&disks()).await;
