@@ -2,6 +2,7 @@
 
 mod blocked;
 mod listing;
+mod proxy;
 #[cfg(target_os = "linux")]
 mod receive;
 mod release;

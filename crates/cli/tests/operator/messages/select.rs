@@ -1,7 +1,10 @@
 //! `--find`, `message move` and `message delete`.
 
 use super::Fixture;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
+use std::sync::mpsc;
+use std::time::Duration;
 
 #[test]
 fn a_part_of_an_id_selects_nothing() {
@@ -145,4 +148,27 @@ fn a_forced_move_takes_an_in_flight_message_once() {
         assert_eq!(server.contents(&queue), "next,visible");
         assert_eq!(server.contents(&other), "held,visible");
     }
+}
+
+#[test]
+fn an_interrupted_command_prints_what_it_has_changed() {
+    let mut server = Fixture::with_queues(&["q"]);
+    let [first, second] = ["send q a", "send q b"].map(|line| server.ok(line));
+    let (hold, is_held) = mpsc::channel();
+    // The first request deletes one message; the request for the other gets no response.
+    server.intercept(move |action, input| {
+        if action != "RemoveMessages" {
+            return true;
+        }
+        input["MaxNumberOfMessages"] = 1.into();
+        let is_first = input["MessageIds"].as_array().unwrap().len() == 2;
+        is_first || hold.send(()).is_err()
+    });
+    let script = format!("exec \"$H\" message delete q {first} {second} --yes -o name");
+    let child = server.shell(&script).spawn().unwrap();
+    is_held.recv_timeout(Duration::from_secs(60)).unwrap();
+    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(output.stdout, format!("{first}\n").as_bytes());
 }

@@ -1,0 +1,95 @@
+//! A proxy for the admin port that changes or holds requests.
+
+use super::Fixture;
+use hikyaku_proto::admin::admin_client::AdminClient;
+use hikyaku_proto::admin::{SqsRequest, SqsResponse};
+use serde_json::Value;
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::net::{Ipv4Addr, TcpListener};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::thread;
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Service, http};
+use tonic::server::{Grpc, NamedService, UnaryService};
+use tonic::transport::server::TcpIncoming;
+use tonic::transport::{Channel, Endpoint, Server};
+use tonic::{Request, Response, Status};
+use tonic_prost::ProstCodec;
+
+/// Gets the action and input of each request, and returns whether to forward it. Otherwise it gets no response.
+type Hook = Arc<dyn Fn(&str, &mut Value) -> bool + Send + Sync>;
+
+#[derive(Clone)]
+struct Proxy(Channel, Hook);
+
+struct Intercepted(Channel, Hook);
+
+impl Fixture {
+    /// Sends all further commands through a proxy.
+    pub fn intercept(&mut self, hook: impl Fn(&str, &mut Value) -> bool + Send + Sync + 'static) {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let upstream = std::mem::replace(&mut self.0.operators, address);
+        thread::spawn(move || serve_proxy(listener, upstream, Arc::new(hook)));
+    }
+}
+
+impl NamedService for Proxy {
+    const NAME: &'static str = "hikyaku.admin.v1.Admin";
+}
+
+impl UnaryService<SqsRequest> for Intercepted {
+    type Response = SqsResponse;
+    type Future = BoxFuture<Response<SqsResponse>, Status>;
+
+    fn call(&mut self, request: Request<SqsRequest>) -> Self::Future {
+        let (mut client, mut request) = (AdminClient::new(self.0.clone()), request.into_inner());
+        let mut input: Value = serde_json::from_slice(&request.input).unwrap();
+        if !self.1(&request.action, &mut input) {
+            return Box::pin(std::future::pending());
+        }
+        request.input = input.to_string().into();
+        Box::pin(async move { Ok(Response::new(client.sqs(request).await?.into_inner())) })
+    }
+}
+
+impl Service<http::Request<Body>> for Proxy {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Self::Response, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let Self(mut channel, hook) = self.clone();
+        Box::pin(async move {
+            if request.uri().path().ends_with("/Sqs") {
+                return Ok(Grpc::new(ProstCodec::default())
+                    .unary(Intercepted(channel, hook), request)
+                    .await);
+            }
+            poll_fn(|context| channel.poll_ready(context))
+                .await
+                .unwrap();
+            Ok(Service::call(&mut channel, request).await.unwrap())
+        })
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn serve_proxy(listener: TcpListener, upstream: String, hook: Hook) {
+    listener.set_nonblocking(true).unwrap();
+    let incoming = TcpIncoming::from(tokio::net::TcpListener::from_std(listener).unwrap());
+    let channel = Endpoint::from_shared(format!("http://{upstream}"))
+        .unwrap()
+        .connect_lazy();
+    Server::builder()
+        .add_service(Proxy(channel, hook))
+        .serve_with_incoming(incoming)
+        .await
+        .unwrap();
+}
