@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -15,9 +16,14 @@ pub struct Server {
     _folder: TempDir,
 }
 
-/// A loopback address where nothing listens.
+/// A loopback address where nothing listens. Its port is below the ephemeral range, so no other socket gets it by chance.
 pub fn free_address() -> String {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    let bind_next = |_| {
+        let offset = std::process::id().wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
+        TcpListener::bind((Ipv4Addr::LOCALHOST, 30_000 + (offset % 1_000) as u16)).ok()
+    };
+    let listener = (0..1_000).find_map(bind_next).expect("a port is free");
     listener.local_addr().unwrap().to_string()
 }
 
