@@ -49,7 +49,7 @@ pub use command::move_task::move_task_blocked::MoveTaskBlocked;
 pub use command::move_task::move_task_reported::MoveTaskReported;
 pub use command::move_task::start_move_task::{StartMoveTask, StartMoveTaskError};
 pub use command::queue::accept_transfers::AcceptTransfers;
-pub use command::queue::create_queue::{CreateQueue, CreateQueueError, Created};
+pub use command::queue::create_queue::{CreateQueue, CreateQueueError, CreateQueueWithin, Created};
 pub use command::queue::delete_queue::{DeleteQueue, DeleteQueueError};
 pub use command::queue::descriptor_delivered::DescriptorDelivered;
 pub use command::queue::partition_emptied::PartitionEmptied;
@@ -66,9 +66,19 @@ pub use command::replica::replica_promoted::ReplicaPromoted;
 pub use command::replica::replica_removed::ReplicaRemoved;
 pub use command::replica::start_move::{StartMove, StartMoveError};
 pub use command::tenant::change_access_key::{ChangeAccessKey, ChangeAccessKeyError};
-pub use command::tenant::create_access_key::{CreateAccessKey, CreateAccessKeyError};
+pub use command::tenant::create_access_key::{
+    CreateAccessKey, CreateAccessKeyError, CreateRestrictedKey,
+};
 pub use command::tenant::create_tenant::{CreateTenant, CreateTenantError};
+pub use command::tenant::restrict_access_key::{
+    KEY_USES_PER_COMMAND_MAX, RecordKeyUse, RestrictAccessKey, RestrictAccessKeyError,
+};
+pub use command::tenant::set_plan::{SetPlan, SetPlanError};
 pub use command::tenant::set_tenant_state::{SetTenantState, SetTenantStateError};
+pub use command::tenant::tokens::{CreateToken, DeleteToken, TokenError};
+pub use command::tenant::update_tenant::{
+    ProvisionTenant, SettingsPatch, UpdateTenant, UpdateTenantError,
+};
 pub use command::{Command, TypedCommand};
 pub use entry::{Envelope, decode_entry, encode_entry};
 pub use hikyaku_queue::{Feature, FormatLevel};
@@ -86,11 +96,13 @@ pub use reconcile::LOST_AND_FOUND;
 pub use record::attributes::{AttributeError, AttributeName, Attributes};
 pub use record::cluster::{ClusterRecord, ClusterSettings};
 pub use record::fingerprint::Fingerprint;
+pub use record::limits::{DEFAULT_WEIGHT, LIMIT_MAX, Limit, Limits, UNLIMITED, WEIGHT_MAX};
 pub use record::move_task::{
     MOVE_TASK_LIFE_MS, MOVE_TASKS_LISTED, MOVE_TASKS_MAX, MoveFailure, MoveProgress, MoveStatus,
     MoveTask,
 };
 pub use record::node::{NODE_TEXT_BYTES_MAX, NODES_MAX, NodeRecord, NodeState};
+pub use record::plan::{DEFAULT_PLAN_NAME, PLANS_MAX, PlanRecord};
 pub use record::queue::{
     FifoThroughputLimit, IN_FLIGHT_LIMIT, QueueRecord, RedriveTarget, Settings,
 };
@@ -103,10 +115,15 @@ pub use record::sealed_secret::{
 };
 pub use record::tenant::{
     ACCESS_KEYS_MAX, ACCESS_KEYS_PER_TENANT_MAX, AccessKeyRecord, AccessKeyState,
-    DEFAULT_TENANT_NAME, DESCRIPTION_BYTES_MAX, TENANT_NAME_BYTES_MAX, TENANTS_MAX, TenantRecord,
-    TenantState,
+    DEFAULT_TENANT_NAME, DESCRIPTION_BYTES_MAX, TENANT_NAME_BYTES_MAX, TENANTS_MAX,
+    TENANTS_MAX_BEFORE_LEVEL_6, TenantRecord, TenantState, is_name,
 };
 pub use record::tenant_id::{InvalidTenantId, TenantId};
+pub use record::tenant_settings::{
+    KEY_POLICY_BYTES_MAX, KEY_USE_PRECISION_MS, KeyRestrictions, LABELS_MAX, TenantSettings,
+    is_label_key, is_label_value,
+};
+pub use record::token::{TokenDigest, TokenRecord, TokenRole};
 pub use reply::Reply;
 pub use state::changes::{Changes, Difference};
 pub use state::{ClusterState, REMOVAL_MEMORY_MS};

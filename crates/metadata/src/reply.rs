@@ -20,7 +20,11 @@ use crate::command::replica::start_move::StartMoveError;
 use crate::command::tenant::change_access_key::ChangeAccessKeyError;
 use crate::command::tenant::create_access_key::CreateAccessKeyError;
 use crate::command::tenant::create_tenant::CreateTenantError;
+use crate::command::tenant::restrict_access_key::RestrictAccessKeyError;
+use crate::command::tenant::set_plan::SetPlanError;
 use crate::command::tenant::set_tenant_state::SetTenantStateError;
+use crate::command::tenant::tokens::TokenError;
+use crate::command::tenant::update_tenant::UpdateTenantError;
 use crate::record::node::NodeState;
 use crate::record::replicas::MoveStepError;
 use crate::record::tenant::TenantState;
@@ -89,6 +93,18 @@ pub enum Reply {
     QueuePaused(Result<u64, PauseQueueError>),
     /// To `AcceptTransfers`; `None` if there is no such queue.
     TransfersAccepted(Option<u64>),
+    /// To `ProvisionTenant`: whether it existed before.
+    TenantProvisioned(Result<bool, UpdateTenantError>),
+    /// To `UpdateTenant`.
+    TenantUpdated(Result<(), UpdateTenantError>),
+    /// To `SetPlan`: whether it existed before.
+    PlanSet(Result<bool, SetPlanError>),
+    /// To `RestrictAccessKey`.
+    AccessKeyRestricted(Result<(), RestrictAccessKeyError>),
+    /// To `RecordKeyUse`.
+    KeyUseRecorded,
+    /// To `CreateToken` and `DeleteToken`.
+    TokenChanged(Result<(), TokenError>),
 }
 
 versioned!(Reply, 1);
@@ -124,4 +140,10 @@ variants!(Reply, "reply", {
     31 => TenantStateSet(result),
     32 => AccessKeyCreated(result),
     33 => AccessKeyChanged(result),
+    34 => TenantProvisioned(result),
+    35 => TenantUpdated(result),
+    36 => PlanSet(result),
+    37 => AccessKeyRestricted(result),
+    38 => KeyUseRecorded,
+    39 => TokenChanged(result),
 });

@@ -60,6 +60,10 @@ features! {
     5 PartitionLevel: "Each partition stores the format level in its log and checkpoints.",
     5 Extensions: "Queue descriptors and tenants can have a block of tagged fields.",
     5 VolumeLevel: "Each volume records the format level, so that an older release does not open it.",
+    6 TenantLimits: "Tenants have plans, limits and labels, the queue limit is exact, and a cluster can have 100,000 tenants.",
+    6 RestrictedKeys: "Access keys have a policy, an expiry and a time of last use.",
+    6 AdminTokens: "The admin port accepts named tokens with roles.",
+    6 Journals: "Usage and the audit log are stored in internal queues.",
 }
 
 impl FormatLevel {
@@ -83,6 +87,7 @@ impl FormatLevel {
         match self.0 {
             1..=4 => Some("0.1.0"),
             5 => Some("0.2.0"),
+            6 => Some("0.4.0"),
             _ => None,
         }
     }

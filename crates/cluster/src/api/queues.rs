@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use hikyaku_metadata::{
     AttributeError, Attributes, CancelMoveTask, CancelMoveTaskError, CreateQueue, CreateQueueError,
-    DeleteQueue, DeleteQueueError, PurgeQueue, PurgeQueueError, QueueRecord, ReplacePolicy,
-    ReplacePolicyError, SetAttributes, SetAttributesError, StartMoveTask, StartMoveTaskError,
-    TagQueue, TagQueueError, TenantId, TypedCommand, UntagQueue, UntagQueueError,
+    CreateQueueWithin, DeleteQueue, DeleteQueueError, Feature, PurgeQueue, PurgeQueueError,
+    QueueRecord, ReplacePolicy, ReplacePolicyError, SetAttributes, SetAttributesError,
+    StartMoveTask, StartMoveTaskError, TagQueue, TagQueueError, TenantId, TypedCommand, UntagQueue,
+    UntagQueueError,
 };
 use hikyaku_queue::QueueId;
 
@@ -90,9 +91,28 @@ impl Node {
         &self,
         queue: CreateQueue,
     ) -> Result<QueueId, ControlError<CreateQueueError>> {
+        self.create_queue_within(queue, None).await
+    }
+
+    /// Like [`Node::create_queue`], with a limit on the tenant's queues that is enforced once the cluster is finalized.
+    pub async fn create_queue_within(
+        &self,
+        queue: CreateQueue,
+        limit: Option<u64>,
+    ) -> Result<QueueId, ControlError<CreateQueueError>> {
         let supported = self.check_level(&queue.attributes).await;
         supported.map_err(|error| ControlError::Refused(error.into()))?;
-        let created = self.execute(queue).await?;
+        let is_exact = self.catalogue().formats().supports(Feature::TenantLimits);
+        let created = match limit.filter(|_| is_exact) {
+            Some(limit) => {
+                self.execute(CreateQueueWithin {
+                    create: queue,
+                    limit,
+                })
+                .await?
+            }
+            None => self.execute(queue).await?,
+        };
         Ok(created.queue)
     }
 

@@ -4,6 +4,8 @@
 //! also kept in a store of this node with its revision, so that a restart fetches only what has changed. The
 //! store may be deleted at any time: the copy is then fetched as a whole.
 
+mod tenants;
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

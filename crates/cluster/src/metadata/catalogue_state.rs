@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use hikyaku_metadata::{
     ClusterRecord, DecodeError, QueueRecord, RecordChange, RecordKind, Records, TenantId,
-    TenantRecord, Update,
+    TenantRecord, TenantState, Update,
 };
 use hikyaku_queue::{HandleKey, HandleSealer, QueueId};
 
@@ -34,6 +34,8 @@ pub struct CatalogueState {
     pub records: Records,
     pub sealer: Option<Arc<HandleSealer>>,
     pub names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
+    /// The tenants that are not deleted.
+    pub tenant_names: BTreeMap<String, TenantId>,
     /// The tenant of each access key.
     pub owners: BTreeMap<String, TenantId>,
 }
@@ -103,8 +105,14 @@ impl CatalogueState {
             for key in before.keys.keys() {
                 self.owners.remove(key);
             }
+            if self.tenant_names.get(&before.name) == Some(&tenant) {
+                self.tenant_names.remove(&before.name);
+            }
         }
         if let Update::Put(record) = update {
+            if record.state != TenantState::Deleted {
+                self.tenant_names.insert(record.name.clone(), tenant);
+            }
             let keys = record.keys.keys();
             self.owners.extend(keys.map(|key| (key.clone(), tenant)));
         }

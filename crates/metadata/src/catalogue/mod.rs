@@ -13,14 +13,18 @@ pub(crate) mod table;
 
 use std::collections::BTreeMap;
 
-use hikyaku_queue::FormatLevel;
+use hikyaku_queue::{Feature, FormatLevel};
 
 use crate::codec::DecodeError;
 use crate::record::cluster::ClusterRecord;
 use crate::record::fingerprint::placement_fingerprint;
+use crate::record::limits::Limits;
+use crate::record::plan::{DEFAULT_PLAN_NAME, PlanRecord};
 use crate::record::queue::QueueRecord;
 use crate::record::replicas::{GroupKey, Replicas};
 use crate::record::tenant::TenantRecord;
+use crate::record::tenant_id::TenantId;
+use crate::record::token::TokenRecord;
 use record::{Kind, RecordKey, Update};
 use table::{AnyTable, Table};
 
@@ -139,6 +143,8 @@ macro_rules! kinds {
 kinds! {
     b't' Tenant(TenantRecord) in tenants since FormatLevel::FIRST,
     b'q' Queue(QueueRecord) in queues since FormatLevel::FIRST,
+    b'l' Plan(PlanRecord) in plans since Feature::TenantLimits.level(),
+    b'k' Token(TokenRecord) in tokens since Feature::AdminTokens.level(),
     #[cfg(test)]
     b'~' Note(note::Note) in notes since FormatLevel::LATEST,
 }
@@ -165,11 +171,25 @@ impl Records {
         all
     }
 
+    /// The limits in effect for a tenant: its own, and otherwise those of its plan or of the default plan.
+    pub fn limits_of(&self, tenant: TenantId) -> Limits {
+        if tenant == TenantId::SYSTEM {
+            return Limits::default();
+        }
+        let settings = self.tenants.get(&tenant).map(|it| &it.settings);
+        let plan = settings.and_then(|it| it.plan.as_deref());
+        let plan = self.plans.by_key().get(plan.unwrap_or(DEFAULT_PLAN_NAME));
+        let own = settings.map(|it| it.limits).unwrap_or_default();
+        plan.map_or(own, |plan| own.or(plan.limits))
+    }
+
     /// The digest of the kinds that a format level supports. Equal catalogues have equal digests.
     pub fn digest(&self, level: FormatLevel) -> u64 {
         let placement = placement_fingerprint(self.cluster.as_ref(), &self.groups);
         let known = self.tables().filter(|table| table.level() <= level);
-        known.fold(placement, |digest, table| digest ^ table.fingerprints())
+        known.fold(placement, |digest, table| {
+            digest ^ table.fingerprints(level)
+        })
     }
 }
 

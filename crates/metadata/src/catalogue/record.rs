@@ -138,6 +138,16 @@ impl RecordKey for u64 {
     }
 }
 
+impl RecordKey for String {
+    fn to_bytes(&self) -> Vec<u8> {
+        self.as_bytes().to_vec()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        str::from_utf8(bytes).ok().map(str::to_owned)
+    }
+}
+
 impl RecordKey for QueueId {
     fn to_bytes(&self) -> Vec<u8> {
         self.0.to_bytes()

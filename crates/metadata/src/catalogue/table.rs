@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, Index};
 use std::sync::Arc;
 
-use hikyaku_queue::FormatLevel;
+use hikyaku_queue::{Feature, FormatLevel};
 
 use super::record::{Checkpointed, Kind, Layout, Record, Update};
 use crate::codec::{DecodeError, Reader, Writer};
@@ -25,6 +25,7 @@ pub struct Table<R: Record> {
     revisions: BTreeMap<u64, R::Key>,
     /// The XOR of the fingerprints of `records`.
     fingerprints: u64,
+    extended_fingerprints: u64,
     /// Removals by revision, as long as they are remembered. A copy has none.
     pub(crate) removals: BTreeMap<u64, Removal<R::Key, R::Remains>>,
 }
@@ -38,12 +39,22 @@ pub(crate) struct Removal<Key, Remains> {
     pub(crate) at_ms: u64,
 }
 
+impl<Key> Removal<Key, ()> {
+    pub(crate) fn new(key: Key, at_ms: u64) -> Self {
+        Self {
+            key,
+            remains: (),
+            at_ms,
+        }
+    }
+}
+
 /// The operations on a table that do not depend on its kind. `Change` is a change of a record of any kind.
 pub(crate) trait AnyTable<Change> {
     /// The lowest level that supports the kind.
     fn level(&self) -> FormatLevel;
 
-    fn fingerprints(&self) -> u64;
+    fn fingerprints(&self, level: FormatLevel) -> u64;
 
     /// Appends every record.
     fn all(&self, changes: &mut Vec<Change>);
@@ -84,6 +95,7 @@ impl<R: Record> Default for Table<R> {
             records: BTreeMap::new(),
             revisions: BTreeMap::new(),
             fingerprints: 0,
+            extended_fingerprints: 0,
             removals: BTreeMap::new(),
         }
     }
@@ -126,6 +138,7 @@ impl<R: Record> Table<R> {
         let record: Arc<R> = record.into();
         let replaced = self.remove(&record.key());
         self.fingerprints ^= record.fingerprint();
+        self.extended_fingerprints ^= record.extended_fingerprint();
         self.revisions.insert(record.revision(), record.key());
         self.records.insert(record.key(), record);
         replaced
@@ -135,6 +148,7 @@ impl<R: Record> Table<R> {
     pub(crate) fn remove(&mut self, key: &R::Key) -> Option<Arc<R>> {
         let record = self.records.remove(key)?;
         self.fingerprints ^= record.fingerprint();
+        self.extended_fingerprints ^= record.extended_fingerprint();
         self.revisions.remove(&record.revision());
         Some(record)
     }
@@ -160,8 +174,11 @@ impl<R: Kind + Checkpointed> AnyTable<R::Change> for Table<R> {
         R::LEVEL
     }
 
-    fn fingerprints(&self) -> u64 {
-        self.fingerprints
+    fn fingerprints(&self, level: FormatLevel) -> u64 {
+        match level.supports(Feature::TenantLimits) {
+            true => self.fingerprints ^ self.extended_fingerprints,
+            false => self.fingerprints,
+        }
     }
 
     fn all(&self, changes: &mut Vec<R::Change>) {

@@ -15,15 +15,17 @@ use crate::state::ClusterState;
 use crate::{
     AbandonMove, AcceptTransfers, CancelMoveTask, CancelMoveTaskError, ChangeAccessKey,
     ChangeAccessKeyError, ChangeSettings, ChangeSettingsError, CreateAccessKey,
-    CreateAccessKeyError, CreateQueue, CreateQueueError, CreateTenant, CreateTenantError, Created,
-    DeleteQueue, DeleteQueueError, DescriptorDelivered, Found, FoundError, JoinNode, JoinNodeError,
-    Joined, MoveStepError, MoveTaskBlocked, MoveTaskReported, NodeState, PartitionEmptied,
-    PauseQueue, PauseQueueError, PurgeQueue, PurgeQueueError, RaiseFormats, ReplacePolicy,
-    ReplacePolicyError, ReplicaDamaged, ReplicaPromoted, ReplicaRemoved, SetAttributes,
-    SetAttributesError, SetNodeState, SetNodeStateError, SetReplication, SetReplicationError,
-    SetTenantState, SetTenantStateError, SetTimeOfDay, StartMove, StartMoveError, StartMoveTask,
-    StartMoveTaskError, TagQueue, TagQueueError, TenantState, UntagQueue, UntagQueueError,
-    WidenSpread,
+    CreateAccessKeyError, CreateQueue, CreateQueueError, CreateQueueWithin, CreateRestrictedKey,
+    CreateTenant, CreateTenantError, CreateToken, Created, DeleteQueue, DeleteQueueError,
+    DeleteToken, DescriptorDelivered, Found, FoundError, JoinNode, JoinNodeError, Joined,
+    MoveStepError, MoveTaskBlocked, MoveTaskReported, NodeState, PartitionEmptied, PauseQueue,
+    PauseQueueError, ProvisionTenant, PurgeQueue, PurgeQueueError, RaiseFormats, RecordKeyUse,
+    ReplacePolicy, ReplacePolicyError, ReplicaDamaged, ReplicaPromoted, ReplicaRemoved,
+    RestrictAccessKey, RestrictAccessKeyError, SetAttributes, SetAttributesError, SetNodeState,
+    SetNodeStateError, SetPlan, SetPlanError, SetReplication, SetReplicationError, SetTenantState,
+    SetTenantStateError, SetTimeOfDay, StartMove, StartMoveError, StartMoveTask,
+    StartMoveTaskError, TagQueue, TagQueueError, TenantState, TokenError, UntagQueue,
+    UntagQueueError, UpdateTenant, UpdateTenantError, WidenSpread,
 };
 
 /// A command together with the type of its reply.
@@ -162,6 +164,24 @@ commands! {
     33 ChangeAccessKey -> AccessKeyChanged(Result<(), ChangeAccessKeyError>),
     /// Lets a partition accept messages that move to a queue.
     34 AcceptTransfers -> TransfersAccepted(Option<u64>),
+    /// Creates a tenant with its settings.
+    35 ProvisionTenant -> TenantProvisioned(Result<bool, UpdateTenantError>),
+    /// Changes the plan, limits or labels of a tenant.
+    36 UpdateTenant -> TenantUpdated(Result<(), UpdateTenantError>),
+    /// Creates, replaces or deletes a plan.
+    37 SetPlan -> PlanSet(Result<bool, SetPlanError>),
+    /// Gives a tenant an access key with a policy or an expiry.
+    38 CreateRestrictedKey -> AccessKeyCreated(Result<(), CreateAccessKeyError>),
+    /// Changes the policy or the expiry of an access key.
+    39 RestrictAccessKey -> AccessKeyRestricted(Result<(), RestrictAccessKeyError>),
+    /// Records the use of access keys.
+    40 RecordKeyUse -> KeyUseRecorded,
+    /// Creates a token for the admin port.
+    41 CreateToken -> TokenChanged(Result<(), TokenError>),
+    /// Deletes a token.
+    42 DeleteToken -> TokenChanged(Result<(), TokenError>),
+    /// Creates a queue unless its tenant has too many.
+    43 CreateQueueWithin -> QueueCreated(Result<Created, CreateQueueError>),
 }
 
 /// For callers that choose the command at run time.
@@ -191,6 +211,7 @@ impl Command {
                 | Self::RaiseFormats(_)
                 | Self::SetTimeOfDay(_)
                 | Self::AcceptTransfers(_)
+                | Self::RecordKeyUse(_)
         )
     }
 }

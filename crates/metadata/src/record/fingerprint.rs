@@ -12,6 +12,12 @@ use super::replicas::{GroupKey, Replicas};
 pub trait Fingerprint {
     /// Identifies this version of the record. Covers no field that is removed for older routers.
     fn fingerprint(&self) -> u64;
+
+    /// Identifies the fields that format level 6 added to an older kind; 0 without any. An upgraded router's cache lacks
+    /// them, and the digest makes it reload.
+    fn extended_fingerprint(&self) -> u64 {
+        0
+    }
 }
 
 /// 64-bit FNV-1a.

@@ -3,11 +3,15 @@
 pub(crate) mod attributes;
 pub(crate) mod cluster;
 pub(crate) mod fingerprint;
+pub(crate) mod limits;
 pub(crate) mod move_task;
 pub(crate) mod node;
+pub(crate) mod plan;
 pub(crate) mod queue;
 pub(crate) mod redrive_permission;
 pub(crate) mod replicas;
 pub(crate) mod sealed_secret;
 pub(crate) mod tenant;
 pub(crate) mod tenant_id;
+pub(crate) mod tenant_settings;
+pub(crate) mod token;

@@ -20,6 +20,10 @@ impl TenantId {
     /// No tenant: that of unsigned requests.
     pub const NONE: Self = Self(u64::MAX);
 
+    /// The owner of the cluster's internal queues. It has no record and no keys. Older routers must be able to decode it,
+    /// so it has twelve digits: arbitrary ones, with a leading zero that no generated id has.
+    pub const SYSTEM: Self = Self(72_504_918_363);
+
     const DIGITS: usize = 12;
     const LIMIT: u64 = 1_000_000_000_000;
 

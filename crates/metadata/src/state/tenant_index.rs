@@ -20,6 +20,11 @@ impl Tenants {
         self.owners.len()
     }
 
+    /// The number of tenants that are not deleted, without the default tenant.
+    pub(crate) fn living_count(&self) -> usize {
+        self.names.len() - usize::from(self.names.contains_key(DEFAULT_TENANT_NAME))
+    }
+
     /// The tenant with this name.
     pub(crate) fn named(&self, name: &str) -> Option<TenantId> {
         let default = (name == DEFAULT_TENANT_NAME).then_some(TenantId::DEFAULT);

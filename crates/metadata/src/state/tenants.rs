@@ -2,9 +2,11 @@
 
 use super::ClusterState;
 use super::tenant_index::Tenants;
+use crate::catalogue::table::Removal;
 use crate::ensure::ensure;
 use crate::record::tenant::{DEFAULT_TENANT_NAME, TenantRecord, TenantState};
 use crate::record::tenant_id::TenantId;
+use crate::record::token::TokenRole;
 use hikyaku_queue::QueueId;
 use std::collections::BTreeMap;
 
@@ -28,6 +30,32 @@ impl ClusterState {
     pub(crate) fn takes_queues(&self, tenant: TenantId) -> bool {
         let record = self.records.tenants.get(&tenant);
         record.is_none_or(|record| record.state == TenantState::Active)
+    }
+
+    /// A copy of a tenant's record. The default tenant gets one with its first change.
+    pub(crate) fn tenant_to_change(&self, tenant: TenantId) -> Option<TenantRecord> {
+        let first =
+            || TenantRecord::new(tenant, DEFAULT_TENANT_NAME.to_owned(), self.time_of_day());
+        let record = self.tenant(tenant).cloned();
+        record.or_else(|| (tenant == TenantId::DEFAULT).then(first))
+    }
+
+    /// Returns whether the token existed.
+    pub(crate) fn remove_token(&mut self, name: String) -> bool {
+        let existed = self.records.tokens.remove(&name).is_some();
+        if existed {
+            let (revision, removal) = (self.next_revision(), Removal::new(name, self.now));
+            self.records.tokens.removals.insert(revision, removal);
+        }
+        existed
+    }
+
+    pub(crate) fn remove_tokens_of(&mut self, tenant: TenantId) {
+        let tokens = self.records.tokens.values();
+        let tokens = tokens.filter(|it| it.role == TokenRole::Tenant(tenant));
+        for name in tokens.map(|it| it.name.clone()).collect::<Vec<_>>() {
+            self.remove_token(name);
+        }
     }
 
     pub(crate) fn put_tenant(&mut self, mut record: TenantRecord) {

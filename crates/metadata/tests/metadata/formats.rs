@@ -153,6 +153,7 @@ fn a_tenant_is_downgraded_to_the_layout_that_a_router_reads() {
         created_at_ms: 1,
         keys: [].into(),
         revision: 2,
+        settings: hikyaku_metadata::TenantSettings::default(),
         extensions: Extensions::default(),
     };
     let plain = record.encode();

@@ -6,7 +6,7 @@ use hikyaku_metadata::{
     ACCESS_KEYS_PER_TENANT_MAX, AccessKeyState, Attributes, ChangeAccessKey, ChangeAccessKeyError,
     Command, CreateAccessKey, CreateAccessKeyError, CreateQueue, CreateQueueError, CreateTenant,
     CreateTenantError, QUEUES_DROPPED_LIMIT, Reply, SealedSecret, SetTenantState,
-    SetTenantStateError, TENANT_NAME_BYTES_MAX, TENANTS_MAX, TenantId, TenantState,
+    SetTenantStateError, TENANT_NAME_BYTES_MAX, TENANTS_MAX_BEFORE_LEVEL_6, TenantId, TenantState,
 };
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use proptest::sample::select;
@@ -260,10 +260,11 @@ fn keys_and_tenants_have_their_limits() {
 
     // The default tenant has a record by now.
     let id = |number: usize| TenantId::parse(&format!("{number:012}")).unwrap();
-    let fill = (1..TENANTS_MAX).map(|number| make(id(number), &format!("t{number}")));
+    let fill =
+        (1..TENANTS_MAX_BEFORE_LEVEL_6).map(|number| make(id(number), &format!("t{number}")));
     for reply in cluster.ask_all(2, fill.collect()) {
         assert_eq!(reply, Reply::TenantCreated(Ok(false)));
     }
-    let many = cluster.ask(3, make(id(TENANTS_MAX), "more"));
+    let many = cluster.ask(3, make(id(TENANTS_MAX_BEFORE_LEVEL_6), "more"));
     assert_eq!(many, Reply::TenantCreated(Err(CreateTenantError::TooMany)));
 }

@@ -136,6 +136,8 @@ impl Tenants {
             state: AccessKeyState::Active,
             description: asked.description.clone(),
             created_at_ms: now,
+            restrictions: hikyaku_metadata::KeyRestrictions::default(),
+            last_used_at_ms: None,
         };
         tenant.keys.push((asked.key.clone(), record));
         Ok(())

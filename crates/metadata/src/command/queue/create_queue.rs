@@ -10,6 +10,7 @@ use crate::coded::{fields, variants};
 use crate::placement::spread::{first_width, spread_from};
 use crate::record::attributes::{AttributeError, AttributeName, Attributes};
 use crate::record::cluster::ClusterRecord;
+use crate::record::limits::Limit;
 use crate::record::queue::{IN_FLIGHT_LIMIT, QueueRecord, Settings};
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
@@ -38,6 +39,15 @@ pub struct CreateQueue {
     pub attributes: Attributes,
     /// The first tags.
     pub tags: BTreeMap<String, String>,
+}
+
+/// Like [`CreateQueue`], with a queue limit from the configuration of the proposing node. The tenant's own applies too.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CreateQueueWithin {
+    /// The queue.
+    pub create: CreateQueue,
+    /// The most queues that its tenant may have.
+    pub limit: u64,
 }
 
 /// The queue of that name.
@@ -70,10 +80,30 @@ pub enum CreateQueueError {
     /// Its owner is suspended or deleted.
     #[error("the tenant is not active")]
     TenantNotActive,
+    /// Its owner has as many queues as it may. Requires [`Feature::TenantLimits`].
+    #[error("the tenant has reached its limit of {limit} queues")]
+    TooManyQueues {
+        /// The lowest limit that applies.
+        limit: u64,
+    },
+}
+
+impl CreateQueueWithin {
+    pub(crate) fn apply(self, state: &mut ClusterState) -> Result<Created, CreateQueueError> {
+        self.create.apply_within(Some(self.limit), state)
+    }
 }
 
 impl CreateQueue {
     pub(crate) fn apply(self, state: &mut ClusterState) -> Result<Created, CreateQueueError> {
+        self.apply_within(None, state)
+    }
+
+    fn apply_within(
+        self,
+        limit: Option<u64>,
+        state: &mut ClusterState,
+    ) -> Result<Created, CreateQueueError> {
         self.attributes
             .check(self.fifo, &Settings::default(), state.formats)?;
         if !state.takes_queues(self.tenant) {
@@ -89,6 +119,13 @@ impl CreateQueue {
         let width = self.width(cluster, state.formats);
         if let Some(wait_ms) = state.name_taken_for(self.tenant, &self.name) {
             return Err(CreateQueueError::DeletedRecently { wait_ms });
+        }
+        let own_limit = state.records.limits_of(self.tenant).get(Limit::Queues);
+        let queues = state.names.get(&self.tenant).map_or(0, BTreeMap::len);
+        if let Some(limit) = limit.into_iter().chain(own_limit).min()
+            && queues as u64 >= limit
+        {
+            return Err(CreateQueueError::TooManyQueues { limit });
         }
         let queue = state.next_queue_id();
         let spread = spread_from(self.home(state), queue, partitions, width);
@@ -188,6 +225,8 @@ impl CreateQueue {
 
 fields! { CreateQueue { tenant, name, fifo, attributes, tags } }
 
+fields! { CreateQueueWithin { create, limit } }
+
 fields! { Created { queue, existed } }
 
 variants!(CreateQueueError, "error of creating a queue", {
@@ -196,4 +235,5 @@ variants!(CreateQueueError, "error of creating a queue", {
     3 => Attributes(error),
     4 => NotFounded,
     5 => TenantNotActive,
+    6 => TooManyQueues { limit },
 });

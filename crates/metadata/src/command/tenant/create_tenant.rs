@@ -1,9 +1,13 @@
 //! CreateTenant: a new owner of queues and access keys.
 
 use crate::coded::{fields, variants};
-use crate::record::tenant::{TENANT_NAME_BYTES_MAX, TENANTS_MAX, TenantRecord};
+use crate::record::tenant::{
+    TENANT_NAME_BYTES_MAX, TENANTS_MAX, TENANTS_MAX_BEFORE_LEVEL_6, TenantRecord, is_name,
+};
 use crate::record::tenant_id::TenantId;
+use crate::record::tenant_settings::TenantSettings;
 use crate::state::ClusterState;
+use hikyaku_queue::Feature;
 
 /// Creates a tenant under an id that the caller chose or drew. If the configuration of nodes already
 /// has a tenant of this id, its queues belong to the new one.
@@ -30,14 +34,25 @@ pub enum CreateTenantError {
          begin with a letter"
     )]
     InvalidName,
-    /// The cluster has had [`TENANTS_MAX`] tenants.
-    #[error("the cluster has reached its limit of {TENANTS_MAX} tenants, including deleted ones")]
+    /// The cluster has [`TENANTS_MAX`] tenants.
+    #[error(
+        "the cluster has reached its limit of {TENANTS_MAX} tenants, or of {TENANTS_MAX_BEFORE_LEVEL_6} including \
+         deleted ones before `hikyaku cluster finalize`"
+    )]
     TooMany,
 }
 
 impl CreateTenant {
     /// Returns whether the tenant existed before.
     pub(crate) fn apply(self, state: &mut ClusterState) -> Result<bool, CreateTenantError> {
+        self.apply_with(TenantSettings::default(), state)
+    }
+
+    pub(super) fn apply_with(
+        self,
+        settings: TenantSettings,
+        state: &mut ClusterState,
+    ) -> Result<bool, CreateTenantError> {
         if !is_name(&self.name) {
             return Err(CreateTenantError::InvalidName);
         }
@@ -46,27 +61,26 @@ impl CreateTenant {
             Some(owner) => return Err(CreateTenantError::NameTaken(owner)),
             None => {}
         }
-        if self.tenant == TenantId::DEFAULT || state.tenant(self.tenant).is_some() {
+        let is_system =
+            self.tenant == TenantId::SYSTEM && state.formats.supports(Feature::Journals);
+        if is_system || self.tenant == TenantId::DEFAULT || state.tenant(self.tenant).is_some() {
             return Err(CreateTenantError::IdTaken);
         }
-        if state.records.tenants.by_key().len() >= TENANTS_MAX {
+        let is_full = match state.formats.supports(Feature::TenantLimits) {
+            true => state.tenants.living_count() >= TENANTS_MAX,
+            false => state.records.tenants.by_key().len() >= TENANTS_MAX_BEFORE_LEVEL_6,
+        };
+        if is_full {
             return Err(CreateTenantError::TooMany);
         }
-        let record = TenantRecord::new(self.tenant, self.name, state.time_of_day());
+        let mut record = TenantRecord::new(self.tenant, self.name, state.time_of_day());
+        record.settings = settings;
         state.put_tenant(record);
         Ok(false)
     }
 }
 
 fields! { CreateTenant { tenant, name } }
-
-/// A name is never twelve digits, so that operators may use a tenant's name or its id.
-fn is_name(name: &str) -> bool {
-    let of_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-    (1..=TENANT_NAME_BYTES_MAX).contains(&name.len())
-        && name.as_bytes()[0].is_ascii_lowercase()
-        && name.bytes().all(of_name)
-}
 
 variants!(CreateTenantError, "error of creating a tenant", {
     1 => IdTaken,

@@ -11,7 +11,7 @@ use hikyaku_metadata::{self as metadata, CreateQueueError, QueueRecord};
 use hikyaku_sqs::actions::create_queue::{CreateQueue, CreateQueueResponse};
 use hikyaku_sqs::error::SqsError;
 
-use crate::limits::quotas;
+use crate::limits::quotas::{self, QuotaExceeded};
 use crate::services::sqs::actions::{attributes, dead_letter_target, queue_policy};
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
@@ -59,7 +59,8 @@ async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> 
         attributes: attributes::to_metadata(&request.asked, &request.attributes),
         tags: request.tags.as_map().clone(),
     };
-    match call.node.create_queue(command).await {
+    let limit = call.limits.tenant_queues.map(|it| it.get().into());
+    match call.node.create_queue_within(command, limit).await {
         // If another request created the queue just now, its tags may differ: the metadata does not compare them.
         Ok(_) => Ok(()),
         Err(ControlError::Unavailable(unavailable)) => Err(errors::of_control(unavailable)),
@@ -74,6 +75,9 @@ async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> 
             }
             CreateQueueError::Attributes(error) => Err(attributes::refusal(error)),
             CreateQueueError::NotFounded => Err(SqsError::service_unavailable()),
+            CreateQueueError::TooManyQueues { limit } => {
+                Err(QuotaExceeded::Queues(limit.try_into().unwrap_or(usize::MAX)).into())
+            }
             // This node will soon refuse the tenant's keys as well.
             CreateQueueError::TenantNotActive => Err(Refusal::InactiveAccessKey.to_error().into()),
         },

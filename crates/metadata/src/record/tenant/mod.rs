@@ -8,25 +8,34 @@
 //! Invariants: no two tenants that are not deleted have the same name; an access key belongs to one
 //! tenant; a tenant that is being deleted has no keys, and a deleted one has no queues either.
 
+mod extensions;
+
 use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::{Coded, fields, variants};
+use crate::coded::{Coded, variants};
 use crate::record::fingerprint::{Fingerprint, Fnv};
 use crate::record::sealed_secret::SealedSecret;
 use crate::record::tenant_id::TenantId;
+use crate::record::tenant_settings::{KeyRestrictions, TenantSettings};
 use hikyaku_queue::{Extensions, Feature, FormatLevel};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The most tenants that a cluster may ever have had: records are never dropped.
-pub const TENANTS_MAX: usize = 10_000;
+/// The most tenants of a cluster, not counting deleted ones.
+pub const TENANTS_MAX: usize = 100_000;
+
+/// The most tenants without [`Feature::TenantLimits`], including deleted ones.
+pub const TENANTS_MAX_BEFORE_LEVEL_6: usize = 10_000;
 
 /// The most access keys of one tenant: enough for one per service and their rotation, and few enough
 /// to be sent together whenever one changes.
 pub const ACCESS_KEYS_PER_TENANT_MAX: usize = 32;
 
-/// The most access keys of all tenants: about 20 MB in every catalogue copy.
-pub const ACCESS_KEYS_MAX: usize = 50_000;
+/// The most access keys of all tenants: without policies, about 200 MB in every catalogue copy.
+pub const ACCESS_KEYS_MAX: usize = 500_000;
+
+/// The most access keys without [`Feature::TenantLimits`].
+pub const ACCESS_KEYS_MAX_BEFORE_LEVEL_6: usize = 50_000;
 
 /// The longest name of a tenant, in bytes: a label of DNS.
 pub const TENANT_NAME_BYTES_MAX: usize = 63;
@@ -65,7 +74,9 @@ pub struct TenantRecord {
     pub keys: BTreeMap<String, AccessKeyRecord>,
     /// The metadata revision of the last change of this record.
     pub revision: u64,
-    /// Fields of format level 5 and above.
+    /// Its plan, limits and labels.
+    pub settings: TenantSettings,
+    /// Tagged fields that have no field of their own above.
     pub extensions: Extensions,
 }
 
@@ -93,6 +104,10 @@ pub struct AccessKeyRecord {
     pub description: String,
     /// The time of day at which it was created, in ms since the epoch.
     pub created_at_ms: u64,
+    /// Its policy and expiry.
+    pub restrictions: KeyRestrictions,
+    /// When it last signed a request, in ms since the epoch, up to 15 minutes earlier than the latest use.
+    pub last_used_at_ms: Option<u64>,
 }
 
 /// Whether requests may be signed with a key.
@@ -134,11 +149,39 @@ variants!(AccessKeyState, "state of an access key", {
     2 => Disabled,
 });
 
-fields! { AccessKeyRecord { sealed, state, description, created_at_ms } }
+/// The fields that every release reads. The others are in the tenant's extension block.
+impl Coded for AccessKeyRecord {
+    fn write(&self, writer: &mut Writer) {
+        self.sealed.write(writer);
+        self.state.write(writer);
+        self.description.write(writer);
+        self.created_at_ms.write(writer);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            sealed: Coded::read(reader)?,
+            state: Coded::read(reader)?,
+            description: Coded::read(reader)?,
+            created_at_ms: Coded::read(reader)?,
+            restrictions: KeyRestrictions::default(),
+            last_used_at_ms: None,
+        })
+    }
+}
+
+/// Whether a text can be the name of a tenant, plan or token. It is never twelve digits, so that operators may use a
+/// tenant's name or its id.
+pub fn is_name(name: &str) -> bool {
+    let of_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    (1..=TENANT_NAME_BYTES_MAX).contains(&name.len())
+        && name.as_bytes()[0].is_ascii_lowercase()
+        && name.bytes().all(of_name)
+}
 
 impl TenantRecord {
     /// A new tenant without keys.
-    pub(crate) fn new(tenant: TenantId, name: String, created_at_ms: u64) -> Self {
+    pub fn new(tenant: TenantId, name: String, created_at_ms: u64) -> Self {
         Self {
             tenant,
             name,
@@ -146,13 +189,14 @@ impl TenantRecord {
             created_at_ms,
             keys: BTreeMap::new(),
             revision: 0,
+            settings: TenantSettings::default(),
             extensions: Extensions::default(),
         }
     }
 
     /// Encodes the record for catalogue copies, in the lowest version that can hold it.
     pub fn encode(&self) -> Vec<u8> {
-        let extended = !self.extensions.is_empty();
+        let extended = !self.pack_extensions().is_empty();
         let mut writer = Writer::versioned(if extended { EXTENDED_VERSION } else { VERSION });
         self.write(&mut writer, extended);
         writer.finish()
@@ -171,26 +215,33 @@ impl TenantRecord {
         self.name.write(writer);
         self.state.write(writer);
         self.created_at_ms.write(writer);
-        self.keys.write(writer);
+        writer.count(self.root_keys().count());
+        for (id, key) in self.root_keys() {
+            id.write(writer);
+            key.write(writer);
+        }
         self.revision.write(writer);
         if extended {
-            self.extensions.write(writer);
+            self.pack_extensions().write(writer);
         }
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>, extended: bool) -> Result<Self, DecodeError> {
-        Ok(Self {
+        let mut record = Self {
             tenant: Coded::read(reader)?,
             name: Coded::read(reader)?,
             state: Coded::read(reader)?,
             created_at_ms: Coded::read(reader)?,
             keys: Coded::read(reader)?,
             revision: Coded::read(reader)?,
+            settings: TenantSettings::default(),
             extensions: match extended {
                 true => Coded::read(reader)?,
                 false => Extensions::default(),
             },
-        })
+        };
+        record.unpack_extensions()?;
+        Ok(record)
     }
 }
 
@@ -200,11 +251,20 @@ impl Fingerprint for TenantRecord {
         let is_active = self.state == TenantState::Active;
         let numbers = [self.tenant.number(), self.revision, is_active.into()];
         let mut hash = numbers.into_iter().fold(Fnv::EMPTY, Fnv::number);
-        for (id, key) in &self.keys {
+        for (id, key) in self.root_keys() {
             let is_active = key.state == AccessKeyState::Active;
             hash = hash.bytes(id.as_bytes()).number(is_active.into());
         }
         hash.0
+    }
+
+    fn extended_fingerprint(&self) -> u64 {
+        let block = self.pack_extensions();
+        let values = block
+            .iter()
+            .filter(|(tag, _)| tag.level() == Feature::TenantLimits.level());
+        let hash = |(_, value)| Fnv::EMPTY.number(self.tenant.number()).bytes(value).0;
+        values.map(hash).fold(0, u64::wrapping_add)
     }
 }
 
@@ -221,7 +281,7 @@ impl Record for TenantRecord {
     }
 
     fn downgrade(&mut self, level: FormatLevel) {
-        self.extensions.downgrade(level);
+        self.downgrade_extensions(level);
     }
 }
 

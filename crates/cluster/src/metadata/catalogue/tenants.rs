@@ -1,0 +1,90 @@
+//! Reads tenants, plans and tokens from the catalogue.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use hikyaku_metadata::{
+    DEFAULT_TENANT_NAME, Limits, PlanRecord, TenantId, TenantRecord, TokenRecord,
+};
+
+use super::Catalogue;
+
+impl Catalogue {
+    /// A tenant that has a record, or the default tenant, which exists without one.
+    pub fn tenant_or_default(&self, tenant: TenantId) -> Option<Arc<TenantRecord>> {
+        let unchanged = || Arc::new(TenantRecord::new(tenant, DEFAULT_TENANT_NAME.to_owned(), 0));
+        self.tenant(tenant)
+            .or_else(|| (tenant == TenantId::DEFAULT).then(unchanged))
+    }
+
+    /// The tenant of this name that is not deleted.
+    pub fn tenant_named(&self, name: &str) -> Option<TenantId> {
+        match name {
+            DEFAULT_TENANT_NAME => Some(TenantId::DEFAULT),
+            _ => self.read().tenant_names.get(name).copied(),
+        }
+    }
+
+    /// Up to `limit` of the wanted tenants by id, including the default tenant. `is_wanted` runs under the catalogue's lock.
+    pub fn tenants_after(
+        &self,
+        after: Option<TenantId>,
+        limit: usize,
+        is_wanted: impl Fn(&TenantRecord) -> bool,
+    ) -> Vec<Arc<TenantRecord>> {
+        let default = self
+            .tenant_or_default(TenantId::DEFAULT)
+            .filter(|_| after.is_none());
+        let state = self.read();
+        let others = values_after(
+            state.records.tenants.by_key(),
+            after.or(Some(TenantId::DEFAULT)),
+        );
+        let wanted = default.iter().chain(others).filter(|it| is_wanted(it));
+        wanted.take(limit).cloned().collect()
+    }
+
+    /// The limits in effect for a tenant: its own, and otherwise its plan's.
+    pub fn limits_of(&self, tenant: TenantId) -> Limits {
+        self.read().records.limits_of(tenant)
+    }
+
+    /// The number of a tenant's queues.
+    pub fn queue_count_of(&self, tenant: TenantId) -> usize {
+        self.read().names.get(&tenant).map_or(0, BTreeMap::len)
+    }
+
+    /// The plan of this name.
+    pub fn plan(&self, name: &str) -> Option<Arc<PlanRecord>> {
+        self.read().records.plans.by_key().get(name).cloned()
+    }
+
+    /// Up to `limit` plans by name.
+    pub fn plans_after(&self, after: Option<String>, limit: usize) -> Vec<Arc<PlanRecord>> {
+        let state = self.read();
+        values_after(state.records.plans.by_key(), after)
+            .take(limit)
+            .cloned()
+            .collect()
+    }
+
+    /// The token of this name.
+    pub fn token(&self, name: &str) -> Option<Arc<TokenRecord>> {
+        self.read().records.tokens.by_key().get(name).cloned()
+    }
+
+    /// Up to `limit` tokens by name.
+    pub fn tokens_after(&self, after: Option<String>, limit: usize) -> Vec<Arc<TokenRecord>> {
+        let state = self.read();
+        values_after(state.records.tokens.by_key(), after)
+            .take(limit)
+            .cloned()
+            .collect()
+    }
+}
+
+fn values_after<K: Ord, V>(map: &BTreeMap<K, V>, after: Option<K>) -> impl Iterator<Item = &V> {
+    let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+    map.range((start, Bound::Unbounded)).map(|(_, value)| value)
+}

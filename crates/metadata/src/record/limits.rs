@@ -1,0 +1,165 @@
+//! The limits of a tenant or a plan.
+
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::{Coded, variants};
+use std::fmt;
+
+/// The value that lifts a plan's limit for one tenant.
+pub const UNLIMITED: u64 = u64::MAX;
+
+/// The weight of a tenant that has none set.
+pub const DEFAULT_WEIGHT: u32 = 1;
+
+/// The highest weight.
+pub const WEIGHT_MAX: u64 = 1_000;
+
+/// The highest value of any other limit: the largest integer that every JSON parser reads exactly.
+pub const LIMIT_MAX: u64 = (1 << 53) - 1;
+
+/// A quantity that can be limited for a tenant, across the whole cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Limit {
+    /// The sustained request rate.
+    RequestsPerSecond,
+    /// The requests that may be made at once after an idle period.
+    RequestBurst,
+    /// The sustained rate of sent bytes.
+    BytesPerSecond,
+    /// The bytes that may be sent at once after an idle period.
+    ByteBurst,
+    /// The bytes of all stored messages.
+    StoredBytes,
+    /// The number of queues.
+    Queues,
+    /// The number of open client connections.
+    Connections,
+    /// The tenant's share of a contended resource, relative to other tenants.
+    Weight,
+}
+
+variants!(Limit, "limit", {
+    1 => RequestsPerSecond,
+    2 => RequestBurst,
+    3 => BytesPerSecond,
+    4 => ByteBurst,
+    5 => StoredBytes,
+    6 => Queues,
+    7 => Connections,
+    8 => Weight,
+});
+
+impl Limit {
+    /// All limits, in the order in which they are stored.
+    pub const ALL: [Self; 8] = [
+        Self::RequestsPerSecond,
+        Self::RequestBurst,
+        Self::BytesPerSecond,
+        Self::ByteBurst,
+        Self::StoredBytes,
+        Self::Queues,
+        Self::Connections,
+        Self::Weight,
+    ];
+
+    /// Its name in the admin API, in metrics and in errors.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::RequestsPerSecond => "requests_per_second",
+            Self::RequestBurst => "request_burst",
+            Self::BytesPerSecond => "bytes_per_second",
+            Self::ByteBurst => "byte_burst",
+            Self::StoredBytes => "stored_bytes",
+            Self::Queues => "queues",
+            Self::Connections => "connections",
+            Self::Weight => "weight",
+        }
+    }
+
+    /// The lowest and highest values, apart from [`UNLIMITED`]. A rate of zero would keep a tenant from draining its
+    /// queues; suspending it is the way to stop it.
+    pub fn range(self) -> (u64, u64) {
+        match self {
+            Self::Weight => (1, WEIGHT_MAX),
+            Self::StoredBytes | Self::Queues => (0, LIMIT_MAX),
+            _ => (1, LIMIT_MAX),
+        }
+    }
+
+    /// Whether the limit can have this value.
+    pub fn accepts(self, value: u64) -> bool {
+        let (lowest, highest) = self.range();
+        (lowest..=highest).contains(&value) || (value == UNLIMITED && self != Self::Weight)
+    }
+}
+
+impl fmt::Display for Limit {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
+
+/// A value for some of the limits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Limits([Option<u64>; Limit::ALL.len()]);
+
+impl Limits {
+    /// The value to enforce; `None` if it is unset or [`UNLIMITED`].
+    pub fn get(&self, limit: Limit) -> Option<u64> {
+        self.configured(limit).filter(|value| *value != UNLIMITED)
+    }
+
+    /// The value as it was set, which may be [`UNLIMITED`].
+    pub fn configured(&self, limit: Limit) -> Option<u64> {
+        self.0[limit as usize]
+    }
+
+    /// Sets a value, or unsets it.
+    pub fn set(&mut self, limit: Limit, value: Option<u64>) {
+        self.0[limit as usize] = value;
+    }
+
+    /// The weight for fair shares.
+    pub fn weight(&self) -> u32 {
+        let weight = self.get(Limit::Weight).and_then(|it| it.try_into().ok());
+        weight.unwrap_or(DEFAULT_WEIGHT)
+    }
+
+    /// These values, and those of `plan` where they are unset.
+    #[must_use]
+    pub fn or(self, plan: Self) -> Self {
+        Self(Limit::ALL.map(|it| self.configured(it).or(plan.configured(it))))
+    }
+
+    /// The values that are set.
+    pub fn iter(&self) -> impl Iterator<Item = (Limit, u64)> {
+        let all = Limit::ALL.into_iter();
+        all.filter_map(|limit| Some((limit, self.configured(limit)?)))
+    }
+
+    /// The first limit whose value is out of range.
+    pub fn first_invalid(&self) -> Option<Limit> {
+        let invalid = self.iter().find(|(limit, value)| !limit.accepts(*value));
+        invalid.map(|(limit, _)| limit)
+    }
+}
+
+impl FromIterator<(Limit, u64)> for Limits {
+    fn from_iter<I: IntoIterator<Item = (Limit, u64)>>(values: I) -> Self {
+        let mut limits = Self::default();
+        for (limit, value) in values {
+            limits.set(limit, Some(value));
+        }
+        limits
+    }
+}
+
+/// A list of the values that are set, so that a later level can add a limit.
+impl Coded for Limits {
+    fn write(&self, writer: &mut Writer) {
+        self.iter().collect::<Vec<_>>().write(writer);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        reader.list(<(Limit, u64)>::read)
+    }
+}

@@ -1,0 +1,93 @@
+//! Stores the level 6 parts of a tenant in its extension block.
+//!
+//! A restricted key is stored only there, never among the keys that every release reads. An older router would ignore
+//! its policy and expiry and treat it as the tenant's root; this way it does not know the key at all.
+
+use super::{AccessKeyRecord, TenantRecord};
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::Coded;
+use crate::record::tenant_settings::{KeyRestrictions, TenantSettings};
+use hikyaku_queue::{ExtensionTag, Extensions, Feature, FormatLevel};
+use std::collections::BTreeMap;
+
+const SETTINGS: ExtensionTag = ExtensionTag::new(Feature::TenantLimits, 1);
+const RESTRICTED_KEYS: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys, 2);
+const KEY_USE: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys, 3);
+
+const VERSION: u8 = 1;
+
+type RestrictedKeys = BTreeMap<String, (AccessKeyRecord, KeyRestrictions)>;
+
+impl TenantRecord {
+    /// The keys that every release can enforce.
+    pub(super) fn root_keys(&self) -> impl Iterator<Item = (&String, &AccessKeyRecord)> {
+        let keys = self.keys.iter();
+        keys.filter(|(_, key)| key.restrictions.is_empty())
+    }
+
+    /// The extension block as it is stored.
+    pub(super) fn pack_extensions(&self) -> Extensions {
+        let (mut restricted, mut used) = (RestrictedKeys::new(), BTreeMap::new());
+        for (id, key) in &self.keys {
+            if !key.restrictions.is_empty() {
+                restricted.insert(id.clone(), (key.clone(), key.restrictions.clone()));
+            }
+            used.extend(key.last_used_at_ms.map(|at_ms| (id.clone(), at_ms)));
+        }
+        let mut block = self.extensions.clone();
+        block.set(SETTINGS, pack(&self.settings));
+        block.set(RESTRICTED_KEYS, pack(&restricted));
+        block.set(KEY_USE, pack(&used));
+        block
+    }
+
+    /// Moves the fields of a block that was just read to their places.
+    pub(super) fn unpack_extensions(&mut self) -> Result<(), DecodeError> {
+        self.settings = unpack(&mut self.extensions, SETTINGS)?;
+        let restricted: RestrictedKeys = unpack(&mut self.extensions, RESTRICTED_KEYS)?;
+        for (id, (mut key, restrictions)) in restricted {
+            key.restrictions = restrictions;
+            if self.keys.insert(id, key).is_some() {
+                return Err(DecodeError::Repeated("access key"));
+            }
+        }
+        let used: BTreeMap<String, u64> = unpack(&mut self.extensions, KEY_USE)?;
+        for (id, key) in &mut self.keys {
+            key.last_used_at_ms = used.get(id).copied();
+        }
+        Ok(())
+    }
+
+    pub(super) fn downgrade_extensions(&mut self, level: FormatLevel) {
+        self.extensions.downgrade(level);
+        if !level.supports(Feature::TenantLimits) {
+            self.settings = TenantSettings::default();
+        }
+        if !level.supports(Feature::RestrictedKeys) {
+            self.keys.retain(|_, key| key.restrictions.is_empty());
+            for key in self.keys.values_mut() {
+                key.last_used_at_ms = None;
+            }
+        }
+    }
+}
+
+/// A default value is not stored.
+fn pack<T: Coded + Default + PartialEq>(value: &T) -> Option<Vec<u8>> {
+    (*value != T::default()).then(|| {
+        let mut writer = Writer::versioned(VERSION);
+        value.write(&mut writer);
+        writer.finish()
+    })
+}
+
+fn unpack<T: Coded + Default>(block: &mut Extensions, tag: ExtensionTag) -> Result<T, DecodeError> {
+    let Some(bytes) = block.get(tag) else {
+        return Ok(T::default());
+    };
+    let mut reader = Reader::versioned(bytes, VERSION)?;
+    let value = T::read(&mut reader)?;
+    reader.finish()?;
+    block.set(tag, None);
+    Ok(value)
+}
