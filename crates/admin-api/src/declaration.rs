@@ -1,5 +1,8 @@
 //! The properties of an admin operation from which authorisation, auditing and retries follow.
 
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
 /// The static properties of an admin operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Declaration<'a> {
@@ -16,25 +19,46 @@ pub struct Declaration<'a> {
 pub enum Permission {
     /// Scrape metrics.
     ReadMetrics,
-    /// Read status, configuration and statistics, but no messages.
+    /// Read tenants with their labels and limits.
+    ViewTenants,
+    /// Read plans.
+    ViewPlans,
+    /// Read queues, their statistics and access keys, but no messages or secrets.
     View,
+    /// Read the status of the cluster, and the list of tokens.
+    ViewCluster,
+    /// Read usage records.
+    ReadUsage,
+    /// Read the audit log.
+    ReadAudit,
     /// Read messages.
     ReadMessages,
     /// Change queues and their messages.
     ManageQueues,
-    /// Change tenants and access keys.
+    /// Create and change access keys.
+    ManageKeys,
+    /// Change tenants, limits and plans.
     ManageTenants,
-    /// Change nodes and cluster settings.
+    /// Change nodes, cluster settings and tokens.
     ManageCluster,
 }
 
 /// The role of an authenticated caller of the admin port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// The holder of the admin token, or any caller if the port has no token.
+    /// Everything. The role of the admin token, and of any caller if the port has no token.
     Admin,
-    /// The holder of the metrics token.
+    /// Scrapes metrics. The role of the metrics token.
     Metrics,
+    /// Manages tenants, plans and access keys; no messages and no nodes.
+    Provisioning,
+    /// Reads tenants, plans and usage.
+    Billing,
+    /// Reads everything except messages.
+    ReadOnly,
+    /// Manages the queues, messages and access keys of one tenant, and reads its usage and audit log.
+    Tenant,
 }
 
 /// How safe it is to send a request again.
@@ -52,16 +76,58 @@ pub enum RequestKind {
 impl Declaration<'_> {
     /// Whether each call is logged as an audit event: every change, and every read of messages.
     pub fn is_audited(&self) -> bool {
-        !matches!(self.permission, Permission::ReadMetrics | Permission::View)
+        self.permission == Permission::ReadMessages || !self.permission.is_read()
+    }
+}
+
+impl Permission {
+    /// Whether its operations change nothing.
+    fn is_read(self) -> bool {
+        !matches!(
+            self,
+            Self::ManageQueues | Self::ManageKeys | Self::ManageTenants | Self::ManageCluster
+        )
     }
 }
 
 impl Role {
+    /// Its name in the API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Admin => "admin",
+            Self::Metrics => "metrics",
+            Self::Provisioning => "provisioning",
+            Self::Billing => "billing",
+            Self::ReadOnly => "read_only",
+            Self::Tenant => "tenant",
+        }
+    }
+
     /// Whether the role grants a permission.
     pub fn grants(self, permission: Permission) -> bool {
+        use Permission::{
+            ManageKeys, ManageQueues, ManageTenants, ReadAudit, ReadMessages, ReadMetrics,
+            ReadUsage, View, ViewPlans, ViewTenants,
+        };
         match self {
             Self::Admin => true,
-            Self::Metrics => permission == Permission::ReadMetrics,
+            Self::Metrics => permission == ReadMetrics,
+            Self::Provisioning => matches!(
+                permission,
+                ViewTenants | ViewPlans | View | ReadUsage | ManageKeys | ManageTenants
+            ),
+            Self::Billing => matches!(permission, ViewTenants | ViewPlans | ReadUsage),
+            Self::ReadOnly => permission.is_read() && permission != ReadMessages,
+            Self::Tenant => matches!(
+                permission,
+                ViewTenants
+                    | View
+                    | ReadUsage
+                    | ReadAudit
+                    | ReadMessages
+                    | ManageQueues
+                    | ManageKeys
+            ),
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The admin API as the server and the CLI share it.
 //!
 //! Every admin operation has a [`Declaration`]: its name, the [`Permission`] that it requires, and whether it may be
-//! retried. Operations on a tenant's queues are declared in [`operations`] with their JSON types. Operations on the
-//! cluster and its tenants have protobuf types and are declared in `hikyaku-admin`.
+//! retried. Operations on a tenant's queues are declared in [`operations`] with their JSON types. Those of the
+//! HTTP API are in [`v1`]. Operations on nodes have protobuf types and are declared in `hikyaku-admin`.
 //!
 //! The crate is pure: no clock, randomness or I/O.
 
@@ -13,6 +13,7 @@ pub mod operations;
 mod queue_stats;
 mod selection;
 mod text_search;
+pub mod v1;
 
 pub use declaration::{Declaration, Permission, RequestKind, Role};
 pub use message::{Consumer, Message, MessageAttribute, WaitsFor};

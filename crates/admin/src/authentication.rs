@@ -4,6 +4,7 @@ use hikyaku_admin_api::{Permission, Role};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+use crate::caller::Caller;
 use crate::connection_slots::mark_authenticated;
 use crate::token::Token;
 
@@ -78,7 +79,7 @@ impl Interceptor for Authenticator {
             ));
         };
         mark_authenticated(request.extensions());
-        request.extensions_mut().insert(role);
+        request.extensions_mut().insert(Caller::configured(role));
         Ok(request)
     }
 }

@@ -16,6 +16,7 @@
 
 mod audit;
 mod authentication;
+mod caller;
 mod connection_slots;
 mod console;
 mod metrics_endpoint;
@@ -24,6 +25,7 @@ mod operation;
 mod operations;
 mod port;
 mod responses;
+mod secrets;
 mod service;
 pub mod status;
 mod stop;

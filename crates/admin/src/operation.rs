@@ -1,9 +1,10 @@
 //! What an admin operation is, and the path that every one takes: authorise, run, audit.
 
-use hikyaku_admin_api::{Declaration, Role};
+use hikyaku_admin_api::Declaration;
 use tonic::{Code, Status};
 
 use crate::audit::AuditEvent;
+use crate::caller::Caller;
 use crate::service::{AdminService, Call};
 
 /// The request of an admin operation.
@@ -27,18 +28,23 @@ impl AdminService {
     /// Runs an operation for an authenticated caller.
     pub(crate) async fn run<O: Handler>(
         &self,
-        role: Role,
+        caller: Caller,
         request: O,
     ) -> Result<O::Response, Status> {
-        let declaration = request.declaration();
+        let (declaration, role) = (request.declaration(), caller.role);
         let mut call = Call {
             service: self,
+            caller,
             audit: AuditEvent::new(declaration, role),
         };
         let result = if role.grants(declaration.permission) {
             request.handle(&mut call).await
         } else {
-            let message = format!("the {role:?} role does not permit {:?}", declaration.name);
+            let message = format!(
+                "the {} role does not permit {:?}",
+                role.name(),
+                declaration.name
+            );
             Err(Status::permission_denied(message))
         };
         let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, watch};
 use tonic::Status;
 
 use crate::audit::AuditEvent;
+use crate::caller::Caller;
 use crate::stop::StopOrder;
 use crate::tenant_actions::TenantActions;
 
@@ -38,6 +39,7 @@ pub struct AdminService {
 /// An authorised operation in progress.
 pub(crate) struct Call<'a> {
     pub(crate) service: &'a AdminService,
+    pub(crate) caller: Caller,
     pub(crate) audit: AuditEvent,
 }
 

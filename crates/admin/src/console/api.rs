@@ -14,6 +14,7 @@ use tonic::codegen::{Body as HttpBody, Bytes, StdError};
 use tonic::{Code, Status};
 
 use super::answer::{Answer, JSON};
+use crate::caller::Caller;
 use crate::service::AdminService;
 use crate::status;
 use crate::tenant_actions::REQUEST_BYTES_MAX;
@@ -75,7 +76,9 @@ fn failed(status: &Status) -> Answer {
 
 /// The cluster in short with its problems, its nodes, and its groups.
 async fn cluster(service: &AdminService, role: Role) -> Result<Value, Status> {
-    let survey = service.run(role, wire::SurveyRequest {}).await?;
+    let survey = service
+        .run(Caller::configured(role), wire::SurveyRequest {})
+        .await?;
     let problems = status::problems(&survey);
     let nodes = survey.nodes.iter().map(|node| {
         let mut shown = status::json::node(node);
@@ -99,7 +102,7 @@ async fn cluster(service: &AdminService, role: Role) -> Result<Value, Status> {
 /// All tenants, with the bytes that they have stored.
 async fn tenants(service: &AdminService, role: Role) -> Result<Value, Status> {
     let tenants = service
-        .run(role, wire::ListTenantsRequest {})
+        .run(Caller::configured(role), wire::ListTenantsRequest {})
         .await?
         .tenants;
     let stored = service.stored_bytes().await?;
@@ -123,7 +126,7 @@ async fn sqs(
         action: action.to_owned(),
         input: input.into(),
     };
-    let result = match service.run(role, request).await {
+    let result = match service.run(Caller::configured(role), request).await {
         Ok(response) => response.result,
         Err(status) => return failed(&status),
     };

@@ -4,16 +4,19 @@
 //! generated from the table, and the console calls the same operations, so both go through [`AdminService::run`].
 
 mod cluster;
+pub(crate) mod request;
 mod sqs;
 mod tenants;
 #[cfg(test)]
 mod tests;
+pub(crate) mod v1;
 
-use hikyaku_admin_api::{Declaration, Permission, RequestKind, Role};
+use hikyaku_admin_api::{Declaration, Permission, RequestKind};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_server::Admin;
 use tonic::{Request, Response, Status};
 
+use crate::caller::Caller;
 use crate::operation::{Handler, Operation};
 use crate::service::{AdminService, Call};
 
@@ -56,12 +59,21 @@ macro_rules! operations {
             ) -> Result<Response<wire::SqsResponse>, Status> {
                 serve(self, request).await
             }
+
+            async fn call(
+                &self,
+                request: Request<wire::CallRequest>,
+            ) -> Result<Response<wire::CallResponse>, Status> {
+                let (caller, request) = (caller(&request)?, request.into_inner());
+                let output = v1::call(self, caller, &request.operation, &request.input).await?;
+                Ok(Response::new(wire::CallResponse { output: output.into() }))
+            }
         }
     };
 }
 
 operations! {
-    ClusterStatus: survey(SurveyRequest) -> Survey, View, Repeatable, cluster::status;
+    ClusterStatus: survey(SurveyRequest) -> Survey, ViewCluster, Repeatable, cluster::status;
     SetNodeState: set_node_state(SetNodeStateRequest) -> SetNodeStateResponse, ManageCluster, Change, cluster::set_node_state;
     SetReplication: set_replication(SetReplicationRequest) -> SetReplicationResponse, ManageCluster, Change, cluster::set_replication;
     Finalize: finalize(FinalizeRequest) -> FinalizeResponse, ManageCluster, Once, cluster::finalize;
@@ -69,20 +81,23 @@ operations! {
     Recover: recover(RecoverRequest) -> RecoverResponse, ManageCluster, Once, cluster::recover;
     Stop: stop(StopRequest) -> StopReport, ManageCluster, Once, cluster::stop;
     CreateTenant: create_tenant(CreateTenantRequest) -> CreateTenantResponse, ManageTenants, Change, tenants::create;
-    ListTenants: list_tenants(ListTenantsRequest) -> ListTenantsResponse, View, Repeatable, tenants::list;
+    ListTenants: list_tenants(ListTenantsRequest) -> ListTenantsResponse, ViewTenants, Repeatable, tenants::list;
     SetTenantState: set_tenant_state(SetTenantStateRequest) -> SetTenantStateResponse, ManageTenants, Change, tenants::set_state;
-    CreateAccessKey: create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse, ManageTenants, Change, tenants::create_key;
+    CreateAccessKey: create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse, ManageKeys, Change, tenants::create_key;
     ListAccessKeys: list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse, View, Repeatable, tenants::list_keys;
-    ChangeAccessKey: change_access_key(ChangeAccessKeyRequest) -> ChangeAccessKeyResponse, ManageTenants, Change, tenants::change_key;
+    ChangeAccessKey: change_access_key(ChangeAccessKeyRequest) -> ChangeAccessKeyResponse, ManageKeys, Change, tenants::change_key;
 }
 
-/// Runs a gRPC request with the role that the authenticator attached to it.
+/// The caller that the authenticator attached to a gRPC request.
+fn caller<T>(request: &Request<T>) -> Result<Caller, Status> {
+    let caller = request.extensions().get::<Caller>().cloned();
+    caller.ok_or_else(|| Status::unauthenticated("the request was not authenticated"))
+}
+
 async fn serve<O: Handler>(
     service: &AdminService,
     request: Request<O>,
 ) -> Result<Response<O::Response>, Status> {
-    let role = request.extensions().get::<Role>().copied();
-    let role = role.ok_or_else(|| Status::unauthenticated("the request was not authenticated"))?;
-    let response = service.run(role, request.into_inner()).await;
+    let response = service.run(caller(&request)?, request.into_inner()).await;
     response.map(Response::new)
 }

@@ -6,7 +6,6 @@ use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::Value;
 use tonic::Status;
 
-use super::tenants;
 use crate::audit::AuditEvent;
 use crate::operation::{Handler, Operation};
 use crate::service::Call;
@@ -28,8 +27,7 @@ impl Handler for wire::SqsRequest {
         let node = call.service.node()?;
         let none = || Status::unimplemented("this node does not serve SQS requests");
         let actions = call.service.actions.as_ref().ok_or_else(none)?;
-        let tenant = tenants::find(&node, &self.tenant).await?;
-        call.audit.record("tenant", tenant);
+        let tenant = call.tenant(&node, &self.tenant).await?;
         let result = match actions.run(tenant, &self.action, &self.input).await {
             Ok(output) => SqsResult::Output(output.into()),
             Err(ActionError { code, message }) => {

@@ -11,6 +11,7 @@ use hikyaku_proto::admin::admin_server::Admin;
 use tokio::sync::{mpsc, watch};
 use tonic::{Code, Request};
 
+use crate::caller::Caller;
 use crate::service::{AdminService, StartupState};
 use crate::stop::StopOrder;
 
@@ -54,9 +55,15 @@ async fn operations_are_authorised_and_audited() {
 
     let names = QueueRequest::DECLARATIONS.iter().map(|it| it.name);
     for name in names.chain(["ListQueues", "DeleteQueue"]) {
-        let denied = service.run(Role::Metrics, action(name)).await.unwrap_err();
+        let denied = service
+            .run(Caller::configured(Role::Metrics), action(name))
+            .await
+            .unwrap_err();
         assert_eq!(denied.code(), Code::PermissionDenied, "{name}");
-        let allowed = service.run(Role::Admin, action(name)).await.unwrap_err();
+        let allowed = service
+            .run(Caller::configured(Role::Admin), action(name))
+            .await
+            .unwrap_err();
         assert_eq!(allowed.code(), Code::Unavailable, "{name}");
     }
     let events = logged();
@@ -69,15 +76,30 @@ async fn operations_are_authorised_and_audited() {
         input: input.into(),
         ..action("RemoveMessages")
     };
-    assert!(service.run(Role::Admin, remove).await.is_err());
+    assert!(
+        service
+            .run(Caller::configured(Role::Admin), remove)
+            .await
+            .is_err()
+    );
     assert!(logged().contains("details=\"queue=jobs messages=2\""));
 
     let stop = wire::StopRequest::default();
-    assert!(service.run(Role::Metrics, stop).await.is_err());
+    assert!(
+        service
+            .run(Caller::configured(Role::Metrics), stop)
+            .await
+            .is_err()
+    );
     assert!(orders.try_recv().is_err());
     assert!(logged().contains("outcome=\"PermissionDenied\""));
 
-    assert!(service.run(Role::Admin, stop).now_or_never().is_none());
+    assert!(
+        service
+            .run(Caller::configured(Role::Admin), stop)
+            .now_or_never()
+            .is_none()
+    );
     assert!(orders.try_recv().is_ok());
     let event = logged();
     assert!(event.contains("operation=\"Stop\""), "{event}");
@@ -87,7 +109,12 @@ async fn operations_are_authorised_and_audited() {
         name: "a\nb".to_owned(),
         tenant: String::new(),
     };
-    assert!(service.run(Role::Admin, create).await.is_err());
+    assert!(
+        service
+            .run(Caller::configured(Role::Admin), create)
+            .await
+            .is_err()
+    );
     assert_eq!(logged().lines().count(), 1);
 }
 

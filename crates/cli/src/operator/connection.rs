@@ -7,8 +7,10 @@ use super::retry::Transient;
 use super::{ConnectionArgs, DEFAULT_ADDRESS, names};
 use anyhow::{Context, Error, anyhow, bail, ensure};
 use hikyaku_admin::Operation;
+use hikyaku_admin_api::Declaration;
 use hikyaku_admin_api::RequestKind::{self, Once, Repeatable};
 use hikyaku_admin_api::operations::QueueOperation;
+use hikyaku_admin_api::v1::ApiOperation;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::Value;
@@ -115,6 +117,19 @@ impl Connection {
         self.explain(kind, result).await
     }
 
+    /// Runs an operation of the HTTP admin API.
+    pub async fn request<O: ApiOperation>(&mut self, request: &O) -> anyhow::Result<O::Response> {
+        let Declaration { name, kind, .. } = O::DECLARATION;
+        let request = wire::CallRequest {
+            operation: name.to_owned(),
+            input: serde_json::to_vec(request)?.into(),
+        };
+        let send = async |mut client| Client::call(&mut client, request.clone()).await;
+        let result = self.nodes.call(kind, send, |_| None).await;
+        let output = self.explain(kind, result).await?.output;
+        serde_json::from_slice(&output).with_context(|| format!("invalid response to {name}"))
+    }
+
     /// The response, or an error that says what to do.
     async fn explain<T>(
         &mut self,
@@ -140,7 +155,11 @@ impl Connection {
                 anyhow!("the node at {address} rejected the admin token")
             }
             Code::Unauthenticated => anyhow!("{message}; pass the token with --token-file"),
-            Code::NotFound | Code::FailedPrecondition | Code::InvalidArgument => {
+            Code::NotFound
+            | Code::AlreadyExists
+            | Code::PermissionDenied
+            | Code::FailedPrecondition
+            | Code::InvalidArgument => {
                 anyhow!("{message}")
             }
             Code::Unimplemented => {

@@ -139,7 +139,7 @@ async fn a_replica_made_anew_in_place_of_an_old_copy_is_not_old() {
     third.node.drop_group(1, 3).await.expect("dropped");
     open(&third.node, 1, 30).await.expect("opens");
     tokio::time::sleep(LONG).await;
-    assert_eq!(third.node.old_copies(), []);
+    assert!(third.node.old_copies().is_empty());
     assert!(third.node.damaged().is_empty());
 }
 

@@ -1,0 +1,65 @@
+//! The audit log.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+/// Lists audit records, oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ListAudit {
+    /// Only this tenant, by id or name.
+    pub tenant: Option<String>,
+    /// The start of the range. Default: 24 hours before its end.
+    #[param(format = DateTime)]
+    pub from: Option<String>,
+    /// The end of the range, exclusive. Default: now.
+    #[param(format = DateTime)]
+    pub to: Option<String>,
+    /// Only this action, such as `PurgeQueue`.
+    pub action: Option<String>,
+    /// Only this actor, by token name or access key id.
+    pub actor: Option<String>,
+    /// The page size.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    pub cursor: Option<String>,
+}
+
+/// One audited request. It never contains a message body or a secret.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct AuditRecord {
+    /// Identifies the record.
+    pub id: String,
+    /// When the request began.
+    #[schema(format = DateTime)]
+    pub time: String,
+    /// Who made it.
+    pub actor: AuditActor,
+    /// The client's IP address.
+    pub source: Option<String>,
+    /// The id of the node or router that served it.
+    pub node: String,
+    /// The admin operation or SQS action.
+    pub action: String,
+    /// The id of the tenant that it affected.
+    pub tenant: Option<String>,
+    /// What it affected and how, such as `queue`, `key` or `node`.
+    pub details: BTreeMap<String, String>,
+    /// `Ok`, the error code, or `Unknown` if the request was interrupted and may have taken effect.
+    pub outcome: String,
+}
+
+/// The caller of an audited request.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct AuditActor {
+    /// `token` for a named token, `admin_token` for the token of the node's configuration, `access_key`, or `anonymous`.
+    pub kind: String,
+    /// The token's name or the access key id.
+    pub name: Option<String>,
+    /// The token's role.
+    pub role: Option<String>,
+}

@@ -1,0 +1,156 @@
+//! Access keys.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use utoipa::{IntoParams, ToSchema};
+
+use super::patch::present;
+
+/// An access key, without its secret.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct AccessKey {
+    /// The access key id.
+    pub id: String,
+    /// The id of its tenant.
+    pub tenant: String,
+    /// Its state.
+    pub state: KeyState,
+    /// Its purpose.
+    pub description: String,
+    /// Its IAM policy. Without one, the key has all permissions of its tenant.
+    #[schema(value_type = Option<Object>)]
+    pub policy: Option<Map<String, Value>>,
+    /// When it was created.
+    #[schema(format = DateTime)]
+    pub created_at: String,
+    /// When it expires.
+    #[schema(format = DateTime)]
+    pub expires_at: Option<String>,
+    /// When it last signed a request. Updated at most every 15 minutes.
+    #[schema(format = DateTime)]
+    pub last_used_at: Option<String>,
+}
+
+/// The state of an access key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum KeyState {
+    /// It is accepted.
+    Active,
+    /// It is rejected until it is enabled again.
+    Disabled,
+    /// It is past its expiry. This state cannot be set.
+    Expired,
+}
+
+/// Creates an access key.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CreateKey {
+    /// The tenant's id or name.
+    pub tenant: String,
+    /// The key.
+    pub key: NewKey,
+}
+
+/// A new access key. `policy` cannot be combined with `send` or `consume`; without any of them, the key has all
+/// permissions of its tenant.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewKey {
+    /// Its purpose.
+    #[serde(default)]
+    pub description: String,
+    /// An IAM identity policy.
+    #[schema(value_type = Option<Object>)]
+    pub policy: Option<Map<String, Value>>,
+    /// Allows sending to the queues whose names match this pattern, in which `*` and `?` are wildcards.
+    #[schema(pattern = "^[A-Za-z0-9_.*?-]{1,80}$")]
+    pub send: Option<String>,
+    /// Allows receiving from, and deleting in, the queues whose names match this pattern.
+    #[schema(pattern = "^[A-Za-z0-9_.*?-]{1,80}$")]
+    pub consume: Option<String>,
+    /// When it expires.
+    #[schema(format = DateTime)]
+    pub expires_at: Option<String>,
+    /// Makes the request safe to repeat: for 24 hours, a request with the same value returns the same key and secret.
+    #[schema(min_length = 1, max_length = 255)]
+    pub idempotency_key: Option<String>,
+}
+
+/// A new access key with its secret.
+#[derive(Clone, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct CreatedKey {
+    /// The key.
+    #[serde(flatten)]
+    pub key: AccessKey,
+    /// The secret access key. No other operation returns it.
+    pub secret: String,
+    /// Whether an earlier request with the same `idempotency_key` created it.
+    pub existed: bool,
+}
+
+/// Reads an access key.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct GetKey {
+    /// The access key id.
+    pub key: String,
+}
+
+/// Lists access keys by tenant and id.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ListKeys {
+    /// Only this tenant, by id or name.
+    pub tenant: Option<String>,
+    /// The page size.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    pub cursor: Option<String>,
+}
+
+/// Changes an access key.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UpdateKey {
+    /// The access key id.
+    pub key: String,
+    /// The changes.
+    pub changes: KeyChanges,
+}
+
+/// A JSON merge patch of an access key: an absent field stays, and null unsets. A policy is replaced as a whole.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct KeyChanges {
+    /// `active` or `disabled`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state: Option<KeyState>,
+    /// An IAM identity policy.
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Option<Object>)]
+    pub policy: Option<Option<Map<String, Value>>>,
+    /// When it expires.
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(format = DateTime)]
+    pub expires_at: Option<Option<String>>,
+}
+
+/// Deletes an access key.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DeleteKey {
+    /// The access key id.
+    pub key: String,
+}

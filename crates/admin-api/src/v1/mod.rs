@@ -1,0 +1,90 @@
+//! The operations of the HTTP admin API, each declared once.
+//!
+//! The admin port serves them as routes under `/v1`, and to the CLI through the `Call` RPC. A request type has the
+//! parameters of the path together with those of the query or the body. Times are RFC 3339 strings in UTC.
+
+mod audit;
+mod keys;
+mod limits;
+mod page;
+mod patch;
+mod plans;
+mod queues;
+mod tenants;
+pub mod time;
+mod tokens;
+mod usage;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::declaration::{Declaration, Permission, RequestKind};
+
+pub use audit::{AuditActor, AuditRecord, ListAudit};
+pub use keys::{
+    AccessKey, CreateKey, CreatedKey, DeleteKey, GetKey, KeyChanges, KeyState, ListKeys, NewKey,
+    UpdateKey,
+};
+pub use limits::{Limits, LimitsPatch, UNLIMITED};
+pub use page::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page};
+pub use plans::{DeletePlan, GetPlan, ListPlans, Plan, PlanDefinition, PutPlan};
+pub use queues::{ListQueues, Queue};
+pub use tenants::{
+    CreateTenant, CreatedTenant, DeleteTenant, GetLimits, GetTenant, LimitUsage, ListTenants,
+    Tenant, TenantChanges, TenantLimits, TenantState, UpdateTenant,
+};
+pub use tokens::{
+    CreateToken, CreatedToken, DeleteToken, GetIdentity, Identity, ListTokens, Token,
+};
+pub use usage::{Granularity, ListUsage, UsageRecord};
+
+/// The request of an operation.
+pub trait ApiOperation: Serialize + DeserializeOwned {
+    /// Its name, permission and retry rule.
+    const DECLARATION: Declaration<'static>;
+
+    /// Its response.
+    type Response: Serialize + DeserializeOwned;
+}
+
+/// Implements [`ApiOperation`] for each row.
+macro_rules! operations {
+    ($($name:ident -> $response:ty, $permission:ident, $kind:ident;)+) => {
+        $(impl ApiOperation for $name {
+            const DECLARATION: Declaration<'static> = Declaration {
+                name: stringify!($name),
+                permission: Permission::$permission,
+                kind: RequestKind::$kind,
+            };
+            type Response = $response;
+        })+
+
+        /// The declarations of all operations.
+        pub const DECLARATIONS: &[Declaration<'static>] = &[$($name::DECLARATION),+];
+    };
+}
+
+operations! {
+    CreateTenant -> CreatedTenant, ManageTenants, Change;
+    GetTenant -> Tenant, ViewTenants, Repeatable;
+    ListTenants -> Page<Tenant>, ViewTenants, Repeatable;
+    UpdateTenant -> Tenant, ManageTenants, Change;
+    DeleteTenant -> Tenant, ManageTenants, Change;
+    GetLimits -> TenantLimits, ViewTenants, Repeatable;
+    CreateKey -> CreatedKey, ManageKeys, Change;
+    GetKey -> AccessKey, View, Repeatable;
+    ListKeys -> Page<AccessKey>, View, Repeatable;
+    UpdateKey -> AccessKey, ManageKeys, Change;
+    DeleteKey -> (), ManageKeys, Change;
+    PutPlan -> Plan, ManageTenants, Change;
+    GetPlan -> Plan, ViewPlans, Repeatable;
+    ListPlans -> Page<Plan>, ViewPlans, Repeatable;
+    DeletePlan -> (), ManageTenants, Change;
+    CreateToken -> CreatedToken, ManageCluster, Change;
+    ListTokens -> Page<Token>, ViewCluster, Repeatable;
+    DeleteToken -> (), ManageCluster, Change;
+    GetIdentity -> Identity, ViewTenants, Repeatable;
+    ListQueues -> Page<Queue>, View, Repeatable;
+    ListUsage -> Page<UsageRecord>, ReadUsage, Repeatable;
+    ListAudit -> Page<AuditRecord>, ReadAudit, Repeatable;
+}

@@ -1,0 +1,53 @@
+//! Queues across tenants.
+
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+/// Lists queues with their statistics, by tenant id and name.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ListQueues {
+    /// Only this tenant, by id or name.
+    pub tenant: Option<String>,
+    /// Only queues whose names start with this.
+    pub prefix: Option<String>,
+    /// The page size.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    pub cursor: Option<String>,
+}
+
+/// A queue with its statistics.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Queue {
+    /// The id of its tenant.
+    pub tenant: String,
+    /// The name of its tenant; null for a tenant that exists only in a node's configuration.
+    pub tenant_name: Option<String>,
+    /// Its name.
+    pub name: String,
+    /// Whether it is a FIFO queue.
+    pub fifo: bool,
+    /// Messages that can be received.
+    pub visible: u64,
+    /// Messages that were received and not yet deleted.
+    pub in_flight: u64,
+    /// Messages whose delay has not expired.
+    pub delayed: u64,
+    /// The age of the oldest message.
+    pub oldest_seconds: Option<f64>,
+    /// Stored bytes of bodies and attributes.
+    pub bytes: u64,
+    /// The send rate, averaged over a few seconds.
+    pub sent_per_second: f64,
+    /// The delete rate, averaged over a few seconds.
+    pub deleted_per_second: f64,
+    /// The name of its dead-letter queue.
+    pub dead_letter_queue: Option<String>,
+    /// Whether delivery from the whole queue is paused.
+    pub paused: bool,
+    /// Whether every partition leader responded. Otherwise the counts may be too low.
+    pub complete: bool,
+}

@@ -1,0 +1,90 @@
+//! What handlers share to read a request: tenants within the caller's scope, times, pages, and errors that name a field.
+
+use std::fmt::Display;
+
+use hikyaku_admin_api::v1::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page, time};
+use hikyaku_cluster::{ControlUnavailable, Node};
+use hikyaku_metadata::TenantId;
+use tonic::Status;
+use tonic::metadata::MetadataValue;
+
+use crate::service::Call;
+
+/// The metadata of a [`Status`] that names the field of the request that it is about.
+pub(crate) const FIELD: &str = "hikyaku-field-bin";
+
+impl Call<'_> {
+    /// Finds a tenant by its id or its name, and records it for the audit log. An id need not have a record. A tenant
+    /// outside the caller's scope does not exist.
+    pub(crate) async fn tenant(&mut self, node: &Node, meant: &str) -> Result<TenantId, Status> {
+        let found = match TenantId::parse(meant) {
+            Ok(tenant) => Some(tenant),
+            Err(_) => node.find_tenant(meant).await.map_err(unavailable)?,
+        };
+        let found = found.filter(|tenant| self.caller.sees(*tenant));
+        let tenant = found.ok_or_else(|| no_such_tenant(meant))?;
+        self.audit.record("tenant", tenant);
+        Ok(tenant)
+    }
+
+    /// The tenant that a list is restricted to, by the request or by the caller's scope; `None` for all.
+    pub(crate) async fn tenant_filter(
+        &mut self,
+        node: &Node,
+        meant: Option<&str>,
+    ) -> Result<Option<TenantId>, Status> {
+        match meant {
+            Some(meant) => self.tenant(node, meant).await.map(Some),
+            None => Ok(self.caller.scope),
+        }
+    }
+}
+
+pub(crate) fn no_such_tenant(meant: &str) -> Status {
+    Status::not_found(format!("tenant {meant:?} does not exist"))
+}
+
+pub(crate) fn unavailable(error: ControlUnavailable) -> Status {
+    Status::unavailable(error.to_string())
+}
+
+/// The error for an invalid field, such as `limits.weight`.
+pub(crate) fn invalid(field: &str, reason: impl Display) -> Status {
+    let mut status = Status::invalid_argument(format!("{field}: {reason}"));
+    let value = MetadataValue::from_bytes(field.as_bytes());
+    status.metadata_mut().insert_bin(FIELD, value);
+    status
+}
+
+/// Reads an RFC 3339 time as ms since the epoch.
+pub(crate) fn time_ms(field: &str, text: Option<&str>) -> Result<Option<u64>, Status> {
+    let parsed = text.map(time::parse).transpose();
+    parsed.map_err(|reason| invalid(field, reason))
+}
+
+/// Checks the `limit` of a list.
+pub(crate) fn page_size(limit: Option<u32>) -> Result<usize, Status> {
+    match limit.unwrap_or(PAGE_SIZE_DEFAULT) {
+        size @ 1..=PAGE_SIZE_MAX => Ok(size as usize),
+        _ => Err(invalid(
+            "limit",
+            format_args!("must be between 1 and {PAGE_SIZE_MAX}"),
+        )),
+    }
+}
+
+/// A page of the first `size` items. Pass one more to show that the list continues after the `cursor` of the last.
+pub(crate) fn page<T>(
+    mut items: Vec<T>,
+    size: usize,
+    cursor: impl FnOnce(&T) -> String,
+) -> Page<T> {
+    let has_more = items.len() > size;
+    items.truncate(size);
+    let next_cursor = items.last().filter(|_| has_more).map(cursor);
+    Page { items, next_cursor }
+}
+
+pub(crate) fn invalid_cursor() -> Status {
+    invalid("cursor", "must be the next_cursor of a page of this list")
+}

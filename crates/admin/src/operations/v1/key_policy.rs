@@ -1,0 +1,101 @@
+//! The policy of an access key: given as a document, or generated from the `send` and `consume` shortcuts.
+
+use std::sync::Arc;
+
+use hikyaku_admin_api::v1::NewKey;
+use hikyaku_aws::policy::IdentityPolicy;
+use hikyaku_metadata::{CreateAccessKeyError, KEY_POLICY_BYTES_MAX, TenantId};
+use serde_json::{Map, Value, json};
+use tonic::Status;
+
+use crate::operations::request::invalid;
+
+/// The longest pattern: a queue name.
+const PATTERN_BYTES_MAX: usize = 80;
+
+/// Batch actions are authorised as their single forms. Clients look up a queue's URL and attributes before they use it.
+const SEND: &[&str] = &[
+    "sqs:SendMessage",
+    "sqs:GetQueueUrl",
+    "sqs:GetQueueAttributes",
+];
+const CONSUME: &[&str] = &[
+    "sqs:ReceiveMessage",
+    "sqs:DeleteMessage",
+    "sqs:ChangeMessageVisibility",
+    "sqs:GetQueueUrl",
+    "sqs:GetQueueAttributes",
+];
+
+/// The policy text of a new key; `None` if it has all permissions of its tenant.
+pub(super) fn of_new_key(tenant: TenantId, key: &NewKey) -> Result<Option<Arc<str>>, Status> {
+    let mut statements = Vec::new();
+    for (field, pattern, actions) in [
+        ("send", &key.send, SEND),
+        ("consume", &key.consume, CONSUME),
+    ] {
+        let Some(pattern) = pattern else { continue };
+        if key.policy.is_some() {
+            return Err(invalid(field, "cannot be combined with policy"));
+        }
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.*?".contains(&byte);
+        if !(1..=PATTERN_BYTES_MAX).contains(&pattern.len()) || !pattern.bytes().all(is_allowed) {
+            let reason = "must be a queue name, in which `*` and `?` are wildcards";
+            return Err(invalid(field, reason));
+        }
+        let resource = format!("arn:aws:sqs:*:{tenant}:{pattern}");
+        statements.push(json!({ "Effect": "Allow", "Action": actions, "Resource": resource }));
+    }
+    if statements.is_empty() {
+        return key.policy.as_ref().map(checked).transpose();
+    }
+    let document = json!({ "Version": "2012-10-17", "Statement": statements });
+    Ok(Some(document.to_string().into()))
+}
+
+/// The text of a valid identity policy.
+pub(super) fn checked(document: &Map<String, Value>) -> Result<Arc<str>, Status> {
+    let text = Value::Object(document.clone()).to_string();
+    if text.len() > KEY_POLICY_BYTES_MAX {
+        return Err(invalid("policy", CreateAccessKeyError::PolicyTooLong));
+    }
+    IdentityPolicy::parse(&text).map_err(|fault| invalid("policy", fault))?;
+    Ok(text.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn policy(key: Value) -> Result<Option<Arc<str>>, Status> {
+        of_new_key(TenantId::DEFAULT, &serde_json::from_value(key).unwrap())
+    }
+
+    #[test]
+    fn shortcuts_generate_a_valid_policy() {
+        let text = policy(json!({ "send": "out-*", "consume": "in.fifo" }))
+            .unwrap()
+            .unwrap();
+        assert!(IdentityPolicy::parse(&text).is_ok());
+        assert!(text.contains("arn:aws:sqs:*:000000000000:out-*"));
+        assert_eq!(policy(json!({})).unwrap(), None);
+    }
+
+    #[test]
+    fn an_invalid_restriction_is_rejected_and_never_ignored() {
+        for (key, field) in [
+            (json!({ "send": "" }), "send"),
+            (json!({ "consume": "a:b" }), "consume"),
+            (json!({ "send": "${aws:username}" }), "send"),
+            (json!({ "send": "a", "policy": {} }), "send"),
+            (json!({ "policy": {} }), "policy"),
+            (
+                json!({ "policy": { "Statement": [{ "Effect": "Allow", "Action": "sqs:*" }] } }),
+                "policy",
+            ),
+        ] {
+            let error = policy(key).unwrap_err();
+            assert!(error.message().starts_with(field), "{error}");
+        }
+    }
+}

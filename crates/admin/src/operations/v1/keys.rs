@@ -1,0 +1,317 @@
+//! Operations on access keys.
+
+use std::sync::Arc;
+
+use hikyaku_admin_api::v1::{self, time};
+use hikyaku_cluster::{ControlError, Node};
+use hikyaku_metadata::{
+    AccessKeyRecord, AccessKeyState, ChangeAccessKey, CreateAccessKey, CreateAccessKeyError,
+    CreateRestrictedKey, KeyRestrictions, RestrictAccessKey, RestrictAccessKeyError, SealingKeys,
+    TenantId, TenantRecord,
+};
+use tonic::Status;
+
+use super::key_policy;
+use crate::operations::request::{invalid, invalid_cursor, page, page_size, time_ms, unavailable};
+use crate::secrets::{derive_key_id, generate_key_id, generate_secret};
+use crate::service::Call;
+
+/// How long a repeated request returns the secret again.
+const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;
+
+const IDEMPOTENCY_KEY_CHARACTERS_MAX: usize = 255;
+
+pub(in crate::operations) async fn create(
+    call: &mut Call<'_>,
+    request: v1::CreateKey,
+) -> Result<v1::CreatedKey, Status> {
+    let (node, new) = (&call.service.node()?, request.key);
+    let sealing = call.service.sealing.as_ref().ok_or_else(|| {
+        Status::failed_precondition(
+            "this node has no sealing key to encrypt secrets with: generate one with `openssl rand -hex 64`, \
+             set auth.sealing_key_file to the same key on every node, and restart them",
+        )
+    })?;
+    let tenant = call.tenant(node, &request.tenant).await?;
+    let restrictions = KeyRestrictions {
+        policy: key_policy::of_new_key(tenant, &new)?,
+        expires_at_ms: expiry(node, new.expires_at.as_deref())?,
+    };
+    let id = match &new.idempotency_key {
+        None => generate_key_id(node.entropy()),
+        Some(text) if (1..=IDEMPOTENCY_KEY_CHARACTERS_MAX).contains(&text.chars().count()) => {
+            derive_key_id(tenant, text)
+        }
+        Some(_) => {
+            let reason = format!("must have 1 to {IDEMPOTENCY_KEY_CHARACTERS_MAX} characters");
+            return Err(invalid("idempotency_key", reason));
+        }
+    };
+    call.audit.record("key", &id);
+    if let Some(policy) = &restrictions.policy {
+        call.audit.record("policy", policy);
+    }
+    if let Some(at_ms) = restrictions.expires_at_ms {
+        call.audit.record("expires_at", time::format(at_ms));
+    }
+    let create = CreateRestrictedKey {
+        create: CreateAccessKey {
+            tenant,
+            key: id.clone(),
+            sealed: sealing.seal(tenant, &id, &generate_secret(node.entropy())),
+            description: new.description.clone(),
+        },
+        restrictions: restrictions.clone(),
+    };
+    let existed = match node.create_restricted_key(create).await {
+        Ok(()) => false,
+        Err(ControlError::Refused(CreateAccessKeyError::IdTaken))
+            if new.idempotency_key.is_some() =>
+        {
+            true
+        }
+        Err(ControlError::Refused(error)) => return Err(not_created(error)),
+        Err(ControlError::Unavailable(error)) => return Err(unavailable(error)),
+    };
+    let owner = node.catalogue().tenant(tenant);
+    let record = owner.as_ref().and_then(|owner| owner.keys.get(&id));
+    let record =
+        record.ok_or_else(|| Status::aborted("the new access key has already been deleted"))?;
+    if existed {
+        call.audit.record("existed", true);
+        check_repeat(node, record, &new.description, &restrictions)?;
+    }
+    Ok(v1::CreatedKey {
+        secret: secret(sealing, tenant, &id, record)?,
+        key: to_json(node, tenant, &id, record),
+        existed,
+    })
+}
+
+pub(super) async fn get(call: &mut Call<'_>, request: v1::GetKey) -> Result<v1::AccessKey, Status> {
+    let node = &call.service.node()?;
+    let owner = owner(call, node, &request.key).await?;
+    Ok(to_json(
+        node,
+        owner.tenant,
+        &request.key,
+        &owner.keys[&request.key],
+    ))
+}
+
+pub(super) async fn list(
+    call: &mut Call<'_>,
+    request: v1::ListKeys,
+) -> Result<v1::Page<v1::AccessKey>, Status> {
+    let size = page_size(request.limit)?;
+    let after = request.cursor.as_deref().map(|cursor| {
+        let (tenant, id) = cursor.split_once('-').ok_or_else(invalid_cursor)?;
+        Ok::<_, Status>((TenantId::parse(tenant).map_err(|_| invalid_cursor())?, id))
+    });
+    let after = after.transpose()?;
+    let node = &call.service.node()?;
+    let only = call.tenant_filter(node, request.tenant.as_deref()).await?;
+    node.read_barrier().await.map_err(unavailable)?;
+    let catalogue = node.catalogue();
+    let owners: Vec<_> = match only {
+        Some(tenant) => catalogue.tenant(tenant).into_iter().collect(),
+        None => {
+            let last = after.map(|(tenant, _)| tenant);
+            let later = catalogue.tenants_after(last, size + 1, |it| !it.keys.is_empty());
+            last.and_then(|it| catalogue.tenant(it))
+                .into_iter()
+                .chain(later)
+                .collect()
+        }
+    };
+    let keys = owners.iter().flat_map(|owner| {
+        owner
+            .keys
+            .iter()
+            .map(|(id, key)| (owner.tenant, id.as_str(), key))
+    });
+    let keys = keys
+        .filter(|(tenant, id, _)| Some((*tenant, *id)) > after)
+        .take(size + 1);
+    let keys = keys
+        .map(|(tenant, id, key)| to_json(node, tenant, id, key))
+        .collect();
+    Ok(page(keys, size, |key: &v1::AccessKey| {
+        format!("{}-{}", key.tenant, key.id)
+    }))
+}
+
+pub(super) async fn update(
+    call: &mut Call<'_>,
+    request: v1::UpdateKey,
+) -> Result<v1::AccessKey, Status> {
+    let (node, key, changes) = (&call.service.node()?, request.key, request.changes);
+    let state = match changes.state {
+        None => None,
+        Some(v1::KeyState::Active) => Some(AccessKeyState::Active),
+        Some(v1::KeyState::Disabled) => Some(AccessKeyState::Disabled),
+        Some(v1::KeyState::Expired) => return Err(invalid("state", "must be active or disabled")),
+    };
+    let policy = changes
+        .policy
+        .map(|it| it.as_ref().map(key_policy::checked).transpose());
+    let expires_at_ms = changes.expires_at.map(|it| expiry(node, it.as_deref()));
+    let restrict = RestrictAccessKey {
+        key: key.clone(),
+        policy: policy.transpose()?,
+        expires_at_ms: expires_at_ms.transpose()?,
+    };
+    owner(call, node, &key).await?;
+    if let Some(policy) = &restrict.policy {
+        call.audit
+            .record("policy", policy.as_deref().unwrap_or_default());
+    }
+    if let Some(at_ms) = restrict.expires_at_ms {
+        call.audit
+            .record("expires_at", at_ms.map(time::format).unwrap_or_default());
+    }
+    if restrict.policy.is_some() || restrict.expires_at_ms.is_some() {
+        node.restrict_access_key(restrict)
+            .await
+            .map_err(not_restricted)?;
+    }
+    if let Some(state) = state {
+        call.audit
+            .record("state", format!("{state:?}").to_lowercase());
+        change(node, &key, Some(state)).await?;
+    }
+    let owner = node
+        .catalogue()
+        .owner_of_key(&key)
+        .ok_or_else(no_such_key)?;
+    Ok(to_json(node, owner.tenant, &key, &owner.keys[&key]))
+}
+
+pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeleteKey) -> Result<(), Status> {
+    let node = &call.service.node()?;
+    owner(call, node, &request.key).await?;
+    change(node, &request.key, None).await
+}
+
+/// The tenant of a key, which is recorded for the audit log. A key outside the caller's scope does not exist.
+pub(in crate::operations) async fn owner(
+    call: &mut Call<'_>,
+    node: &Node,
+    key: &str,
+) -> Result<Arc<TenantRecord>, Status> {
+    call.audit.record("key", key);
+    node.read_barrier().await.map_err(unavailable)?;
+    let owner = node.catalogue().owner_of_key(key);
+    let owner = owner
+        .filter(|it| call.caller.sees(it.tenant))
+        .ok_or_else(no_such_key)?;
+    call.audit.record("tenant", owner.tenant);
+    Ok(owner)
+}
+
+/// Sets the state of a key, or deletes it.
+pub(in crate::operations) async fn change(
+    node: &Node,
+    key: &str,
+    state: Option<AccessKeyState>,
+) -> Result<(), Status> {
+    let key = key.to_owned();
+    let changed = node.change_access_key(ChangeAccessKey { key, state }).await;
+    changed.map_err(|error| match error {
+        ControlError::Refused(_) => no_such_key(),
+        ControlError::Unavailable(error) => unavailable(error),
+    })
+}
+
+fn expiry(node: &Node, text: Option<&str>) -> Result<Option<u64>, Status> {
+    match time_ms("expires_at", text)? {
+        Some(at_ms) if at_ms <= node.clock().wall_ms() => {
+            Err(invalid("expires_at", "must be in the future"))
+        }
+        at_ms => Ok(at_ms),
+    }
+}
+
+/// Checks that a request with a used idempotency key repeats the one that created `record`.
+fn check_repeat(
+    node: &Node,
+    record: &AccessKeyRecord,
+    description: &str,
+    restrictions: &KeyRestrictions,
+) -> Result<(), Status> {
+    let reason = if record.description != description || record.restrictions != *restrictions {
+        "for a key with other parameters"
+    } else if node.clock().wall_ms().saturating_sub(record.created_at_ms) > IDEMPOTENCY_WINDOW_MS {
+        "more than 24 hours ago"
+    } else {
+        return Ok(());
+    };
+    Err(Status::already_exists(format!(
+        "this idempotency_key was already used {reason}"
+    )))
+}
+
+fn secret(
+    sealing: &SealingKeys,
+    tenant: TenantId,
+    id: &str,
+    record: &AccessKeyRecord,
+) -> Result<String, Status> {
+    let opened = sealing.open(tenant, id, &record.sealed);
+    let opened = opened.map_err(|error| Status::failed_precondition(error.to_string()))?;
+    Ok(String::clone(&opened))
+}
+
+fn to_json(node: &Node, tenant: TenantId, id: &str, record: &AccessKeyRecord) -> v1::AccessKey {
+    let KeyRestrictions {
+        policy,
+        expires_at_ms,
+    } = &record.restrictions;
+    let is_expired = expires_at_ms.is_some_and(|at_ms| at_ms <= node.clock().wall_ms());
+    v1::AccessKey {
+        id: id.to_owned(),
+        tenant: tenant.to_string(),
+        state: match record.state {
+            AccessKeyState::Disabled => v1::KeyState::Disabled,
+            AccessKeyState::Active if is_expired => v1::KeyState::Expired,
+            AccessKeyState::Active => v1::KeyState::Active,
+        },
+        description: record.description.clone(),
+        policy: policy
+            .as_deref()
+            .map(|text| serde_json::from_str(text).unwrap_or_default()),
+        created_at: time::format(record.created_at_ms),
+        expires_at: expires_at_ms.map(time::format),
+        last_used_at: record.last_used_at_ms.map(time::format),
+    }
+}
+
+fn no_such_key() -> Status {
+    Status::not_found(hikyaku_metadata::ChangeAccessKeyError::NoSuchKey.to_string())
+}
+
+fn not_created(error: CreateAccessKeyError) -> Status {
+    match error {
+        CreateAccessKeyError::NoSuchTenant(_) => Status::not_found(error.to_string()),
+        CreateAccessKeyError::TooLong => invalid("description", error),
+        CreateAccessKeyError::PolicyTooLong => invalid("policy", error),
+        CreateAccessKeyError::Deleted(_)
+        | CreateAccessKeyError::IdTaken
+        | CreateAccessKeyError::NotFinalized
+        | CreateAccessKeyError::TooMany
+        | CreateAccessKeyError::TooManyInAll => Status::failed_precondition(error.to_string()),
+    }
+}
+
+fn not_restricted(error: ControlError<RestrictAccessKeyError>) -> Status {
+    match error {
+        ControlError::Unavailable(error) => unavailable(error),
+        ControlError::Refused(RestrictAccessKeyError::NoSuchKey) => no_such_key(),
+        ControlError::Refused(error @ RestrictAccessKeyError::PolicyTooLong) => {
+            invalid("policy", error)
+        }
+        ControlError::Refused(error @ RestrictAccessKeyError::NotFinalized) => {
+            Status::failed_precondition(error.to_string())
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The handlers of the operations that `hikyaku_admin_api::v1` declares, and the `Call` RPC that carries them.
+
+mod key_policy;
+pub(super) mod keys;
+mod limits;
+mod plans;
+pub(super) mod tenants;
+
+use hikyaku_admin_api::Declaration;
+use hikyaku_admin_api::v1::{self, ApiOperation};
+use serde::de::DeserializeOwned;
+use tonic::Status;
+
+use super::request::invalid;
+use crate::caller::Caller;
+use crate::operation::{Handler, Operation};
+use crate::service::{AdminService, Call};
+
+/// Implements [`Operation`] and [`Handler`] for each row, and [`call`] for all of them.
+macro_rules! handlers {
+    ($($name:ident => $handler:path,)+) => {
+        $(
+            impl Operation for v1::$name {
+                type Response = <Self as ApiOperation>::Response;
+
+                fn declaration(&self) -> Declaration<'_> {
+                    Self::DECLARATION
+                }
+            }
+
+            impl Handler for v1::$name {
+                async fn handle(self, call: &mut Call<'_>) -> Result<<Self as Operation>::Response, Status> {
+                    $handler(call, self).await
+                }
+            }
+        )+
+
+        /// Runs the operation of this name with JSON input and output.
+        pub(super) async fn call(
+            service: &AdminService,
+            caller: Caller,
+            name: &str,
+            input: &[u8],
+        ) -> Result<Vec<u8>, Status> {
+            let output = match name {
+                $(stringify!($name) => {
+                    let request: v1::$name = parse_json(input)?;
+                    serde_json::to_vec(&Box::pin(service.run(caller, request)).await?)
+                })+
+                _ => return Err(Status::unimplemented(format!("unknown operation {name:?}"))),
+            };
+            output.map_err(|error| Status::internal(error.to_string()))
+        }
+    };
+}
+
+handlers! {
+    CreateTenant => tenants::create,
+    GetTenant => tenants::get,
+    ListTenants => tenants::list,
+    UpdateTenant => tenants::update,
+    DeleteTenant => tenants::delete,
+    GetLimits => limits::get,
+
+    CreateKey => keys::create,
+    GetKey => keys::get,
+    ListKeys => keys::list,
+    UpdateKey => keys::update,
+    DeleteKey => keys::delete,
+
+    PutPlan => plans::put,
+    GetPlan => plans::get,
+    ListPlans => plans::list,
+    DeletePlan => plans::delete,
+}
+
+/// Parses JSON. An error names the field.
+pub(crate) fn parse_json<T: DeserializeOwned>(input: &[u8]) -> Result<T, Status> {
+    let mut deserializer = serde_json::Deserializer::from_slice(input);
+    let parsed =
+        serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
+            match error.path().to_string().as_str() {
+                "." | "?" => invalid("body", error.inner()),
+                field => invalid(field, error.inner()),
+            }
+        })?;
+    deserializer.end().map_err(|error| invalid("body", error))?;
+    Ok(parsed)
+}

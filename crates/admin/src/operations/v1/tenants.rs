@@ -1,0 +1,258 @@
+//! Operations on tenants.
+
+use hikyaku_admin_api::v1::{self, time};
+use hikyaku_cluster::{ControlError, Node};
+use hikyaku_metadata::{
+    CreateTenant, CreateTenantError, ProvisionTenant, SetTenantState, SetTenantStateError,
+    SettingsPatch, TenantId, TenantRecord, TenantSettings, TenantState, UpdateTenant,
+    UpdateTenantError, is_label_key, is_label_value,
+};
+use tonic::Status;
+
+use super::limits;
+use crate::operations::request::{
+    invalid, invalid_cursor, no_such_tenant, page, page_size, unavailable,
+};
+use crate::service::Call;
+
+pub(in crate::operations) async fn create(
+    call: &mut Call<'_>,
+    request: v1::CreateTenant,
+) -> Result<v1::CreatedTenant, Status> {
+    call.audit.record("name", &request.name);
+    let given = request.id.as_deref().map(TenantId::parse).transpose();
+    let given = given.map_err(|error| invalid("id", error))?;
+    let limits = limits::from_json(request.limits)?;
+    let labels = request.labels.into_iter();
+    let patch = SettingsPatch {
+        plan: request.plan.map(Some),
+        limits: limits.iter().map(|(limit, it)| (limit, Some(it))).collect(),
+        labels: labels.map(|(key, it)| (key, Some(it))).collect(),
+    };
+    check_and_audit(call, &patch)?;
+    let node = &call.service.node()?;
+    let generate = || TenantId::from_random(node.entropy().draw_nonzero_u64());
+    let mut tenant = given.unwrap_or_else(generate);
+    let provision = ProvisionTenant {
+        create: CreateTenant {
+            tenant,
+            name: request.name,
+        },
+        patch: patch.clone(),
+    };
+    let existed = match node.provision_tenant(provision).await {
+        Err(ControlError::Refused(UpdateTenantError::Create(CreateTenantError::NameTaken(
+            owner,
+        )))) if given.is_none() => {
+            tenant = owner;
+            true
+        }
+        result => result.map_err(rejected)?,
+    };
+    call.audit.record("tenant", tenant);
+    call.audit.record("existed", existed);
+    let record = node.catalogue().tenant_or_default(tenant);
+    let record = record
+        .ok_or_else(|| Status::unavailable("the tenant is not in this node's catalogue yet"))?;
+    if let Some(field) = first_difference(&patch, &record.settings) {
+        return Err(Status::already_exists(format!(
+            "tenant {tenant} already has this name, with a different value of `{field}`"
+        )));
+    }
+    Ok(v1::CreatedTenant {
+        tenant: to_json(node, &record),
+        existed,
+    })
+}
+
+pub(super) async fn get(call: &mut Call<'_>, request: v1::GetTenant) -> Result<v1::Tenant, Status> {
+    let node = &call.service.node()?;
+    let tenant = call.tenant(node, &request.tenant).await?;
+    node.read_barrier().await.map_err(unavailable)?;
+    current(node, tenant, &request.tenant)
+}
+
+pub(super) async fn list(
+    call: &Call<'_>,
+    request: v1::ListTenants,
+) -> Result<v1::Page<v1::Tenant>, Status> {
+    let size = page_size(request.limit)?;
+    let after = request.cursor.as_deref().map(TenantId::parse).transpose();
+    let after = after.map_err(|_| invalid_cursor())?;
+    let label = request
+        .label
+        .as_deref()
+        .map(|it| it.split_once('=').ok_or(it))
+        .transpose();
+    let label =
+        label.map_err(|it| invalid("label", format_args!("expected KEY=VALUE, not {it:?}")))?;
+    let node = &call.service.node()?;
+    node.read_barrier().await.map_err(unavailable)?;
+    let records = node.catalogue().tenants_after(after, size + 1, |record| {
+        let TenantSettings { plan, labels, .. } = &record.settings;
+        let state = state_to_json(record.state);
+        call.caller.sees(record.tenant)
+            && request
+                .state
+                .map_or(state != v1::TenantState::Deleted, |it| it == state)
+            && (request.plan.is_none() || request.plan == *plan)
+            && label.is_none_or(|(key, value)| labels.get(key).is_some_and(|it| it == value))
+    });
+    let tenants = records.iter().map(|it| to_json(node, it)).collect();
+    Ok(page(tenants, size, |tenant: &v1::Tenant| tenant.id.clone()))
+}
+
+pub(super) async fn update(
+    call: &mut Call<'_>,
+    request: v1::UpdateTenant,
+) -> Result<v1::Tenant, Status> {
+    let changes = request.changes;
+    let state = match changes.state {
+        None => None,
+        Some(v1::TenantState::Active) => Some(TenantState::Active),
+        Some(v1::TenantState::Suspended) => Some(TenantState::Suspended),
+        Some(_) => return Err(invalid("state", "must be active or suspended")),
+    };
+    let patch = SettingsPatch {
+        plan: changes.plan,
+        limits: limits::from_patch(changes.limits)?,
+        labels: changes.labels,
+    };
+    let node = &call.service.node()?;
+    let tenant = call.tenant(node, &request.tenant).await?;
+    check_and_audit(call, &patch)?;
+    // Checked first, so that a rejected request changes nothing.
+    if tenant == TenantId::DEFAULT && state == Some(TenantState::Suspended) {
+        return Err(Status::failed_precondition(
+            SetTenantStateError::DefaultStays.to_string(),
+        ));
+    }
+    if !patch.is_empty() {
+        let updated = node.update_tenant(UpdateTenant { tenant, patch }).await;
+        updated.map_err(rejected)?;
+    }
+    match state {
+        Some(state) => set_state(call, node, tenant, state).await?,
+        None => node.read_barrier().await.map_err(unavailable)?,
+    }
+    current(node, tenant, &request.tenant)
+}
+
+pub(super) async fn delete(
+    call: &mut Call<'_>,
+    request: v1::DeleteTenant,
+) -> Result<v1::Tenant, Status> {
+    let node = &call.service.node()?;
+    let tenant = call.tenant(node, &request.tenant).await?;
+    set_state(call, node, tenant, TenantState::Deleted).await?;
+    current(node, tenant, &request.tenant)
+}
+
+pub(in crate::operations) async fn set_state(
+    call: &mut Call<'_>,
+    node: &Node,
+    tenant: TenantId,
+    state: TenantState,
+) -> Result<(), Status> {
+    call.audit.record("state", state);
+    match node
+        .set_tenant_state(SetTenantState { tenant, state })
+        .await
+    {
+        Ok(_) => Ok(()),
+        Err(ControlError::Unavailable(error)) => Err(unavailable(error)),
+        Err(ControlError::Refused(error @ SetTenantStateError::NoSuchTenant(_))) => {
+            Err(Status::not_found(error.to_string()))
+        }
+        Err(ControlError::Refused(error)) => Err(Status::failed_precondition(error.to_string())),
+    }
+}
+
+fn current(node: &Node, tenant: TenantId, meant: &str) -> Result<v1::Tenant, Status> {
+    let record = node.catalogue().tenant_or_default(tenant);
+    let record = record.ok_or_else(|| no_such_tenant(meant))?;
+    Ok(to_json(node, &record))
+}
+
+fn to_json(node: &Node, record: &TenantRecord) -> v1::Tenant {
+    let catalogue = node.catalogue();
+    v1::Tenant {
+        id: record.tenant.to_string(),
+        name: record.name.clone(),
+        state: state_to_json(record.state),
+        created_at: (record.created_at_ms > 0).then(|| time::format(record.created_at_ms)),
+        labels: record.settings.labels.clone(),
+        plan: record.settings.plan.clone(),
+        limits: limits::to_json(record.settings.limits),
+        effective_limits: limits::effective(catalogue.limits_of(record.tenant)),
+        queues: catalogue.queue_count_of(record.tenant) as u64,
+        keys: record.keys.len() as u64,
+    }
+}
+
+fn state_to_json(state: TenantState) -> v1::TenantState {
+    match state {
+        TenantState::Active => v1::TenantState::Active,
+        TenantState::Suspended => v1::TenantState::Suspended,
+        TenantState::Deleting => v1::TenantState::Deleting,
+        TenantState::Deleted => v1::TenantState::Deleted,
+    }
+}
+
+/// Names an invalid label, which the metadata's error cannot, and records the changes.
+fn check_and_audit(call: &mut Call<'_>, patch: &SettingsPatch) -> Result<(), Status> {
+    for (key, value) in &patch.labels {
+        if !is_label_key(key) || !value.as_deref().is_none_or(is_label_value) {
+            return Err(invalid(
+                &format!("labels.{key}"),
+                UpdateTenantError::InvalidLabel,
+            ));
+        }
+    }
+    if let Some(plan) = &patch.plan {
+        call.audit
+            .record("plan", plan.as_deref().unwrap_or_default());
+    }
+    for (limit, value) in &patch.limits {
+        limits::audit(call, *limit, *value);
+    }
+    for (key, value) in &patch.labels {
+        call.audit.record(
+            &format!("labels.{key}"),
+            value.as_deref().unwrap_or_default(),
+        );
+    }
+    Ok(())
+}
+
+/// The first field that the patch would change. Two customers with the same name must not get the same tenant.
+fn first_difference(patch: &SettingsPatch, settings: &TenantSettings) -> Option<&'static str> {
+    let wanted = patch.applied_to(settings.clone());
+    let fields = [
+        ("labels", wanted.labels != settings.labels),
+        ("plan", wanted.plan != settings.plan),
+        ("limits", wanted.limits != settings.limits),
+    ];
+    fields
+        .into_iter()
+        .find_map(|(field, differs)| differs.then_some(field))
+}
+
+fn rejected(error: ControlError<UpdateTenantError>) -> Status {
+    let error = match error {
+        ControlError::Refused(error) => error,
+        ControlError::Unavailable(error) => return unavailable(error),
+    };
+    match error {
+        UpdateTenantError::NoSuchTenant(_) => Status::not_found(error.to_string()),
+        UpdateTenantError::NoSuchPlan => invalid("plan", error),
+        UpdateTenantError::InvalidLimit(_) => invalid("limits", error),
+        UpdateTenantError::InvalidLabel | UpdateTenantError::TooManyLabels => {
+            invalid("labels", error)
+        }
+        UpdateTenantError::Create(CreateTenantError::InvalidName) => invalid("name", error),
+        UpdateTenantError::NotFinalized
+        | UpdateTenantError::Deleted(_)
+        | UpdateTenantError::Create(_) => Status::failed_precondition(error.to_string()),
+    }
+}
