@@ -21,7 +21,7 @@ const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;
 
 const IDEMPOTENCY_KEY_CHARACTERS_MAX: usize = 255;
 
-pub(in crate::operations) async fn create(
+pub(crate) async fn create(
     call: &mut Call<'_>,
     request: v1::CreateKey,
 ) -> Result<v1::CreatedKey, Status> {
@@ -194,7 +194,7 @@ pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeleteKey) -> Resul
 }
 
 /// The tenant of a key, which is recorded for the audit log. A key outside the caller's scope does not exist.
-pub(in crate::operations) async fn owner(
+pub(crate) async fn owner(
     call: &mut Call<'_>,
     node: &Node,
     key: &str,
@@ -210,7 +210,7 @@ pub(in crate::operations) async fn owner(
 }
 
 /// Sets the state of a key, or deletes it.
-pub(in crate::operations) async fn change(
+pub(crate) async fn change(
     node: &Node,
     key: &str,
     state: Option<AccessKeyState>,

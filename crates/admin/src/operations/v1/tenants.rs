@@ -15,7 +15,7 @@ use crate::operations::request::{
 };
 use crate::service::Call;
 
-pub(in crate::operations) async fn create(
+pub(crate) async fn create(
     call: &mut Call<'_>,
     request: v1::CreateTenant,
 ) -> Result<v1::CreatedTenant, Status> {
@@ -148,7 +148,7 @@ pub(super) async fn delete(
     current(node, tenant, &request.tenant)
 }
 
-pub(in crate::operations) async fn set_state(
+pub(crate) async fn set_state(
     call: &mut Call<'_>,
     node: &Node,
     tenant: TenantId,
