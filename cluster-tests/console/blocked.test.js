@@ -1,8 +1,8 @@
 // Blocked groups of a FIFO queue are listed, and their messages released or moved by force.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
-import { SHOW_MS, runCopied, startBrowser, startServer } from "./support.js";
+import { after, afterEach, before, beforeEach, test } from "node:test";
+import { SHOW_MS, intercept, runCopied, startBrowser, startServer } from "./support.js";
 
 /** @type {Awaited<ReturnType<typeof startServer>>} */
 let server;
@@ -13,9 +13,14 @@ let page;
 
 before(async () => {
   [server, browser] = await Promise.all([startServer(), startBrowser()]);
+});
+
+beforeEach(async () => {
   page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
   page.setDefaultTimeout(SHOW_MS);
 });
+
+afterEach(() => page.close());
 
 after(async () => {
   await browser?.close();
@@ -131,12 +136,14 @@ test("a message in flight moves only by force", async () => {
 test("a failed listing is not shown as an empty or partial one", async () => {
   await fill("failing.fifo", ["a"]);
   await receive("failing.fifo");
+  const json = { code: "Unavailable", message: "A partition is unavailable." };
+  let isFailing = false;
+  await intercept(page, "**/ListBlockedGroups", (route) =>
+    isFailing ? route.fulfill({ status: 503, json }) : route.continue(),
+  );
   await openBlocked("failing.fifo");
   await grid().getByText("in flight").waitFor();
-  const json = { code: "Unavailable", message: "A partition is unavailable." };
-  await page.route("**/ListBlockedGroups", (route) => route.fulfill({ status: 503, json }), {
-    times: 1,
-  });
+  isFailing = true;
   await page.keyboard.press("r");
   await page.getByText(json.message).waitFor();
   await grid().getByText("could not be listed").waitFor();

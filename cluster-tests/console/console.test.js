@@ -3,18 +3,20 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { contrasts } from "./contrast.js";
-import { SHOW_MS, startBrowser, startServer } from "./support.js";
+import { SHOW_MS, intercept, startBrowser, startServer, until } from "./support.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
 const MANY = 10_000;
+
+/** Addresses, each with a text that appears once its data has loaded. */
 const VIEWS = [
-  "queues",
-  "queues/000000000000/orders",
-  "queues/000000000000/orders?tab=settings",
-  "queues/000000000000/held.fifo?tab=blocked",
-  "cluster",
-  "tenants",
+  ["queues", "held.fifo"],
+  ["queues/000000000000/orders", "12345678901234567890"],
+  ["queues/000000000000/orders?tab=settings", "VisibilityTimeout"],
+  ["queues/000000000000/held.fifo?tab=blocked", "1 blocked group"],
+  ["cluster", "serves this page"],
+  ["tenants", "active"],
 ];
 
 /** @type {Awaited<ReturnType<typeof startServer>>} */
@@ -54,10 +56,11 @@ const send = (queue, body) => server.run("SendMessage", { QueueUrl: queue, Messa
  * Opens a view, and fails if the page reports an error: one of a script, or of the content security policy.
  *
  * @param {string} address
- * @param {import("playwright-core").BrowserContextOptions} options
+ * @param {import("playwright-core").BrowserContextOptions & { responses?: Record<string, object> }} options
+ *   `responses` replaces the server's, by URL pattern
  * @param {(page: Page) => Promise<void>} look
  */
-async function visit(address, options, look) {
+async function visit(address, { responses = {}, ...options }, look) {
   const context = await browser.newContext(options);
   context.setDefaultTimeout(SHOW_MS);
   const page = await context.newPage();
@@ -65,6 +68,9 @@ async function visit(address, options, look) {
   const errors = [];
   page.on("pageerror", (error) => errors.push(error.message));
   page.on("console", (said) => said.type() === "error" && errors.push(said.text()));
+  for (const [pattern, json] of Object.entries(responses)) {
+    await intercept(page, pattern, (route) => route.fulfill({ json }));
+  }
   await page.goto(`${server.url}console/#/${address}`);
   await look(page);
   const trouble = page.getByText("The data shown may be stale.");
@@ -78,6 +84,17 @@ async function visit(address, options, look) {
  * @param {string} name
  */
 const press = (page, name) => page.getByRole("button", { name, exact: true }).click();
+
+/**
+ * Waits until the frame and the view show their data. The page polls, so the network may never be idle.
+ *
+ * @param {Page} page
+ * @param {string} text
+ */
+async function loaded(page, text) {
+  await page.locator("#state").getByText("Single node").waitFor();
+  await page.locator("main").getByText(text).filter({ visible: true }).first().waitFor();
+}
 
 test("the address of the port leads to the queues", async () => {
   await visit("", {}, async (page) => {
@@ -138,7 +155,8 @@ test("a purge says how many messages it deletes, and wants the queue's name", as
   for (const body of ["a", "b", "c"]) await send("full", body);
   await visit("queues/000000000000/full", {}, async (page) => {
     await page.getByRole("grid", { name: "Messages" }).getByText("c", { exact: true }).waitFor();
-    await page.locator(".figures").getByText("3", { exact: true }).waitFor();
+    // The send rate can be 3 as well.
+    await page.locator(".figures dd").first().getByText("3", { exact: true }).waitFor();
     await press(page, "Purge");
     const confirm = page.getByRole("button", { name: "Delete 3 messages" });
     assert.ok(await confirm.isDisabled());
@@ -189,6 +207,9 @@ test("dead letters move back to their queue", async () => {
     0,
     "the second receive makes it a dead letter",
   );
+  await until("the dead letter has arrived", async () => {
+    return (await server.run("PeekMessages", { QueueUrl: "failed" })).Messages.length > 0;
+  });
   await visit("queues/000000000000/failed", {}, async (page) => {
     await page.getByText("Dead-letter queue of jobs").waitFor();
     await page.getByRole("grid", { name: "Messages" }).getByText("job 1").waitFor();
@@ -196,6 +217,7 @@ test("dead letters move back to their queue", async () => {
     await page.getByRole("dialog").getByRole("button", { name: "Start redrive" }).click();
     await page.getByText("1 of 1 messages moved").waitFor();
     await page.getByRole("link", { name: "jobs" }).click();
+    await page.getByRole("heading", { name: "jobs" }).waitFor();
     await page.getByRole("grid", { name: "Messages" }).getByText("job 1").waitFor();
   });
 });
@@ -257,10 +279,8 @@ test("of ten thousand queues only those in sight are in the page", async () => {
     PausedMessageGroups: [],
     Partitions: 1,
   }));
-  await visit("tenants", {}, async (page) => {
-    const answer = { Queues: queues, Truncated: false, Complete: true };
-    await page.route("**/ListQueueNumbers", (route) => route.fulfill({ json: answer }));
-    await page.getByRole("link", { name: "Queues" }).click();
+  const responses = { "**/ListQueueNumbers": { Queues: queues, Truncated: false, Complete: true } };
+  await visit("queues/000000000000", { responses }, async (page) => {
     const grid = page.getByRole("grid", { name: "Queues" });
     const first = grid.getByRole("link").first();
     await first.waitFor();
@@ -319,10 +339,9 @@ test("a queue is found, looked into and written to by keyboard alone", async () 
 });
 
 test("nothing is cut off on a narrow screen", async () => {
-  for (const address of VIEWS) {
+  for (const [address, text] of VIEWS) {
     await visit(address, { viewport: { width: 360, height: 640 } }, async (page) => {
-      await page.getByRole("heading", { level: 1 }).waitFor();
-      await page.waitForLoadState("networkidle");
+      await loaded(page, text);
       const { shown, needed } = await page.evaluate(() => {
         const { clientWidth: shown, scrollWidth: needed } =
           document.querySelector("main") ?? document.body;
@@ -336,10 +355,9 @@ test("nothing is cut off on a narrow screen", async () => {
 test("texts stand out from their background, in light and dark", async () => {
   const backgrounds = new Set();
   for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
-    for (const address of VIEWS) {
+    for (const [address, text] of VIEWS) {
       await visit(address, { colorScheme }, async (page) => {
-        await page.getByRole("heading", { level: 1 }).waitFor();
-        await page.waitForLoadState("networkidle");
+        await loaded(page, text);
         backgrounds.add(await page.evaluate(() => getComputedStyle(document.body).backgroundColor));
         const texts = await page.evaluate(contrasts);
         assert.ok(texts.length > 10, "the view has texts");

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { after, before, test } from "node:test";
-import { SHOW_MS, runCopied, startBrowser, startServer } from "./support.js";
+import { after, afterEach, before, beforeEach, test } from "node:test";
+import { SHOW_MS, intercept, runCopied, startBrowser, startServer } from "./support.js";
 
 /** @type {Awaited<ReturnType<typeof startServer>>} */
 let server;
@@ -14,9 +14,14 @@ let page;
 
 before(async () => {
   [server, browser] = await Promise.all([startServer(), startBrowser()]);
+});
+
+beforeEach(async () => {
   page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
   page.setDefaultTimeout(SHOW_MS);
 });
+
+afterEach(() => page.close());
 
 after(async () => {
   await browser?.close();
@@ -32,7 +37,6 @@ after(async () => {
 async function openQueue(queue, messages) {
   await server.run("CreateQueue", { QueueName: queue });
   for (const message of messages) await server.run("SendMessage", { QueueUrl: queue, ...message });
-  await page.goto("about:blank");
   await page.goto(`${server.url}console/#/queues/000000000000/${queue}`);
   await summary().getByText("message").waitFor();
 }
@@ -115,8 +119,7 @@ test("the last of 60 bodies of 1 MiB is found", async () => {
 
 test("all pages of the queue list are shown", async () => {
   for (const name of ["page-1", "page-2"]) await server.run("CreateQueue", { QueueName: name });
-  await page.goto("about:blank");
-  await page.route("**/ListQueueNumbers", async (route) => {
+  await intercept(page, "**/ListQueueNumbers", async (route) => {
     const input = { ...route.request().postDataJSON(), MaxResults: 1 };
     await route.continue({ postData: JSON.stringify(input) });
   });

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { accessSync, constants } from "node:fs";
 import { createServer } from "node:net";
 import { delimiter, join } from "node:path";
@@ -43,43 +44,79 @@ function findBrowser() {
 
 export const startBrowser = () => chromium.launch({ executablePath: findBrowser(), args: QUIET });
 
-/** @returns {Promise<number>} */
-function freePort() {
-  return new Promise((resolve, reject) => {
-    const server = createServer().on("error", reject);
-    server.listen(0, "127.0.0.1", () => {
-      const address = server.address();
-      assert.ok(address && typeof address === "object");
-      server.close(() => resolve(address.port));
-    });
-  });
+/**
+ * Intercepts requests of a page that is not loaded yet. Chromium enables interception in a loaded page asynchronously,
+ * so a request right after `page.route` could still reach the server. To change a response later, use a variable.
+ *
+ * @param {import("playwright-core").Page} page
+ * @param {string} pattern
+ * @param {(route: import("playwright-core").Route) => Promise<void>} handle
+ */
+export async function intercept(page, pattern, handle) {
+  assert.equal(page.url(), "about:blank", "intercept requests before the page is loaded");
+  await page.route(pattern, handle);
 }
 
 /**
- * A development server with an operators' port.
+ * Waits for a condition on the server, before a view that reads it only once is opened.
+ *
+ * @param {string} what
+ * @param {() => Promise<unknown>} holds
+ */
+export async function until(what, holds) {
+  const deadline = Date.now() + START_MS;
+  while (!(await holds())) {
+    assert.ok(Date.now() < deadline, `timed out waiting until ${what}`);
+    await sleep(50);
+  }
+}
+
+/** Two different ports that were free a moment ago. */
+async function freePorts() {
+  const servers = [0, 1].map(() => createServer().listen(0, "127.0.0.1"));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const ports = servers.map(
+    (server) => /** @type {import("node:net").AddressInfo} */ (server.address()).port,
+  );
+  await Promise.all(servers.map((server) => once(server.close(), "close")));
+  return ports;
+}
+
+/**
+ * Starts the process and waits until it is ready. Retries if another process took one of its ports.
+ *
+ * @param {Record<string, string>} variables
+ */
+async function launch(variables) {
+  const binary = process.env.HIKYAKU_BIN;
+  assert.ok(binary, "HIKYAKU_BIN names the program");
+  for (let attempt = 1; ; attempt += 1) {
+    const [clients, operators] = await freePorts();
+    const child = spawn(binary, ["dev", "--ephemeral", "--listen", `127.0.0.1:${clients}`], {
+      env: { PATH: process.env.PATH, HIKYAKU_ADMIN_LISTEN: `127.0.0.1:${operators}`, ...variables },
+      stdio: ["ignore", "ignore", "pipe"],
+    });
+    let [log, hasExited] = ["", false];
+    child.stderr.on("data", (text) => (log = (log + text).slice(-10_000)));
+    const exited = once(child, "close").then(() => (hasExited = true));
+    const isReady = async () =>
+      (await fetch(`http://127.0.0.1:${clients}/readyz`).catch(() => null))?.ok;
+    await until("the server is ready", async () => hasExited || isReady()).catch(() => {
+      child.kill("SIGKILL");
+      return exited;
+    });
+    if (!hasExited) return { child, exited, clients, operators };
+    assert.ok(attempt < 3 && log.includes("in use"), `the server does not start:\n${log}`);
+  }
+}
+
+/**
+ * A development server with an admin port.
  *
  * @param {Record<string, string>} [variables] of its configuration
  */
 export async function startServer(variables = {}) {
-  const binary = process.env.HIKYAKU_BIN;
-  assert.ok(binary, "HIKYAKU_BIN names the program");
-  const [clients, operators] = [await freePort(), await freePort()];
-  const child = spawn(binary, ["dev", "--ephemeral", "--listen", `127.0.0.1:${clients}`], {
-    env: { PATH: process.env.PATH, HIKYAKU_ADMIN_LISTEN: `127.0.0.1:${operators}`, ...variables },
-    stdio: ["ignore", "ignore", "pipe"],
-  });
-  let log = "";
-  child.stderr.on("data", (text) => (log = (log + text).slice(-10_000)));
-  const deadline = Date.now() + START_MS;
-  for (;;) {
-    assert.ok(
-      child.exitCode === null && Date.now() < deadline,
-      `the server does not start:\n${log}`,
-    );
-    const answer = await fetch(`http://127.0.0.1:${clients}/readyz`).catch(() => null);
-    if (answer?.ok) break;
-    await sleep(50);
-  }
+  const { child, exited, clients, operators } = await launch(variables);
   const url = `http://127.0.0.1:${operators}/`;
   return {
     url,
@@ -102,9 +139,8 @@ export async function startServer(variables = {}) {
       return answer;
     },
     stop: async () => {
-      const ended = new Promise((resolve) => child.once("exit", resolve));
       child.kill("SIGTERM");
-      await ended;
+      await exited;
     },
   };
 }
@@ -116,8 +152,10 @@ export async function startServer(variables = {}) {
  * @param {string} selector the element that contains the button
  */
 export async function runCopied(page, selector) {
+  // The note of an earlier copy would end the wait before the clipboard changes.
+  await page.locator("#notes").evaluate((notes) => notes.replaceChildren());
   await page.locator(selector).getByRole("button", { name: "Copy as command" }).click();
-  await page.getByText("Command copied.").last().waitFor();
+  await page.getByText("Command copied.").waitFor();
   const line = await page.evaluate(() => navigator.clipboard.readText());
   assert.ok(line.includes(`--tenant 000000000000 --admin ${new URL(page.url()).host}`), line);
   assert.doesNotMatch(line, /[\t\u009b\u202e]/);
