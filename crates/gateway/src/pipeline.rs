@@ -184,6 +184,7 @@ impl Pipeline<'_> {
             .node
             .get()
             .ok_or_else(AwsError::service_unavailable)?;
+        caller.record_use(node);
         if target.action.is_some()
             && let Some(query) = Route::protocol_of_form(self.head, &body)
         {

@@ -6,6 +6,7 @@ mod connectivity;
 mod first_members;
 mod full_disk;
 mod join_monitor;
+mod key_use;
 pub mod leadership_transfer;
 mod local_replicas;
 pub mod log_time_notes;
@@ -43,6 +44,7 @@ use crate::partition::PartitionHandle;
 use crate::ports::{Clock, Entropy};
 use crate::router::Router;
 use crate::router::stored_bytes::StoredBytes;
+use key_use::KeyUse;
 use local_replicas::LocalReplicas;
 use log_time_notes::TimeKeeper;
 use settings_sync::SettingsSync;
@@ -59,6 +61,7 @@ pub struct Node {
     dissemination: Arc<Dissemination>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
+    key_use: Arc<KeyUse>,
     memory: MemoryBudget,
     refusals: Arc<Refusals>,
     settings_sync: Arc<SettingsSync>,
@@ -82,6 +85,17 @@ impl Node {
     /// Memory that message bodies take now, in bytes.
     pub fn body_memory_bytes(&self) -> usize {
         self.view.router.body_memory().used_bytes()
+    }
+
+    /// Records in the background that a stored access key signed a request, once the cluster is finalized.
+    pub fn record_key_use(&self, key: &str) {
+        if self
+            .catalogue()
+            .formats()
+            .supports(hikyaku_metadata::Feature::RestrictedKeys)
+        {
+            self.key_use.add(key);
+        }
     }
 
     /// The cluster that this node belongs to.

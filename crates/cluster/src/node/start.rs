@@ -125,6 +125,7 @@ impl Node {
             dissemination,
             clock: parts.clock,
             entropy: parts.entropy,
+            key_use: Arc::default(),
             refusals: Arc::default(),
             stored_bytes: StoredBytes::default(),
             time_keeper,
@@ -218,6 +219,8 @@ impl Node {
         let stopped = stop.subscribe();
         tasks.spawn(until(stopped, async move { keeping.keep().await }));
         tasks.spawn(Arc::clone(dissemination).run(stop.subscribe()));
+        let key_use = Arc::clone(&self.key_use).run(Arc::clone(&view.control));
+        tasks.spawn(until(stop.subscribe(), key_use));
         let connectivity = maintain_connectivity(Arc::clone(view));
         tasks.spawn(until(stop.subscribe(), connectivity));
         let search = AddressSearch {

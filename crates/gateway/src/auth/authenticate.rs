@@ -16,10 +16,11 @@ use hikyaku_aws::sigv4::key::AccessKey;
 use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_aws::sigv4::{BoundClaim, Claim, Policy, RequestHead, unverified_region};
 use hikyaku_cluster::{Clock, Node};
-use hikyaku_metadata::{AccessKeyState, SealingKeys, TenantId, TenantState};
+use hikyaku_metadata::{AccessKeyState, RecordKeyUse, SealingKeys, TenantId, TenantState};
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 
+use crate::auth::key_users::KeyUsers;
 use crate::auth::tenant::Tenant;
 
 /// Who may make requests.
@@ -36,6 +37,7 @@ struct Keys {
     holders: HashMap<String, KeyHolder>,
     /// Opens the secrets of the access keys in the metadata; without it this node accepts none of them.
     sealing: Option<SealingKeys>,
+    users: KeyUsers,
     region: Option<String>,
     clock: Arc<dyn Clock>,
     /// Whether requests without a signature are accepted, for queues whose policy allows them.
@@ -47,6 +49,8 @@ struct Keys {
 struct KeyHolder {
     key: Arc<AccessKey>,
     tenant: Arc<Tenant>,
+    /// Whether it is a stored key whose last use is due to be recorded.
+    is_use_due: bool,
 }
 
 /// Why an access key is not accepted.
@@ -90,6 +94,7 @@ impl Access {
             let holder = KeyHolder {
                 key: Arc::new(key),
                 tenant: Arc::new(Tenant::new(tenant)),
+                is_use_due: false,
             };
             let before = holders.insert(id, holder);
             assert!(before.is_none(), "an access key id names one key");
@@ -97,6 +102,7 @@ impl Access {
         Self(Kind::Keys(Box::new(Keys {
             holders,
             sealing: None,
+            users: KeyUsers::default(),
             region,
             clock,
             anonymous: false,
@@ -166,6 +172,7 @@ impl Access {
         match &self.0 {
             Kind::Anyone(tenant) => Ok(CheckedHead {
                 tenant: Arc::clone(tenant),
+                is_use_due: false,
                 claim: None,
                 outer_claim: None,
             }),
@@ -196,6 +203,7 @@ impl Keys {
             Err(Refusal::NoCredentials) if self.anonymous => {
                 return Ok(CheckedHead {
                     tenant: Arc::new(Tenant::none()),
+                    is_use_due: false,
                     claim: None,
                     outer_claim: None,
                 });
@@ -214,6 +222,7 @@ impl Keys {
         }
         Ok(CheckedHead {
             tenant: holder.tenant,
+            is_use_due: holder.is_use_due,
             claim: Some(claim),
             outer_claim,
         })
@@ -271,7 +280,11 @@ impl Keys {
         }
         let owner = owner.ok_or(Refusal::UnknownAccessKey)?;
         let key = owner.keys.get(id).ok_or(Refusal::UnknownAccessKey)?;
-        if owner.state != TenantState::Active || key.state != AccessKeyState::Active {
+        let (now_ms, restrictions) = (self.clock.wall_ms(), &key.restrictions);
+        let is_expired = restrictions
+            .expires_at_ms
+            .is_some_and(|at_ms| at_ms <= now_ms);
+        if owner.state != TenantState::Active || key.state != AccessKeyState::Active || is_expired {
             return Err(Refusal::InactiveAccessKey.into());
         }
         let secret = sealing.open(owner.tenant, id, &key.sealed);
@@ -279,10 +292,19 @@ impl Keys {
             tracing::warn!(key = id, %error, "failed to decrypt the secret of an access key");
             KeyError::Unknown
         })?;
+        let tenant = match &restrictions.policy {
+            Some(policy) => self
+                .users
+                .get(owner.tenant, id, policy)
+                .ok_or(KeyError::Unknown)?,
+            None => Arc::new(Tenant::new(owner.tenant)),
+        };
+        let is_use_due = RecordKeyUse::is_due(key.last_used_at_ms, now_ms);
         let key = AccessKey::new(id, secret).map_err(|_| Refusal::UnknownAccessKey)?;
         Ok(KeyHolder {
             key: Arc::new(key),
-            tenant: Arc::new(Tenant::new(owner.tenant)),
+            tenant,
+            is_use_due,
         })
     }
 }
@@ -290,6 +312,7 @@ impl Keys {
 /// A request whose head was checked.
 pub(crate) struct CheckedHead {
     tenant: Arc<Tenant>,
+    is_use_due: bool,
     /// The signature that is still to be verified; `None` where none is needed.
     claim: Option<BoundClaim<Arc<AccessKey>>>,
     /// The same signature for the host that the client asked a proxy for, if the request has another.
@@ -333,6 +356,15 @@ impl Caller {
     /// The id of the access key that signed the request.
     pub(crate) fn access_key_id(&self) -> Option<&str> {
         self.0.claim.as_ref().map(BoundClaim::access_key_id)
+    }
+
+    /// Records the use of a stored access key, unless a recent one is recorded.
+    pub(crate) fn record_use(&self, node: &Node) {
+        if self.0.is_use_due
+            && let Some(key) = self.access_key_id()
+        {
+            node.record_key_use(key);
+        }
     }
 
     /// The region that the request is signed for.

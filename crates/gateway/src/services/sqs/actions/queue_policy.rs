@@ -28,9 +28,15 @@ pub(super) fn check(call: &Call<'_>, changes: &AttributeChanges) -> Result<(), S
         return Err(SqsError::service_unavailable().because(reason));
     }
     let account = &call.tenant.account;
+    // A stored access key with a policy is a user of its own.
+    let record = call.node.catalogue().tenant(call.tenant.id);
+    let is_key = |name: &str| {
+        let key = record.as_ref().and_then(|it| it.keys.get(name));
+        key.is_some_and(|key| key.restrictions.policy.is_some())
+    };
     match policy
         .users_of(account)
-        .find(|name| !call.access.has_user(call.tenant.id, name))
+        .find(|name| !is_key(name) && !call.access.has_user(call.tenant.id, name))
     {
         Some(name) => {
             let reason = format!("the account has no user {name}");
