@@ -28,6 +28,7 @@ mod samples;
 mod script;
 mod spreads;
 mod stories;
+mod tenant_settings;
 mod tenants;
 mod tenants_model;
 mod world;
