@@ -273,6 +273,9 @@ pub struct QueueNumbersRequest {
     /// the first queue id of the page; absent: no paging
     #[prost(uint64, optional, tag = "25")]
     pub from: ::core::option::Option<u64>,
+    /// if not empty, these queues are requested instead of a tenant's
+    #[prost(uint64, repeated, tag = "60")]
+    pub queues: ::prost::alloc::vec::Vec<u64>,
 }
 /// What the queues of a tenant have in the partitions that the node leads.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -283,6 +286,9 @@ pub struct QueueNumbersResponse {
     /// `from` of the next page; absent: there is none
     #[prost(uint64, optional, tag = "25")]
     pub next: ::core::option::Option<u64>,
+    /// the request's `queues` were honoured; releases before 0.4.0 ignore them
+    #[prost(bool, tag = "60")]
+    pub by_id: bool,
 }
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct QueueNumbers {

@@ -2,6 +2,7 @@
 //!
 //! Every connection is accepted, on probation. When too many are on probation, the oldest from the address that has the
 //! most is evicted. An authenticated request ends the probation, as long as a protected slot is free.
+//! A one-tenant token never does, so that a tenant cannot take the operators' slots.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,6 +12,8 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tonic::Extensions;
+
+use crate::caller::Caller;
 
 /// Connections on probation at one time.
 pub(crate) const PROBATION_MAX: usize = 128;
@@ -30,6 +33,7 @@ pub(crate) struct ConnectionSlots {
 
 /// The slot of one connection. Its requests carry it as an extension.
 pub(crate) struct Slot {
+    address: IpAddr,
     protected: Arc<Semaphore>,
     protection: OnceLock<OwnedSemaphorePermit>,
     is_authenticated: AtomicBool,
@@ -55,6 +59,7 @@ impl ConnectionSlots {
             victim.evicted.notify_one();
         }
         let slot = Arc::new(Slot {
+            address,
             protected: Arc::clone(&self.protected),
             protection: OnceLock::new(),
             is_authenticated: AtomicBool::new(false),
@@ -86,13 +91,20 @@ impl Slot {
     }
 }
 
+/// The client's address of the request with these extensions.
+pub(crate) fn source_of(extensions: &Extensions) -> Option<IpAddr> {
+    Some(extensions.get::<Arc<Slot>>()?.address.to_canonical())
+}
+
 /// Records that the request with these extensions was authenticated.
-pub(crate) fn mark_authenticated(extensions: &Extensions) {
+pub(crate) fn mark_authenticated(extensions: &Extensions, caller: &Caller) {
     let Some(slot) = extensions.get::<Arc<Slot>>() else {
         return;
     };
     slot.is_authenticated.store(true, Ordering::Relaxed);
-    if let Ok(permit) = Arc::clone(&slot.protected).try_acquire_owned() {
+    if caller.scope.is_none()
+        && let Ok(permit) = Arc::clone(&slot.protected).try_acquire_owned()
+    {
         slot.protection.get_or_init(|| permit);
     }
 }
@@ -101,6 +113,28 @@ pub(crate) fn mark_authenticated(extensions: &Extensions) {
 mod tests {
     use super::*;
     use futures_util::FutureExt;
+    use hikyaku_admin_api::Role;
+    use hikyaku_metadata::TenantId;
+
+    #[tokio::test]
+    async fn a_tenant_cannot_take_the_protected_slots() {
+        let mut slots = ConnectionSlots::new();
+        let mut connect = |caller: &Caller| {
+            let slot = slots.admit([127, 0, 0, 1].into());
+            let mut extensions = Extensions::new();
+            extensions.insert(Arc::clone(&slot));
+            mark_authenticated(&extensions, caller);
+            slot
+        };
+        let tenant = Caller {
+            scope: Some(TenantId::DEFAULT),
+            ..Caller::configured(Role::Tenant)
+        };
+        let _before: Vec<_> = (0..PROTECTED_MAX).map(|_| connect(&tenant)).collect();
+        let operator = connect(&Caller::configured(Role::Admin));
+        let _after: Vec<_> = (0..2 * PROBATION_MAX).map(|_| connect(&tenant)).collect();
+        assert!(operator.revoked().now_or_never().is_none());
+    }
 
     #[tokio::test]
     async fn a_flood_from_one_address_evicts_only_its_own_connections() {

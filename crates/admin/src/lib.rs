@@ -10,17 +10,23 @@
 //! The port also serves metrics of all queues and tenants over plain HTTP. They can have a token of their own, which allows
 //! nothing else.
 //!
-//! Browsers get a console there, with the same rights as the gRPC service.
+//! Backends get an HTTP API under `/v1` there, and browsers a console. All three run the same operations, and accept the
+//! same named tokens with their roles.
 //!
 //! The commands that operators type are in the crate `cli`. This crate has no state.
 
 mod audit;
 mod authentication;
+mod authorisation;
 mod caller;
 mod connection_slots;
 mod console;
+mod http_api;
+mod http_error;
+mod json_body;
 mod metrics_endpoint;
 mod metrics_pages;
+mod named_token;
 mod operation;
 mod operations;
 mod port;

@@ -15,8 +15,7 @@ use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{Method, Request, Response, StatusCode};
 use tonic::service::Routes;
 
-use crate::authentication::Authenticator;
-use crate::connection_slots::mark_authenticated;
+use crate::authentication::{AuthenticationError, Authenticator};
 use crate::console::guards::check_host;
 use crate::metrics_pages::{self, Filter};
 use crate::service::StartupState;
@@ -57,19 +56,21 @@ impl MetricsEndpoint {
             "/metrics/tenants" => &metrics_pages::tenants,
             _ => return (StatusCode::NOT_FOUND, "not found\n".to_owned()),
         };
-        let token = head.headers.get(AUTHORIZATION);
-        let token = token.and_then(|token| token.to_str().ok());
-        if self
-            .authenticator
-            .admit(token, Permission::ReadMetrics)
-            .is_none()
-        {
-            return (
-                StatusCode::UNAUTHORIZED,
-                "a valid bearer token is required\n".to_owned(),
-            );
+        let header = head.headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
+        let role = match self.authenticator.authenticate(header, &head.extensions) {
+            Ok(caller) => caller.role,
+            Err(error @ AuthenticationError::Unverifiable) => {
+                return (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n"));
+            }
+            Err(_) => {
+                let text = "a valid bearer token is required\n".to_owned();
+                return (StatusCode::UNAUTHORIZED, text);
+            }
+        };
+        if !role.grants(Permission::ReadMetrics) {
+            let text = format!("the {} role does not permit metrics\n", role.name());
+            return (StatusCode::FORBIDDEN, text);
         }
-        mark_authenticated(&head.extensions);
         if !matches!(head.method, Method::GET | Method::HEAD) {
             let text = "method not allowed; use GET or HEAD\n".to_owned();
             return (StatusCode::METHOD_NOT_ALLOWED, text);

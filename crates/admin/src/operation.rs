@@ -37,15 +37,9 @@ impl AdminService {
             caller,
             audit: AuditEvent::new(declaration, role),
         };
-        let result = if role.grants(declaration.permission) {
-            request.handle(&mut call).await
-        } else {
-            let message = format!(
-                "the {} role does not permit {:?}",
-                role.name(),
-                declaration.name
-            );
-            Err(Status::permission_denied(message))
+        let result = match self.authorise(&call.caller, declaration) {
+            Ok(()) => request.handle(&mut call).await,
+            Err(denied) => Err(denied),
         };
         let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
         call.audit.finish(format_args!("{code:?}"));

@@ -21,6 +21,7 @@ use tonic::transport::server::Connected;
 use crate::authentication::Authenticator;
 use crate::connection_slots::{ConnectionSlots, PROBATION_MAX, Slot};
 use crate::console::Console;
+use crate::http_api::HttpApi;
 use crate::metrics_endpoint::{MetricsEndpoint, ProcessMetrics};
 use crate::service::AdminService;
 use crate::tenant_actions::REQUEST_BYTES_MAX;
@@ -100,7 +101,9 @@ async fn serve_until(port: AdminPort, service: AdminService, stop: BoxFuture<'st
         // An error means that the port is closed already.
         stopping.send(()).ok();
     };
-    let authenticator = Authenticator::new(port.token).with_metrics_token(port.metrics_token);
+    let authenticator = Authenticator::new(port.token)
+        .with_metrics_token(port.metrics_token)
+        .with_named_tokens(service.startup_state());
     let web = MetricsEndpoint {
         process_metrics: port.process_metrics,
         startup_state: service.startup_state(),
@@ -108,6 +111,10 @@ async fn serve_until(port: AdminPort, service: AdminService, stop: BoxFuture<'st
     };
     let service = Arc::new(service);
     let console = Console::new(Arc::clone(&service), authenticator.clone());
+    let api = HttpApi {
+        service: Arc::clone(&service),
+        authenticator: authenticator.clone(),
+    };
     let service = AdminServer::from_arc(service).max_decoding_message_size(REQUEST_BYTES_MAX);
     let service = tonic::service::interceptor::InterceptedService::new(service, authenticator);
     let serving = Server::builder()
@@ -117,7 +124,7 @@ async fn serve_until(port: AdminPort, service: AdminService, stop: BoxFuture<'st
         .accept_http1(true)
         .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
-        .add_routes(console.route(web.route(Routes::new(service))))
+        .add_routes(api.route(console.route(web.route(Routes::new(service)))))
         .serve_with_incoming_shutdown(connections(port.listener, port.tls), stop);
     let out_of_time = async {
         // An error means that the port was closed by itself.

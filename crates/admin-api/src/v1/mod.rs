@@ -4,6 +4,7 @@
 //! parameters of the path together with those of the query or the body. Times are RFC 3339 strings in UTC.
 
 mod audit;
+mod cluster;
 mod keys;
 mod limits;
 mod page;
@@ -21,6 +22,7 @@ use serde::de::DeserializeOwned;
 use crate::declaration::{Declaration, Permission, RequestKind};
 
 pub use audit::{AuditActor, AuditRecord, ListAudit};
+pub use cluster::{Cluster, ClusterNode, GetCluster};
 pub use keys::{
     AccessKey, CreateKey, CreatedKey, DeleteKey, GetKey, KeyChanges, KeyState, ListKeys, NewKey,
     UpdateKey,
@@ -31,7 +33,7 @@ pub use plans::{DeletePlan, GetPlan, ListPlans, Plan, PlanDefinition, PutPlan};
 pub use queues::{ListQueues, Queue};
 pub use tenants::{
     CreateTenant, CreatedTenant, DeleteTenant, GetLimits, GetTenant, LimitUsage, ListTenants,
-    Tenant, TenantChanges, TenantLimits, TenantState, UpdateTenant,
+    Tenant, TenantChanges, TenantLimits, TenantState, UpdateLimits, UpdateTenant,
 };
 pub use tokens::{
     CreateToken, CreatedToken, DeleteToken, GetIdentity, Identity, ListTokens, Token,
@@ -71,6 +73,7 @@ operations! {
     UpdateTenant -> Tenant, ManageTenants, Change;
     DeleteTenant -> Tenant, ManageTenants, Change;
     GetLimits -> TenantLimits, ViewTenants, Repeatable;
+    UpdateLimits -> TenantLimits, ManageTenants, Change;
     CreateKey -> CreatedKey, ManageKeys, Change;
     GetKey -> AccessKey, View, Repeatable;
     ListKeys -> Page<AccessKey>, View, Repeatable;
@@ -84,6 +87,7 @@ operations! {
     ListTokens -> Page<Token>, ViewCluster, Repeatable;
     DeleteToken -> (), ManageCluster, Change;
     GetIdentity -> Identity, ViewTenants, Repeatable;
+    GetCluster -> Cluster, ViewCluster, Repeatable;
     ListQueues -> Page<Queue>, View, Repeatable;
     ListUsage -> Page<UsageRecord>, ReadUsage, Repeatable;
     ListAudit -> Page<AuditRecord>, ReadAudit, Repeatable;

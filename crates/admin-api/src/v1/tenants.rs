@@ -154,6 +154,16 @@ pub struct GetLimits {
     pub tenant: String,
 }
 
+/// Changes a tenant's own limits.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UpdateLimits {
+    /// The tenant's id or name.
+    pub tenant: String,
+    /// The changes.
+    pub limits: LimitsPatch,
+}
+
 /// A tenant's limits with its current use of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct TenantLimits {

@@ -2,10 +2,10 @@
 
 use tonic::codegen::http::StatusCode;
 
-const PLAIN: &str = "text/plain; charset=utf-8";
+use crate::http_error::HttpError;
+use crate::json_body::JSON;
 
-/// The content type of the API's answers.
-pub(super) const JSON: &str = "application/json";
+const PLAIN: &str = "text/plain; charset=utf-8";
 
 /// An answer before its headers.
 #[derive(Debug)]
@@ -35,5 +35,11 @@ impl Answer {
             content_type: JSON,
             text: format!("{error}\n"),
         }
+    }
+}
+
+impl From<HttpError> for Answer {
+    fn from(error: HttpError) -> Self {
+        Self::error(error.status, &error.code, &error.message)
     }
 }

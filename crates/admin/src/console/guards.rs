@@ -7,14 +7,15 @@
 //! - on a port without a token, only names and addresses of the loopback interface as `Host`;
 //! - requests that the console's own page sent, or a program that is no browser.
 
-use hikyaku_admin_api::{Permission, Role};
+use hikyaku_admin_api::Role;
 use tonic::codegen::http::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{HeaderMap, StatusCode};
 
-use super::answer::Answer;
-use crate::authentication::Authenticator;
+use crate::authentication::{AuthenticationError, Authenticator};
+use crate::caller::Caller;
+use crate::http_error::HttpError;
 
 /// Browsers say here which page sends a request, on loopback addresses and with TLS.
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -29,21 +30,24 @@ pub(crate) enum Refused {
     ForeignHost(String),
     #[error("cross-origin requests are rejected")]
     ForeignPage,
-    #[error("the admin token is required, as `authorization: Bearer TOKEN`")]
-    NoToken,
-    #[error("invalid admin token")]
-    WrongToken,
+    #[error(transparent)]
+    Token(#[from] AuthenticationError),
 }
 
-impl From<Refused> for Answer {
+impl From<Refused> for HttpError {
     fn from(refused: Refused) -> Self {
         let (status, code) = match refused {
             Refused::ForeignHost(_) => (StatusCode::MISDIRECTED_REQUEST, "ForeignHost"),
             Refused::ForeignPage => (StatusCode::FORBIDDEN, "ForeignPage"),
-            Refused::NoToken => (StatusCode::UNAUTHORIZED, "NoToken"),
-            Refused::WrongToken => (StatusCode::UNAUTHORIZED, "WrongToken"),
+            Refused::Token(AuthenticationError::NoToken) => (StatusCode::UNAUTHORIZED, "NoToken"),
+            Refused::Token(AuthenticationError::WrongToken | AuthenticationError::Expired) => {
+                (StatusCode::UNAUTHORIZED, "WrongToken")
+            }
+            Refused::Token(AuthenticationError::Unverifiable) => {
+                (StatusCode::SERVICE_UNAVAILABLE, "Unavailable")
+            }
         };
-        Self::error(status, code, &refused.to_string())
+        Self::new(status, code, refused.to_string())
     }
 }
 
@@ -64,7 +68,7 @@ pub(crate) fn check_host(head: &Parts, has_token: bool) -> Result<(), Refused> {
 }
 
 /// Authenticates a request to the API.
-pub(super) fn check_caller(head: &Parts, authenticator: &Authenticator) -> Result<Role, Refused> {
+pub(crate) fn check_caller(head: &Parts, authenticator: &Authenticator) -> Result<Caller, Refused> {
     let headers = &head.headers;
     let is_own_page = match headers.get(ORIGIN).map(|origin| origin.to_str()) {
         None => true,
@@ -78,21 +82,18 @@ pub(super) fn check_caller(head: &Parts, authenticator: &Authenticator) -> Resul
     let site = headers.get(FETCH_SITE).map(|site| site.as_bytes());
     let is_same_site = site.is_none_or(|site| site == b"same-origin" || site == b"none");
     if !is_own_page || !is_same_site {
-        tracing::warn!("rejected a cross-origin request to the console");
+        tracing::warn!("rejected a cross-origin request to the admin port");
         return Err(Refused::ForeignPage);
     }
-    let token = text(headers, &AUTHORIZATION);
-    match (
-        authenticator.admit(token, Permission::View),
-        headers.get(AUTHORIZATION),
-    ) {
-        (Some(role), _) => Ok(role),
-        // The page asks without a token first, to find out whether one is wanted.
-        (None, None) => Err(Refused::NoToken),
-        (None, Some(_)) => {
-            tracing::warn!("rejected a console request with an invalid token");
-            Err(Refused::WrongToken)
+    let header = headers.get(AUTHORIZATION).map(|it| it.as_bytes());
+    match authenticator.authenticate(header, &head.extensions) {
+        Ok(caller) if caller.role != Role::Metrics => Ok(caller),
+        Ok(_) | Err(AuthenticationError::WrongToken) => {
+            tracing::warn!("rejected an HTTP request with an invalid token");
+            Err(AuthenticationError::WrongToken.into())
         }
+        // A missing token is not logged: the console tries without one first.
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -179,7 +180,7 @@ mod tests {
                 ("origin", origin),
                 ("sec-fetch-site", site),
             ]);
-            check_caller(&head, &anyone)
+            check_caller(&head, &anyone).map(|it| it.role)
         };
         assert_eq!(
             check("http://localhost:9326", "same-origin"),
@@ -204,19 +205,23 @@ mod tests {
             assert_eq!(check("http://localhost:9326", site), refused, "{site:?}");
         }
         let program = head(&[("host", "localhost:9326")]);
-        assert_eq!(check_caller(&program, &anyone), Ok(Role::Admin));
+        assert_eq!(
+            check_caller(&program, &anyone).map(|it| it.role),
+            Ok(Role::Admin)
+        );
     }
 
     #[test]
     fn a_configured_token_is_wanted() {
         let token = Token::new(Zeroizing::new(TOKEN.to_owned())).expect("long enough");
         let operators = Authenticator::new(Some(token));
-        let check = |headers: &[(&str, &str)]| check_caller(&head(headers), &operators);
-        assert_eq!(check(&[]), Err(Refused::NoToken));
+        let check =
+            |headers: &[(&str, &str)]| check_caller(&head(headers), &operators).map(|it| it.role);
+        assert_eq!(check(&[]), Err(AuthenticationError::NoToken.into()));
         let wrong = format!("Bearer {TOKEN}x");
         assert_eq!(
             check(&[("authorization", &wrong)]),
-            Err(Refused::WrongToken)
+            Err(AuthenticationError::WrongToken.into())
         );
         let right = format!("Bearer {TOKEN}");
         assert_eq!(check(&[("authorization", &right)]), Ok(Role::Admin));

@@ -10,7 +10,7 @@
 //! | `GET /console/api/cluster`, `GET /console/api/tenants` | what `hikyaku cluster status` and `tenant list` show |
 //! | `POST /console/api/sqs/TENANT/ACTION` | runs an SQS action, or one for operators, as the root of a tenant |
 //!
-//! The API allows what the gRPC service allows, with the same token. Every request passes [`guards`] first: the port is
+//! The API allows what the gRPC service allows, with the same tokens. Every request passes [`guards`] first: the port is
 //! usually on a loopback address, which every web page in the operator's browser can reach.
 
 mod answer;
@@ -34,10 +34,11 @@ use tonic::codegen::{Body as HttpBody, BoxFuture, Bytes, Service, StdError};
 use tonic::service::Routes;
 
 use crate::authentication::Authenticator;
-use crate::connection_slots::mark_authenticated;
+use crate::http_error::HttpError;
+use crate::json_body::JSON;
 use crate::service::AdminService;
 
-use answer::{Answer, JSON};
+use answer::Answer;
 
 /// Where the page is.
 const PAGE: &str = "/console/";
@@ -99,15 +100,14 @@ impl Console {
     {
         let (head, body) = request.into_parts();
         if let Err(refused) = guards::check_host(&head, self.authenticator.has_token()) {
-            return refused.into();
+            return HttpError::from(refused).into();
         }
         if let Some(path) = head.uri.path().strip_prefix(API) {
-            let role = match guards::check_caller(&head, &self.authenticator) {
-                Ok(role) => role,
-                Err(refused) => return refused.into(),
+            let caller = match guards::check_caller(&head, &self.authenticator) {
+                Ok(caller) => caller,
+                Err(refused) => return HttpError::from(refused).into(),
             };
-            mark_authenticated(&head.extensions);
-            return api::answer(&self.service, role, path, &head, body).await;
+            return api::answer(&self.service, caller, path, &head, body).await;
         }
         if !matches!(head.method, Method::GET | Method::HEAD) {
             let text = "the console's files support only GET and HEAD";

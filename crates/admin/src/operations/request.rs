@@ -56,10 +56,35 @@ pub(crate) fn invalid(field: &str, reason: impl Display) -> Status {
     status
 }
 
+/// The error for input that does not fit its type. `whole` is the field if the cause is not a single one.
+pub(crate) fn not_parsed<E: Display>(whole: &str, error: &serde_path_to_error::Error<E>) -> Status {
+    let (path, reason) = (error.path().to_string(), error.inner().to_string());
+    // serde reports these at the enclosing object.
+    let member = ["missing field `", "duplicate field `"]
+        .iter()
+        .find_map(|start| Some(reason.strip_prefix(start)?.split_once('`')?.0));
+    let field = match (path.as_str(), member) {
+        ("." | "?", member) => member.unwrap_or(whole).to_owned(),
+        (path, Some(member)) => format!("{path}.{member}"),
+        (path, None) => path.trim_end_matches(".?").to_owned(),
+    };
+    invalid(&field, &reason)
+}
+
 /// Reads an RFC 3339 time as ms since the epoch.
 pub(crate) fn time_ms(field: &str, text: Option<&str>) -> Result<Option<u64>, Status> {
     let parsed = text.map(time::parse).transpose();
     parsed.map_err(|reason| invalid(field, reason))
+}
+
+/// Reads an `expires_at`, which must be in the future.
+pub(crate) fn expiry(node: &Node, text: Option<&str>) -> Result<Option<u64>, Status> {
+    match time_ms("expires_at", text)? {
+        Some(at_ms) if at_ms <= node.clock().wall_ms() => {
+            Err(invalid("expires_at", "must be in the future"))
+        }
+        at_ms => Ok(at_ms),
+    }
 }
 
 /// Checks the `limit` of a list.

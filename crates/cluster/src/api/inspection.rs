@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use futures_util::future::try_join_all;
 use hikyaku_metadata::{QueueRecord, TenantId};
-use hikyaku_queue::{BlockedGroup, Look, PartitionId, PeekFilter, Place, WaitsFor};
+use hikyaku_queue::{BlockedGroup, Look, PartitionId, PeekFilter, Place, QueueId, WaitsFor};
 
 use super::messages::Redriven;
 use super::operating::OperateError;
@@ -12,7 +12,7 @@ use crate::consumer::Consumer;
 use crate::node::Node;
 use crate::partition::{PeekedMessage, PeekedMessages};
 use crate::router::CallError;
-use crate::router::queue_numbers::AllQueueNumbers;
+use crate::router::queue_numbers::{AllQueueNumbers, QueueSet};
 
 /// A message as it waits. Times are those of day, in ms since the epoch.
 #[derive(Clone, Debug)]
@@ -62,7 +62,14 @@ pub struct Page {
 impl Node {
     /// The numbers of all queues of a tenant.
     pub async fn queue_numbers(&self, tenant: TenantId) -> AllQueueNumbers {
-        self.router().queue_numbers(tenant, self.catalogue()).await
+        let set = QueueSet::Tenant(tenant);
+        self.router().queue_numbers(set, self.catalogue()).await
+    }
+
+    /// The numbers of these queues, with one request to each node that leads a partition.
+    pub async fn numbers_of_queues(&self, queues: &[QueueId]) -> AllQueueNumbers {
+        let set = QueueSet::Ids(queues);
+        self.router().queue_numbers(set, self.catalogue()).await
     }
 
     /// The bytes that each tenant has stored. Tenants without any are missing, and so is what a leader has that does not

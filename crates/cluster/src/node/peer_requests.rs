@@ -21,7 +21,7 @@ use crate::metadata::dissemination::Dissemination;
 use crate::partition::{NoRoom, SubmitError};
 use crate::router::counts::counts_to_wire;
 use crate::router::peek::{look_from_wire, messages_to_wire};
-use crate::router::queue_numbers::numbers_to_wire;
+use crate::router::queue_numbers::{QueueSet, numbers_to_wire};
 use crate::router::stored_bytes::stored_bytes_to_wire;
 use crate::trace;
 
@@ -281,10 +281,10 @@ impl NodeCalls for PeerRequestHandler {
         let ClusterView {
             router, catalogue, ..
         } = &*self.view;
-        let queues = TenantId::parse(&request.tenant)
-            .map(|tenant| router.queue_numbers_here(tenant, catalogue))
-            .unwrap_or_default();
-        let page = numbers_to_wire(queues, request.from, self.view.peers.message_bytes_max());
+        let ids: Vec<_> = request.queues.iter().copied().map(QueueId).collect();
+        let set = TenantId::parse(&request.tenant).map_or(QueueSet::Ids(&ids), QueueSet::Tenant);
+        let queues = router.queue_numbers_here(set, catalogue);
+        let page = numbers_to_wire(queues, &request, self.view.peers.message_bytes_max());
         Box::pin(std::future::ready(page))
     }
 

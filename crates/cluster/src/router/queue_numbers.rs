@@ -1,4 +1,4 @@
-//! How much every queue of a tenant has, asked of all partition leaders at once.
+//! The statistics of a tenant's queues, or of queues by id, requested from all partition leaders at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,7 +39,16 @@ impl QueueNumbers {
     }
 }
 
-/// The numbers of a tenant's queues.
+/// The queues whose numbers are requested.
+#[derive(Clone, Copy, Debug)]
+pub enum QueueSet<'a> {
+    /// All queues of a tenant.
+    Tenant(TenantId),
+    /// These queues. A leader of a release before 0.4.0 counts as not responding.
+    Ids(&'a [QueueId]),
+}
+
+/// The numbers of a set of queues.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AllQueueNumbers {
     /// By queue. One without messages may be missing.
@@ -49,15 +58,20 @@ pub struct AllQueueNumbers {
 }
 
 impl Router {
-    /// The numbers of a tenant's queues in the partitions that are led here.
+    /// The numbers of queues in the partitions that are led here.
     pub fn queue_numbers_here(
         &self,
-        tenant: TenantId,
+        set: QueueSet<'_>,
         catalogue: &Catalogue,
     ) -> BTreeMap<QueueId, QueueNumbers> {
         let mut queues = BTreeMap::<QueueId, QueueNumbers>::new();
-        let records = catalogue.list(tenant, "", None, usize::MAX);
-        let wanted: Vec<QueueId> = records.iter().map(|it| it.descriptor.id).collect();
+        let wanted: Vec<QueueId> = match set {
+            QueueSet::Tenant(tenant) => {
+                let records = catalogue.list(tenant, "", None, usize::MAX);
+                records.iter().map(|it| it.descriptor.id).collect()
+            }
+            QueueSet::Ids(ids) => ids.to_vec(),
+        };
         let handles = self.routes().iter().filter_map(|route| route.replica());
         for handle in handles.filter(|handle| handle.leadership().serving) {
             let now_ms = handle.now_ms().unwrap_or(0);
@@ -75,8 +89,8 @@ impl Router {
         queues
     }
 
-    /// The numbers of all queues of a tenant.
-    pub async fn queue_numbers(&self, tenant: TenantId, catalogue: &Catalogue) -> AllQueueNumbers {
+    /// The numbers of queues in all partitions.
+    pub async fn queue_numbers(&self, set: QueueSet<'_>, catalogue: &Catalogue) -> AllQueueNumbers {
         let leaders = self.routes().iter().map(|route| route.leader().node);
         let leaders: Vec<Option<u64>> = leaders.collect();
         let mut all = AllQueueNumbers {
@@ -86,19 +100,25 @@ impl Router {
         let leaders: BTreeSet<u64> = leaders.into_iter().flatten().collect();
         let answers = leaders.into_iter().map(|node| async move {
             if node == self.node {
-                return Some(self.queue_numbers_here(tenant, catalogue));
+                return Some(self.queue_numbers_here(set, catalogue));
             }
             let queues = all_pages(|from| async move {
+                let (tenant, queues) = match set {
+                    QueueSet::Tenant(tenant) => (tenant.to_string(), Vec::new()),
+                    QueueSet::Ids(ids) => (String::new(), ids.iter().map(|it| it.0).collect()),
+                };
+                let by_id = !queues.is_empty();
                 let request = wire::QueueNumbersRequest {
-                    tenant: tenant.to_string(),
+                    tenant,
                     from,
+                    queues,
                 };
                 let page = self
                     .peers
                     .queue_numbers(node, request, ANSWER_LIMIT)
                     .await
                     .ok()?;
-                Some((page.queues, page.next))
+                (page.by_id == by_id).then_some((page.queues, page.next))
             });
             Some(numbers_from_wire(queues.await?))
         });
@@ -115,7 +135,7 @@ impl Router {
 /// A page of the response to another node.
 pub fn numbers_to_wire(
     queues: BTreeMap<QueueId, QueueNumbers>,
-    from: Option<u64>,
+    request: &wire::QueueNumbersRequest,
     message_bytes_max: usize,
 ) -> wire::QueueNumbersResponse {
     let queues = queues
@@ -128,8 +148,12 @@ pub fn numbers_to_wire(
             sent_per_second: numbers.rates.sent,
             deleted_per_second: numbers.rates.deleted,
         });
-    let (queues, next) = page(queues, |it| it.queue, from, message_bytes_max);
-    wire::QueueNumbersResponse { queues, next }
+    let (queues, next) = page(queues, |it| it.queue, request.from, message_bytes_max);
+    wire::QueueNumbersResponse {
+        queues,
+        next,
+        by_id: !request.queues.is_empty(),
+    }
 }
 
 fn numbers_from_wire(queues: Vec<wire::QueueNumbers>) -> BTreeMap<QueueId, QueueNumbers> {

@@ -12,7 +12,7 @@ use hikyaku_metadata::{
 use tonic::Status;
 
 use super::key_policy;
-use crate::operations::request::{invalid, invalid_cursor, page, page_size, time_ms, unavailable};
+use crate::operations::request::{expiry, invalid, invalid_cursor, page, page_size, unavailable};
 use crate::secrets::{derive_key_id, generate_key_id, generate_secret};
 use crate::service::Call;
 
@@ -221,15 +221,6 @@ pub(crate) async fn change(
         ControlError::Refused(_) => no_such_key(),
         ControlError::Unavailable(error) => unavailable(error),
     })
-}
-
-fn expiry(node: &Node, text: Option<&str>) -> Result<Option<u64>, Status> {
-    match time_ms("expires_at", text)? {
-        Some(at_ms) if at_ms <= node.clock().wall_ms() => {
-            Err(invalid("expires_at", "must be in the future"))
-        }
-        at_ms => Ok(at_ms),
-    }
 }
 
 /// Checks that a request with a used idempotency key repeats the one that created `record`.

@@ -1,17 +1,21 @@
 //! The handlers of the operations that `hikyaku_admin_api::v1` declares, and the `Call` RPC that carries them.
 
+mod cluster;
 mod key_policy;
 pub(super) mod keys;
 mod limits;
 mod plans;
+mod queues;
 pub(super) mod tenants;
+mod tokens;
+mod update_limits;
 
 use hikyaku_admin_api::Declaration;
 use hikyaku_admin_api::v1::{self, ApiOperation};
 use serde::de::DeserializeOwned;
 use tonic::Status;
 
-use super::request::invalid;
+use super::request::{invalid, not_parsed};
 use crate::caller::Caller;
 use crate::operation::{Handler, Operation};
 use crate::service::{AdminService, Call};
@@ -61,6 +65,15 @@ handlers! {
     UpdateTenant => tenants::update,
     DeleteTenant => tenants::delete,
     GetLimits => limits::get,
+    UpdateLimits => update_limits::update,
+
+    CreateToken => tokens::create,
+    ListTokens => tokens::list,
+    DeleteToken => tokens::delete,
+    GetIdentity => tokens::identity,
+
+    GetCluster => cluster::get,
+    ListQueues => queues::list,
 
     CreateKey => keys::create,
     GetKey => keys::get,
@@ -77,13 +90,8 @@ handlers! {
 /// Parses JSON. An error names the field.
 pub(crate) fn parse_json<T: DeserializeOwned>(input: &[u8]) -> Result<T, Status> {
     let mut deserializer = serde_json::Deserializer::from_slice(input);
-    let parsed =
-        serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
-            match error.path().to_string().as_str() {
-                "." | "?" => invalid("body", error.inner()),
-                field => invalid(field, error.inner()),
-            }
-        })?;
+    let parsed = serde_path_to_error::deserialize(&mut deserializer);
+    let parsed = parsed.map_err(|error| not_parsed("body", &error))?;
     deserializer.end().map_err(|error| invalid("body", error))?;
     Ok(parsed)
 }

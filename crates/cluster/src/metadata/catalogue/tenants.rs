@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    DEFAULT_TENANT_NAME, Limits, PlanRecord, TenantId, TenantRecord, TokenRecord,
+    DEFAULT_TENANT_NAME, Limits, PlanRecord, QueueRecord, TenantId, TenantRecord, TokenRecord,
 };
 
 use super::Catalogue;
@@ -53,6 +53,34 @@ impl Catalogue {
     /// The number of a tenant's queues.
     pub fn queue_count_of(&self, tenant: TenantId) -> usize {
         self.read().names.get(&tenant).map_or(0, BTreeMap::len)
+    }
+
+    /// Up to `limit` queues whose names start with `prefix`, by tenant and name, of one tenant or of all. Internal queues
+    /// are left out.
+    pub fn queues_after(
+        &self,
+        only: Option<TenantId>,
+        prefix: &str,
+        after: Option<(TenantId, &str)>,
+        limit: usize,
+    ) -> Vec<Arc<QueueRecord>> {
+        let state = self.read();
+        let first = only.max(after.map(|(tenant, _)| tenant));
+        let first = first.map_or(Bound::Unbounded, Bound::Included);
+        let tenants = state.names.range((first, Bound::Unbounded));
+        let tenants = tenants
+            .take_while(|(tenant, _)| only.is_none_or(|only| only == **tenant))
+            .filter(|(tenant, _)| **tenant != TenantId::SYSTEM);
+        let queues = tenants.flat_map(|(tenant, names)| {
+            let start = match after {
+                Some((last, name)) if last == *tenant && name >= prefix => Bound::Excluded(name),
+                Some(_) | None => Bound::Included(prefix),
+            };
+            let names = names.range::<str, _>((start, Bound::Unbounded));
+            names.take_while(move |(name, _)| name.starts_with(prefix))
+        });
+        let records = queues.filter_map(|(_, queue)| state.records.queues.by_key().get(queue));
+        records.take(limit).cloned().collect()
     }
 
     /// The plan of this name.

@@ -1,0 +1,116 @@
+//! Builds the OpenAPI document from the table of routes and the schemas that utoipa derives.
+
+use axum::http::Method;
+use hikyaku_admin_api::Role;
+use serde_json::{Value, json};
+
+use super::output::Schemas;
+use super::route::Route;
+use crate::http_error::HttpError;
+use crate::json_body::{JSON, MERGE_PATCH};
+
+const TOKEN_ROLES: [Role; 5] = [
+    Role::Admin,
+    Role::Provisioning,
+    Role::Billing,
+    Role::ReadOnly,
+    Role::Tenant,
+];
+
+/// The errors of every route.
+const ERRORS: [(&str, &str); 6] = [
+    ("400", "The input is invalid; `field` names the cause."),
+    ("401", "The token is missing, invalid or expired."),
+    ("403", "The token's role does not permit the operation."),
+    (
+        "404",
+        "The resource does not exist, or is not visible to the token.",
+    ),
+    ("409", "The request conflicts with the current state."),
+    (
+        "503",
+        "The cluster is unavailable. A change may still take effect.",
+    ),
+];
+
+/// The errors of a route with a body.
+const BODY_ERRORS: [(&str, &str); 2] = [
+    ("413", "The body is too large."),
+    ("415", "The content type is not JSON."),
+];
+
+pub(super) fn document(routes: &[Route]) -> Value {
+    let mut schemas = Schemas::default();
+    let mut paths = json!({});
+    for route in routes {
+        paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut schemas);
+    }
+    json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Hikyaku admin API",
+            "description": "Manages tenants, access keys, plans and tokens, and reads usage and the audit log.",
+            "version": env!("CARGO_PKG_VERSION"),
+        },
+        "security": [{ "bearer": [] }],
+        "paths": paths,
+        "components": {
+            "schemas": schemas,
+            "securitySchemes": { "bearer": { "type": "http", "scheme": "bearer" } },
+        },
+    })
+}
+
+fn operation(route: &Route, schemas: &mut Schemas) -> Value {
+    let roles = TOKEN_ROLES.into_iter();
+    let roles = roles.filter(|role| role.grants(route.declaration.permission));
+    let roles: Vec<_> = roles.map(Role::name).collect();
+    let parameters = path_parameter(route).into_iter();
+    let mut operation = json!({
+        "operationId": route.operation_id,
+        "summary": route.summary,
+        "description": format!("Roles: {}.", roles.join(", ")),
+        "parameters": parameters.chain(route.parameters.clone()).collect::<Vec<_>>(),
+    });
+    let mut errors = ERRORS.to_vec();
+    if let Some(schema) = (route.request_schema)(schemas) {
+        let mut content = json!({ JSON: { "schema": schema } });
+        if route.method == Method::PATCH {
+            content[MERGE_PATCH] = content[JSON].clone();
+        }
+        operation["requestBody"] = json!({ "required": true, "content": content });
+        errors.extend(BODY_ERRORS);
+    }
+    let responses = &mut operation["responses"];
+    for (status, description) in route.statuses {
+        responses[status.as_str()] = response(description, (route.response_schema)(schemas));
+    }
+    for (status, description) in errors {
+        responses[status] = response(description, Some(schemas.reference::<HttpError>()));
+    }
+    operation
+}
+
+fn path_parameter(route: &Route) -> Option<Value> {
+    let name = route.path_parameter()?;
+    let description = match name {
+        "tenant" => "The tenant's id or name.",
+        "key" => "The access key id.",
+        _ => "Its name.",
+    };
+    Some(json!({
+        "name": name,
+        "in": "path",
+        "required": true,
+        "description": description,
+        "schema": { "type": "string", "minLength": 1 },
+    }))
+}
+
+fn response(description: &str, schema: Option<Value>) -> Value {
+    let mut response = json!({ "description": description });
+    if let Some(schema) = schema {
+        response["content"][JSON]["schema"] = schema;
+    }
+    response
+}

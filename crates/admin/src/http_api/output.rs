@@ -1,0 +1,105 @@
+//! The outputs of routes: the status of each, and how the OpenAPI document describes it.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use hikyaku_admin_api::v1::{self, Page};
+use serde::Serialize;
+use serde_json::{Value, json};
+use utoipa::{PartialSchema, ToSchema};
+
+/// The named schemas of the OpenAPI document.
+#[derive(Default, Serialize)]
+pub(super) struct Schemas(BTreeMap<String, Value>);
+
+impl Schemas {
+    /// Adds a type with those that it contains, and returns a reference to it.
+    pub(super) fn reference<T: ToSchema>(&mut self) -> Value {
+        let mut contained = Vec::new();
+        T::schemas(&mut contained);
+        for (name, schema) in contained {
+            self.0.insert(name, json!(schema));
+        }
+        self.add(T::name().into_owned(), json!(T::schema()))
+    }
+
+    fn add(&mut self, name: String, schema: Value) -> Value {
+        let reference = json!({ "$ref": format!("#/components/schemas/{name}") });
+        self.0.insert(name, schema);
+        reference
+    }
+}
+
+/// The response of an operation.
+pub(super) trait Output: Serialize {
+    /// Its possible statuses with their meanings, the usual one first.
+    const STATUSES: &[(StatusCode, &str)] = &[(StatusCode::OK, "Success.")];
+
+    fn status(&self) -> StatusCode {
+        Self::STATUSES[0].0
+    }
+
+    /// The schema of its body, if it has one.
+    fn body_schema(schemas: &mut Schemas) -> Option<Value>;
+}
+
+const CREATED: (StatusCode, &str) = (StatusCode::CREATED, "Created.");
+const EXISTED: (StatusCode, &str) = (StatusCode::OK, "An earlier request created it.");
+
+/// Implements [`Output`] for types with a schema, with the items that differ from the defaults.
+macro_rules! outputs {
+    ($($name:ident { $($item:item)* })+) => {
+        $(impl Output for v1::$name {
+            $($item)*
+
+            fn body_schema(schemas: &mut Schemas) -> Option<Value> {
+                Some(schemas.reference::<Self>())
+            }
+        })+
+    };
+}
+
+outputs! {
+    AccessKey {}
+    Cluster {}
+    Identity {}
+    Plan {}
+    Tenant {}
+    TenantLimits {}
+    CreatedToken {
+        const STATUSES: &[(StatusCode, &str)] = &[CREATED];
+    }
+    CreatedTenant {
+        const STATUSES: &[(StatusCode, &str)] = &[CREATED, EXISTED];
+
+        fn status(&self) -> StatusCode {
+            if self.existed { EXISTED.0 } else { CREATED.0 }
+        }
+    }
+    CreatedKey {
+        const STATUSES: &[(StatusCode, &str)] = &[CREATED, EXISTED];
+
+        fn status(&self) -> StatusCode {
+            if self.existed { EXISTED.0 } else { CREATED.0 }
+        }
+    }
+}
+
+impl Output for () {
+    const STATUSES: &[(StatusCode, &str)] = &[(StatusCode::NO_CONTENT, "Success.")];
+
+    fn body_schema(_: &mut Schemas) -> Option<Value> {
+        None
+    }
+}
+
+impl<T: Serialize + ToSchema> Output for Page<T>
+where
+    Self: PartialSchema,
+{
+    fn body_schema(schemas: &mut Schemas) -> Option<Value> {
+        let mut page = json!(Self::schema());
+        page["properties"]["items"]["items"] = schemas.reference::<T>();
+        Some(schemas.add(format!("{}Page", T::name()), page))
+    }
+}

@@ -1,0 +1,130 @@
+//! A route: a method and a path that run one typed operation.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use futures_util::future::BoxFuture;
+use hikyaku_admin_api::Declaration;
+use hikyaku_admin_api::v1::ApiOperation;
+use serde_json::Value;
+use tonic::Status;
+
+use super::input::{Input, Parameters};
+use super::output::{Output, Schemas};
+use crate::caller::Caller;
+use crate::http_error::HttpError;
+use crate::json_body;
+use crate::operation::{Handler, Operation};
+use crate::operations::request::invalid;
+use crate::service::AdminService;
+
+/// The largest body, in bytes: several times a key policy or a tenant's labels, even with escapes.
+pub(super) const BODY_BYTES_MAX: usize = 256 << 10;
+
+/// A route, with its types erased.
+pub(super) struct Route {
+    pub(super) method: Method,
+    /// It has at most one parameter.
+    pub(super) path: &'static str,
+    pub(super) summary: &'static str,
+    pub(super) operation_id: &'static str,
+    pub(super) declaration: Declaration<'static>,
+    pub(super) parameters: Vec<Value>,
+    pub(super) request_schema: fn(&mut Schemas) -> Option<Value>,
+    pub(super) response_schema: fn(&mut Schemas) -> Option<Value>,
+    pub(super) statuses: &'static [(StatusCode, &'static str)],
+    pub(super) handler: RouteHandler,
+}
+
+pub(super) type RouteHandler =
+    Box<dyn Fn(RouteRequest) -> BoxFuture<'static, Result<Response, Status>> + Send + Sync>;
+
+/// An authenticated request that has been read.
+pub(super) struct RouteRequest {
+    pub(super) service: Arc<AdminService>,
+    pub(super) caller: Caller,
+    /// The decoded parameter of the path; empty if the path has none.
+    pub(super) id: String,
+    pub(super) query: Parameters,
+    pub(super) body: Vec<u8>,
+}
+
+impl Route {
+    /// `to_operation` gets the parameter of the path and the parsed input.
+    pub(super) fn new<I, O>(
+        method: Method,
+        path: &'static str,
+        summary: &'static str,
+        to_operation: fn(String, I) -> O,
+    ) -> Self
+    where
+        I: Input + 'static,
+        O: ApiOperation + Handler + Send + 'static,
+        <O as Operation>::Response: Output + Send,
+    {
+        let handler = move |request: RouteRequest| -> BoxFuture<'static, _> {
+            Box::pin(async move {
+                let operation = to_operation(request.id, I::parse(&request.query, &request.body)?);
+                let output = request.service.run(request.caller, operation).await?;
+                Ok(match output.status() {
+                    StatusCode::NO_CONTENT => StatusCode::NO_CONTENT.into_response(),
+                    status => (status, axum::Json(output)).into_response(),
+                })
+            })
+        };
+        Self {
+            method,
+            path,
+            summary,
+            operation_id: O::DECLARATION.name,
+            declaration: O::DECLARATION,
+            parameters: I::parameters(),
+            request_schema: I::body_schema,
+            response_schema: <O as Operation>::Response::body_schema,
+            statuses: <O as Operation>::Response::STATUSES,
+            handler: Box::new(handler),
+        }
+    }
+
+    /// Sets the id of a second route of the same operation, since ids must be unique.
+    pub(super) fn with_operation_id(mut self, operation_id: &'static str) -> Self {
+        self.operation_id = operation_id;
+        self
+    }
+
+    /// The name of the parameter in its path.
+    pub(super) fn path_parameter(&self) -> Option<&'static str> {
+        Some(self.path.split_once('{')?.1.split_once('}')?.0)
+    }
+
+    /// Reads the rest of an authenticated request, and runs the operation.
+    pub(super) async fn run(
+        &self,
+        service: &Arc<AdminService>,
+        caller: Caller,
+        mut head: Parts,
+        body: Body,
+    ) -> Result<Response, HttpError> {
+        let path = RawPathParams::from_request_parts(&mut head, &()).await;
+        let name = self.path_parameter().unwrap_or("path");
+        let path = path.map_err(|_| invalid(name, "must be percent-encoded UTF-8"))?;
+        let id = path.iter().next().map(|(_, value)| value.to_owned());
+        let body = match self.method {
+            Method::GET | Method::DELETE => Vec::new(),
+            _ => json_body::read(&head, body, BODY_BYTES_MAX).await?,
+        };
+        let query = head.uri.query().unwrap_or_default().as_bytes();
+        let request = RouteRequest {
+            service: Arc::clone(service),
+            caller,
+            id: id.unwrap_or_default(),
+            query: form_urlencoded::parse(query).into_owned().collect(),
+            body,
+        };
+        Ok((self.handler)(request).await?)
+    }
+}

@@ -1,0 +1,80 @@
+//! The table of routes.
+
+use axum::http::Method;
+use hikyaku_admin_api::v1;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use super::input::{Json, Query};
+use super::route::Route;
+
+/// The parameters of a list whose path has its only filter.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Paging {
+    /// The page size.
+    #[param(minimum = 1, maximum = 1000)]
+    limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
+}
+
+/// Every route.
+#[rustfmt::skip]
+pub(super) fn all() -> Vec<Route> {
+    vec![
+        Route::new(Method::GET, "/v1/identity", "Read the caller's token and role",
+            |_, ()| v1::GetIdentity {}),
+        Route::new(Method::GET, "/v1/cluster", "Read the status of the cluster",
+            |_, ()| v1::GetCluster {}),
+
+        Route::new(Method::GET, "/v1/tenants", "List tenants",
+            |_, Query::<v1::ListTenants>(list)| list),
+        Route::new(Method::POST, "/v1/tenants", "Create a tenant",
+            |_, Json::<v1::CreateTenant>(create)| create),
+        Route::new(Method::GET, "/v1/tenants/{tenant}", "Read a tenant",
+            |tenant, ()| v1::GetTenant { tenant }),
+        Route::new(Method::PATCH, "/v1/tenants/{tenant}", "Change, suspend or resume a tenant",
+            |tenant, Json(changes)| v1::UpdateTenant { tenant, changes }),
+        Route::new(Method::DELETE, "/v1/tenants/{tenant}", "Delete a tenant with its keys, tokens and queues",
+            |tenant, ()| v1::DeleteTenant { tenant }),
+        Route::new(Method::GET, "/v1/tenants/{tenant}/limits", "Read a tenant's limits and its use of them",
+            |tenant, ()| v1::GetLimits { tenant }),
+        Route::new(Method::PATCH, "/v1/tenants/{tenant}/limits", "Change a tenant's own limits",
+            |tenant, Json(limits)| v1::UpdateLimits { tenant, limits }),
+
+        Route::new(Method::GET, "/v1/tenants/{tenant}/keys", "List a tenant's access keys",
+            |tenant, Query(Paging { limit, cursor })| v1::ListKeys { tenant: Some(tenant), limit, cursor })
+            .with_operation_id("ListTenantKeys"),
+        Route::new(Method::POST, "/v1/tenants/{tenant}/keys", "Create an access key",
+            |tenant, Json(key)| v1::CreateKey { tenant, key }),
+        Route::new(Method::GET, "/v1/keys", "List access keys",
+            |_, Query::<v1::ListKeys>(list)| list),
+        Route::new(Method::GET, "/v1/keys/{key}", "Read an access key",
+            |key, ()| v1::GetKey { key }),
+        Route::new(Method::PATCH, "/v1/keys/{key}", "Change, disable or enable an access key",
+            |key, Json(changes)| v1::UpdateKey { key, changes }),
+        Route::new(Method::DELETE, "/v1/keys/{key}", "Delete an access key",
+            |key, ()| v1::DeleteKey { key }),
+
+        Route::new(Method::GET, "/v1/plans", "List plans",
+            |_, Query::<v1::ListPlans>(list)| list),
+        Route::new(Method::GET, "/v1/plans/{name}", "Read a plan",
+            |name, ()| v1::GetPlan { name }),
+        Route::new(Method::PUT, "/v1/plans/{name}", "Create or replace a plan",
+            |name, Json(plan)| v1::PutPlan { name, plan }),
+        Route::new(Method::DELETE, "/v1/plans/{name}", "Delete a plan that no tenant has",
+            |name, ()| v1::DeletePlan { name }),
+
+        Route::new(Method::GET, "/v1/tokens", "List named tokens",
+            |_, Query::<v1::ListTokens>(list)| list),
+        Route::new(Method::POST, "/v1/tokens", "Create a named token",
+            |_, Json::<v1::CreateToken>(create)| create),
+        Route::new(Method::DELETE, "/v1/tokens/{name}", "Delete a named token",
+            |name, ()| v1::DeleteToken { name }),
+
+        Route::new(Method::GET, "/v1/queues", "List queues with their statistics",
+            |_, Query::<v1::ListQueues>(list)| list),
+    ]
+}

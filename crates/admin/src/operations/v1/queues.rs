@@ -1,0 +1,58 @@
+//! Lists queues across tenants.
+
+use hikyaku_admin_api::v1;
+use hikyaku_metadata::TenantId;
+use tonic::Status;
+
+use crate::operations::request::{invalid_cursor, page, page_size, unavailable};
+use crate::service::Call;
+
+pub(super) async fn list(
+    call: &mut Call<'_>,
+    request: v1::ListQueues,
+) -> Result<v1::Page<v1::Queue>, Status> {
+    let size = page_size(request.limit)?;
+    let after = request.cursor.as_deref().map(parse_cursor).transpose()?;
+    let node = &call.service.node()?;
+    let only = call.tenant_filter(node, request.tenant.as_deref()).await?;
+    node.read_barrier().await.map_err(unavailable)?;
+    let (catalogue, prefix) = (node.catalogue(), request.prefix.unwrap_or_default());
+    let records = catalogue.queues_after(only, &prefix, after, size + 1);
+    let ids: Vec<_> = records.iter().map(|it| it.descriptor.id).collect();
+    let numbers = node.numbers_of_queues(&ids).await;
+    let queues = records.iter().map(|record| {
+        let found = numbers.queues.get(&record.descriptor.id);
+        let found = found.copied().unwrap_or_default();
+        let tenant = catalogue.tenant_or_default(record.tenant);
+        let target = record.settings.redrive_target.as_ref();
+        v1::Queue {
+            tenant: record.tenant.to_string(),
+            tenant_name: tenant.map(|it| it.name.clone()),
+            name: record.name.clone(),
+            fifo: record.is_fifo(),
+            visible: found.counts.visible,
+            in_flight: found.counts.in_flight,
+            delayed: found.counts.delayed,
+            oldest_seconds: Some(found.oldest_ms as f64 / 1_000.0),
+            bytes: found.stored_bytes,
+            sent_per_second: rounded(found.rates.sent),
+            deleted_per_second: rounded(found.rates.deleted),
+            dead_letter_queue: target.map(|it| it.queue.clone()),
+            paused: record.descriptor.paused.queue,
+            complete: numbers.is_complete,
+        }
+    });
+    Ok(page(queues.collect(), size, |queue: &v1::Queue| {
+        format!("{}-{}", queue.tenant, queue.name)
+    }))
+}
+
+fn parse_cursor(cursor: &str) -> Result<(TenantId, &str), Status> {
+    let (tenant, name) = cursor.split_once('-').ok_or_else(invalid_cursor)?;
+    Ok((TenantId::parse(tenant).map_err(|_| invalid_cursor())?, name))
+}
+
+/// Rounds to one decimal place: a rate is an average of a few seconds.
+fn rounded(rate: f64) -> f64 {
+    (rate * 10.0).round() / 10.0
+}

@@ -1,0 +1,112 @@
+//! Operations on named tokens.
+
+use hikyaku_admin_api::Role;
+use hikyaku_admin_api::v1::{self, time};
+use hikyaku_cluster::ControlError;
+use hikyaku_metadata::{CreateToken, DeleteToken, TokenError, TokenRecord, TokenRole};
+use tonic::Status;
+
+use crate::caller::Credential;
+use crate::named_token;
+use crate::operations::request::{expiry, invalid, page, page_size, unavailable};
+use crate::service::Call;
+
+pub(super) async fn create(
+    call: &mut Call<'_>,
+    request: v1::CreateToken,
+) -> Result<v1::CreatedToken, Status> {
+    let name = request.name;
+    call.audit.record("token", &name);
+    call.audit.record("role", request.role.name());
+    let node = &call.service.node()?;
+    let role = match (request.role, &request.tenant) {
+        (Role::Metrics, _) => {
+            let reason = "the metrics role belongs to admin.metrics_token_file; use read_only";
+            return Err(invalid("role", reason));
+        }
+        (Role::Tenant, Some(tenant)) => TokenRole::Tenant(call.tenant(node, tenant).await?),
+        (Role::Tenant, None) => return Err(invalid("tenant", "required for the role tenant")),
+        (_, Some(_)) => return Err(invalid("tenant", "allowed only for the role tenant")),
+        (Role::Admin, None) => TokenRole::Admin,
+        (Role::Provisioning, None) => TokenRole::Provisioning,
+        (Role::Billing, None) => TokenRole::Billing,
+        (Role::ReadOnly, None) => TokenRole::ReadOnly,
+    };
+    let expires_at_ms = expiry(node, request.expires_at.as_deref())?;
+    if let Some(at_ms) = expires_at_ms {
+        call.audit.record("expires_at", time::format(at_ms));
+    }
+    let secret = named_token::generate(&name, node.entropy());
+    let create = CreateToken {
+        name: name.clone(),
+        role,
+        digest: named_token::digest(&secret),
+        expires_at_ms,
+    };
+    let created = node.create_token(create).await;
+    created.map_err(|error| rejected(&name, error))?;
+    let record = node.catalogue().token(&name);
+    let record = record.ok_or_else(|| Status::aborted("the new token has already been deleted"))?;
+    Ok(v1::CreatedToken {
+        token: to_json(&record),
+        secret,
+    })
+}
+
+pub(super) async fn list(
+    call: &Call<'_>,
+    request: v1::ListTokens,
+) -> Result<v1::Page<v1::Token>, Status> {
+    let size = page_size(request.limit)?;
+    let node = call.service.node()?;
+    node.read_barrier().await.map_err(unavailable)?;
+    let tokens = node.catalogue().tokens_after(request.cursor, size + 1);
+    let tokens = tokens.iter().map(|it| to_json(it)).collect();
+    Ok(page(tokens, size, |token: &v1::Token| token.name.clone()))
+}
+
+pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeleteToken) -> Result<(), Status> {
+    let name = request.name;
+    call.audit.record("token", &name);
+    let delete = DeleteToken { name: name.clone() };
+    let deleted = call.service.node()?.delete_token(delete).await;
+    deleted.map_err(|error| rejected(&name, error))
+}
+
+pub(super) async fn identity(call: &Call<'_>, _: v1::GetIdentity) -> Result<v1::Identity, Status> {
+    Ok(v1::Identity {
+        token: match &call.caller.credential {
+            Credential::Named(name) => Some(name.clone()),
+            Credential::Anonymous | Credential::Configured => None,
+        },
+        role: call.caller.role,
+        tenant: call.caller.scope.map(|it| it.to_string()),
+    })
+}
+
+fn to_json(record: &TokenRecord) -> v1::Token {
+    let (role, tenant) = named_token::role_and_scope(record.role);
+    v1::Token {
+        name: record.name.clone(),
+        role,
+        tenant: tenant.map(|it| it.to_string()),
+        created_at: time::format(record.created_at_ms),
+        expires_at: record.expires_at_ms.map(time::format),
+    }
+}
+
+fn rejected(name: &str, error: ControlError<TokenError>) -> Status {
+    let error = match error {
+        ControlError::Refused(error) => error,
+        ControlError::Unavailable(error) => return unavailable(error),
+    };
+    match error {
+        TokenError::InvalidName => invalid("name", error),
+        TokenError::NameTaken => Status::already_exists(format!("token {name:?} already exists")),
+        TokenError::NoSuchToken => Status::not_found(format!("token {name:?} does not exist")),
+        TokenError::NoSuchTenant(_) => Status::not_found(error.to_string()),
+        TokenError::NotFinalized | TokenError::TooMany => {
+            Status::failed_precondition(error.to_string())
+        }
+    }
+}
