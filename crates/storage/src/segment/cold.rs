@@ -19,6 +19,10 @@ use std::io;
 /// Batches of a cold segment are written when they have grown to this many bytes.
 const BATCH_BYTES: u64 = 1 << 20;
 
+/// A cold segment is synced after this many bytes. The log's own syncs wait while the disk writes them, so a single
+/// sync of a whole segment would pause every request.
+const SYNC_BYTES: u64 = 4 << 20;
+
 /// A record may have to start a batch of its own: a header and two paddings.
 pub(crate) const FRAME: u64 = 2048;
 
@@ -31,6 +35,8 @@ pub(crate) struct ColdWriter {
     replaces: Vec<u64>,
     /// Bytes that the segment may have.
     limit: u64,
+    /// The offset up to which the file is synced.
+    synced: u64,
 }
 
 impl ColdWriter {
@@ -55,6 +61,7 @@ impl ColdWriter {
         let sections = Sections::new();
         Ok(Some(ColdWriter {
             limit: spare.bytes,
+            synced: 0,
             spare,
             tag,
             batch,
@@ -128,6 +135,10 @@ impl ColdWriter {
             });
         if self.batch.payload() >= BATCH_BYTES {
             self.flush()?;
+            if self.batch.start() - self.synced >= SYNC_BYTES {
+                self.spare.file.sync_data()?;
+                self.synced = self.batch.start();
+            }
         }
         Ok(record.encoded_len())
     }
