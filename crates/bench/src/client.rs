@@ -4,11 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde_json::Value;
 
 use crate::connection::{CallError, Client};
 use crate::endpoint::{Endpoint, EndpointError};
-use crate::signer::Credentials;
+use crate::signer::{Credentials, HashedBody};
 use crate::wire::Action;
 
 /// A signing client with one connection, which it opens again when it broke.
@@ -49,13 +50,26 @@ impl SqsClient {
     /// # Panics
     /// When the client does not know the action.
     pub async fn call(&mut self, action: &str, input: &Value) -> Result<Value, CallError> {
-        let action = Action::named(action).expect("the caller asked whether it is known");
-        let answer = self.client.call(action, input.to_string().into()).await?;
+        let answer = self
+            .post(action, HashedBody::new(input.to_string()))
+            .await?;
         if answer.is_empty() {
             return Ok(Value::Null);
         }
         let not_understood = |error: serde_json::Error| CallError::NotUnderstood(error.to_string());
         serde_json::from_slice(&answer).map_err(not_understood)
+    }
+
+    /// The same with a prepared input. Returns the output unparsed.
+    ///
+    /// # Errors
+    /// As [`SqsClient::call`].
+    ///
+    /// # Panics
+    /// As [`SqsClient::call`].
+    pub async fn post(&mut self, action: &str, input: HashedBody) -> Result<Bytes, CallError> {
+        let action = Action::named(action).expect("the caller asked whether it is known");
+        self.client.call_hashed(action, input).await
     }
 
     /// The host and port of the endpoint, as in the `Host` header.

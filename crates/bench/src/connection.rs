@@ -16,7 +16,7 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use crate::endpoint::{Endpoint, Stream};
-use crate::signer::{Credentials, Signer};
+use crate::signer::{Credentials, HashedBody, Signer};
 use crate::wire::{Action, CONTENT_TYPE};
 
 /// Why a call has no answer.
@@ -149,6 +149,15 @@ impl Client {
 
     /// Makes one call and gives back the answer's body.
     pub(crate) async fn call(&mut self, action: Action, body: Bytes) -> Result<Bytes, CallError> {
+        self.call_hashed(action, HashedBody::new(body)).await
+    }
+
+    /// The same with a body that is already hashed.
+    pub(crate) async fn call_hashed(
+        &mut self,
+        action: Action,
+        body: HashedBody,
+    ) -> Result<Bytes, CallError> {
         let request = self.request(action, body);
         match timeout(self.timeout, self.exchange(request)).await {
             Ok(Ok((head, body))) if head.status.is_success() => Ok(body),
@@ -162,11 +171,11 @@ impl Client {
         }
     }
 
-    fn request(&mut self, action: Action, body: Bytes) -> Request<Full<Bytes>> {
+    fn request(&mut self, action: Action, body: HashedBody) -> Request<Full<Bytes>> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let second = now.expect("the clock is past 1970").as_secs();
         let signed = self.signer.sign(action, &body, second);
-        let mut request = Request::new(Full::from(body));
+        let mut request = Request::new(Full::from(body.bytes));
         *request.method_mut() = http::Method::POST;
         let headers = request.headers_mut();
         headers.insert(header::HOST, self.host.clone());

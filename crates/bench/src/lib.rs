@@ -46,4 +46,4 @@ pub use endpoint::EndpointError;
 pub use options::Options;
 pub use plan::PlanError;
 pub use run::{BenchError, run};
-pub use signer::{CredentialError, Credentials};
+pub use signer::{CredentialError, Credentials, HashedBody};

@@ -6,6 +6,7 @@
 use std::fmt::{self, Write};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use chrono::DateTime;
 use hmac::{Hmac, KeyInit, Mac};
 use http::HeaderValue;
@@ -78,6 +79,22 @@ impl fmt::Debug for Credentials {
     }
 }
 
+/// The body of a request with its SHA-256, so that it can be sent many times without being hashed again.
+#[derive(Clone, Debug)]
+pub struct HashedBody {
+    pub(crate) bytes: Bytes,
+    hash: [u8; 32],
+}
+
+impl HashedBody {
+    /// Hashes the JSON input of an action.
+    pub fn new(json: impl Into<Bytes>) -> Self {
+        let bytes = json.into();
+        let hash = Sha256::digest(&bytes).into();
+        Self { bytes, hash }
+    }
+}
+
 /// The headers that a signature adds, besides the session token.
 #[derive(Clone, Debug)]
 pub(crate) struct Signed {
@@ -125,7 +142,7 @@ impl Signer {
     }
 
     /// Signs a request of this second since the epoch.
-    pub(crate) fn sign(&mut self, action: Action, body: &[u8], second: u64) -> Signed {
+    pub(crate) fn sign(&mut self, action: Action, body: &HashedBody, second: u64) -> Signed {
         if self.moment.as_ref().is_none_or(|m| m.second != second) {
             self.moment = Some(Moment::new(&self.credentials, second, self.moment.as_ref()));
         }
@@ -153,7 +170,7 @@ impl Signer {
             );
         }
         let target = action.target();
-        let body_hash = digits(&Sha256::digest(body).into());
+        let body_hash = digits(&body.hash);
         write_to(
             text,
             format_args!(
@@ -304,7 +321,7 @@ mod tests {
         ) {
             let mut signer = signer(token.as_deref());
             for second in [seconds.0, seconds.0 + seconds.1] {
-                let signed = signer.sign(Action::SendMessageBatch, &body, second);
+                let signed = signer.sign(Action::SendMessageBatch, &HashedBody::new(body.clone()), second);
                 let ours = [&signed.date, &signed.authorization].map(|v| v.to_str().unwrap());
                 let theirs = of_aws(Action::SendMessageBatch, token.as_deref(), &body, second);
                 prop_assert_eq!(ours, [theirs[0].as_str(), theirs[1].as_str()]);
@@ -315,7 +332,7 @@ mod tests {
     #[test]
     fn shows_no_secrets() {
         let mut signer = signer(Some("the-token"));
-        signer.sign(Action::SendMessage, b"{}", 1);
+        signer.sign(Action::SendMessage, &HashedBody::new("{}"), 1);
         let shown = format!("{signer:?}");
         assert!(shown.contains(ID), "{shown}");
         assert!(!shown.contains(SECRET), "{shown}");

@@ -5,6 +5,8 @@
 //! load are also written to three logs, without consensus and queues (`log`). With `--slow-disk` each flush of the
 //! disk takes a millisecond longer, as on the network disks of clouds.
 //!
+//! `figures tenancy` is a benchmark of its own: see `tenancy`.
+//!
 //! The table goes to standard output, ready for `docs/benchmarks.md`.
 
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
@@ -13,6 +15,7 @@ mod http;
 mod log;
 mod processor_time;
 mod slow_disk;
+mod tenancy;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -31,7 +34,7 @@ const PARTITIONS: u32 = 32;
 #[derive(Debug, Parser)]
 struct Arguments {
     #[command(subcommand)]
-    floor: Option<Floor>,
+    mode: Option<Mode>,
 
     /// The loads to measure; all by default.
     #[arg(value_enum)]
@@ -46,9 +49,11 @@ struct Arguments {
     slow_disk: bool,
 }
 
-/// What the program starts itself as, to measure a floor.
+/// Another benchmark, or what the program starts itself as to measure a baseline.
 #[derive(Debug, Subcommand)]
-enum Floor {
+enum Mode {
+    /// Measures the isolation between tenants, their weights and their rate limits.
+    Tenancy(tenancy::Arguments),
     /// Serves queues in memory until it is killed, and prints its address.
     #[command(hide = true)]
     Http,
@@ -120,9 +125,10 @@ impl Cost {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
-    match arguments.floor {
-        Some(Floor::Http) => return http::serve().await,
-        Some(Floor::Log { batch, seconds }) => return log::measure(batch, seconds),
+    match arguments.mode {
+        Some(Mode::Tenancy(arguments)) => return tenancy::run(arguments).await,
+        Some(Mode::Http) => return http::serve().await,
+        Some(Mode::Log { batch, seconds }) => return log::measure(batch, seconds),
         None => {}
     }
     let slow_disk = arguments.slow_disk.then(slow_disk::build).transpose()?;

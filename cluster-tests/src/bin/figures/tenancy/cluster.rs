@@ -1,0 +1,140 @@
+//! The processes of a scenario, and its tenants.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::Context;
+use hikyaku_bench::{Credentials, SqsClient};
+use hikyaku_cluster_tests::process::Server;
+use hikyaku_proto::admin::CallRequest;
+use hikyaku_proto::admin::admin_client::AdminClient;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::time::{Instant, sleep};
+use tonic::transport::Channel;
+
+const NODES: usize = 3;
+
+/// As many as by default.
+const PARTITIONS: u32 = 32;
+
+/// How long the elections and transfers of leadership after a start are left out.
+const SETTLE_TIME: Duration = Duration::from_secs(3);
+
+/// How long the creation of a queue is retried: a router learns of a new key with a delay.
+const SETUP_LIMIT: Duration = Duration::from_secs(30);
+const SETUP_PAUSE: Duration = Duration::from_millis(50);
+
+/// Three nodes and their routers, which accept only created keys.
+pub struct Cluster {
+    servers: Vec<Server>,
+    admin: AdminClient<Channel>,
+    _sealing_key: TempDir,
+}
+
+/// A tenant's access key, and the router that it uses.
+#[derive(Clone)]
+pub struct Tenant {
+    key: String,
+    secret: String,
+    pub router: SocketAddr,
+}
+
+impl Cluster {
+    /// Starts all processes with these additional flags.
+    pub async fn start(routers: usize, flags: &[&str]) -> anyhow::Result<Self> {
+        let folder = tempfile::tempdir()?;
+        let sealing_key = folder.path().join("sealing.key");
+        let digits: String = (0..64).map(|byte| format!("{byte:02x}")).collect();
+        fs::write(&sealing_key, digits)?;
+        let mut servers = Server::partitioned_cluster(NODES, PARTITIONS)?;
+        for _ in 0..routers {
+            servers.push(Server::routing(&servers)?);
+        }
+        for server in &mut servers {
+            server.require_keys(&sealing_key)?;
+            server.argue(flags);
+        }
+        Server::restart_all(&mut servers).await?;
+        sleep(SETTLE_TIME).await;
+        let admin = Channel::from_shared(format!("http://{}", servers[0].admin()))?;
+        Ok(Self {
+            admin: AdminClient::new(admin.connect().await?),
+            servers,
+            _sealing_key: folder,
+        })
+    }
+
+    pub fn routers(&self) -> impl Iterator<Item = SocketAddr> {
+        self.servers[NODES..].iter().map(Server::address)
+    }
+
+    pub fn processes(&self) -> Vec<u32> {
+        self.servers.iter().map(Server::pid).collect()
+    }
+
+    /// Creates a tenant with these limits and a key. It uses the first router.
+    pub async fn create_tenant(&self, name: &str, limits: Value) -> anyhow::Result<Tenant> {
+        let tenant = json!({ "name": name, "limits": limits });
+        self.call("CreateTenant", tenant).await?;
+        let key = json!({ "tenant": name, "key": {} });
+        let key = self.call("CreateKey", key).await?;
+        Ok(Tenant {
+            key: text(&key, "id")?,
+            secret: text(&key, "secret")?,
+            router: self.servers[NODES].address(),
+        })
+    }
+
+    pub async fn set_limits(&self, name: &str, limits: Value) -> anyhow::Result<()> {
+        let update = json!({ "tenant": name, "changes": { "limits": limits } });
+        self.call("UpdateTenant", update).await.map(drop)
+    }
+
+    async fn call(&self, operation: &str, input: Value) -> anyhow::Result<Value> {
+        let request = CallRequest {
+            operation: operation.to_owned(),
+            input: input.to_string().into(),
+        };
+        let response = self.admin.clone().call(request).await;
+        let response = response.with_context(|| format!("{operation} failed"))?;
+        Ok(serde_json::from_slice(&response.into_inner().output)?)
+    }
+}
+
+impl Tenant {
+    /// A client that connects with its first call. `timeout` is for each call.
+    pub fn client(&self, timeout: Duration) -> anyhow::Result<SqsClient> {
+        let (secret, region) = (self.secret.clone().into(), "us-east-1".to_owned());
+        let credentials = Credentials::new(self.key.clone(), secret, None, region)?;
+        let url = format!("http://{}", self.router);
+        Ok(SqsClient::new(&url, None, credentials, timeout)?)
+    }
+
+    /// Creates a queue, FIFO if its name says so, and returns its URL.
+    pub async fn create_queue(&self, name: &str) -> anyhow::Result<String> {
+        create_queue(&mut self.client(SETUP_LIMIT)?, name).await
+    }
+}
+
+/// As [`Tenant::create_queue`], on an existing connection.
+pub async fn create_queue(client: &mut SqsClient, name: &str) -> anyhow::Result<String> {
+    let mut input = json!({ "QueueName": name });
+    if name.ends_with(".fifo") {
+        input["Attributes"] = json!({ "FifoQueue": "true" });
+    }
+    let deadline = Instant::now() + SETUP_LIMIT;
+    loop {
+        match client.call("CreateQueue", &input).await {
+            Ok(output) => return text(&output, "QueueUrl"),
+            Err(_) if Instant::now() < deadline => sleep(SETUP_PAUSE).await,
+            Err(error) => return Err(error).context("CreateQueue failed"),
+        }
+    }
+}
+
+fn text(output: &Value, field: &str) -> anyhow::Result<String> {
+    let text = output[field].as_str().map(str::to_owned);
+    text.with_context(|| format!("the response has no {field}"))
+}

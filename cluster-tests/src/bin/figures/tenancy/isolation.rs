@@ -1,0 +1,144 @@
+//! A quiet tenant on its own, and then beside a flood. Neither tenant has limits.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::cluster::{Cluster, Tenant};
+use super::load::{Load, Request};
+use super::quiet::{Calls, QuietTenant};
+use super::row::Row;
+
+/// How long each tenant runs before it is measured.
+const WARM_UP: Duration = Duration::from_secs(1);
+
+/// How long a flood may take to fill the memory budget.
+const FILL_LIMIT: Duration = Duration::from_secs(120);
+
+/// How long the quiet tenant is measured after a flood, at most.
+const AFTER_FLOOD: Duration = Duration::from_secs(5);
+
+/// What the other tenant does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Flood {
+    Memory,
+    Connections,
+    Large,
+    Small,
+    Queues,
+}
+
+impl Flood {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Memory => "`memory`",
+            Self::Connections => "`connections`",
+            Self::Large => "`large`",
+            Self::Small => "`small`",
+            Self::Queues => "`queues`",
+        }
+    }
+
+    /// Lowers the capacity that the flood exhausts, so that it does so within seconds.
+    fn flags(self) -> &'static [&'static str] {
+        match self {
+            Self::Memory => &["--limits-memory-bytes", "32MiB"],
+            Self::Connections => &["--limits-connections", "500"],
+            Self::Large | Self::Small | Self::Queues => &[],
+        }
+    }
+
+    async fn start(self, tenant: &Tenant) -> anyhow::Result<Load> {
+        let name = if self == Self::Memory {
+            "flood.fifo"
+        } else {
+            "flood"
+        };
+        let url = tenant.create_queue(name).await?;
+        let (request, connections) = match self {
+            Self::Memory => (tiny_messages_with_long_ids(url), 16),
+            Self::Connections => {
+                let input = json!({ "QueueUrl": url, "WaitTimeSeconds": 20 });
+                (Request::repeated("ReceiveMessage", &input), 600)
+            }
+            Self::Large => (Request::send(&url, 1 << 20), 32),
+            Self::Small => (Request::send(&url, 100), 128),
+            Self::Queues => {
+                let input = |number| json!({ "QueueName": format!("flood-{number}") });
+                (Request::numbered("CreateQueue", input), 64)
+            }
+        };
+        let mut load = Load::default();
+        load.add(tenant, &request, connections, None)?;
+        let deadline = Instant::now() + FILL_LIMIT;
+        sleep(WARM_UP).await;
+        while self == Self::Memory && load.sample().failed == 0 {
+            ensure!(
+                Instant::now() < deadline,
+                "the flood did not fill the memory budget"
+            );
+            sleep(WARM_UP).await;
+        }
+        Ok(load)
+    }
+}
+
+pub async fn measure(flood: Flood, phase: Duration) -> anyhow::Result<Vec<Row>> {
+    let cluster = Cluster::start(1, flood.flags()).await?;
+    let flooder = cluster.create_tenant("flood", json!({})).await?;
+    let tenant = cluster.create_tenant("quiet", json!({})).await?;
+    let quiet = QuietTenant {
+        queue_url: tenant.create_queue("quiet").await?,
+        tenant,
+        reconnects: flood == Flood::Connections,
+    };
+    quiet.measure(WARM_UP).await?;
+    let baseline = quiet.measure(phase).await?;
+    let failures = &baseline.failures;
+    ensure!(
+        failures.is_empty(),
+        "calls failed without a flood: {failures:?}"
+    );
+
+    let load = flood.start(&flooder).await?;
+    let before = load.sample();
+    let during = quiet.measure(phase).await?;
+    let rates = load.sample().since(before);
+    load.stop().await;
+    let mut rows = vec![row(flood.name(), rates.to_string(), &baseline, &during)];
+    if flood == Flood::Large {
+        let after = quiet.measure(phase.min(AFTER_FLOOD)).await?;
+        rows.push(row("after `large`", String::new(), &baseline, &after));
+    }
+    Ok(rows)
+}
+
+fn tiny_messages_with_long_ids(queue_url: String) -> Request {
+    Request::numbered("SendMessageBatch", move |batch| {
+        let entries = (0..10).map(|entry| {
+            let id = format!("{:0>128}", batch * 10 + entry);
+            json!({ "Id": entry.to_string(), "MessageBody": "x", "MessageGroupId": id, "MessageDeduplicationId": id })
+        });
+        json!({ "QueueUrl": queue_url, "Entries": entries.collect::<Vec<_>>() })
+    })
+}
+
+fn row(scenario: &'static str, load: String, baseline: &Calls, calls: &Calls) -> Row {
+    let (p50, p99) = (calls.percentile_ms(50), calls.percentile_ms(99));
+    let baseline_p99 = baseline.percentile_ms(99);
+    let allowed = 2.0 * baseline_p99 + 20.0;
+    let failed: usize = calls.failures.values().sum();
+    let codes: String = calls.failures.keys().map(|it| format!(", {it}")).collect();
+    let count = calls.latencies.len();
+    Row {
+        scenario,
+        load,
+        measured: format!(
+            "p50 {p50:.1} ms, p99 {p99:.1} ms; {failed} of {count} calls failed{codes}"
+        ),
+        target: format!("p99 ≤ 2 × {baseline_p99:.1} + 20 = {allowed:.1} ms; none failed"),
+        passed: failed == 0 && p99 <= allowed,
+    }
+}

@@ -1,0 +1,109 @@
+//! The quiet tenant: sends, receives and deletes at a low fixed rate, and times every call.
+//!
+//! It has its own thread and runtime, so that it does not wait for the flood's tasks in this process.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use hikyaku_bench::SqsClient;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep_until};
+
+use super::cluster::Tenant;
+
+/// Clients that take turns, so that a slow call does not delay the next messages.
+const CLIENTS: u32 = 16;
+
+/// How often each client handles a message: 40 messages per second in all.
+const PERIOD: Duration = Duration::from_millis(400);
+
+/// A slower call counts as failed.
+const CALL_LIMIT: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+pub struct QuietTenant {
+    pub tenant: Tenant,
+    pub queue_url: String,
+    /// Whether every message gets a new connection.
+    pub reconnects: bool,
+}
+
+/// The outcomes of calls.
+#[derive(Default)]
+pub struct Calls {
+    /// Of all calls, including the failed ones.
+    pub latencies: Vec<Duration>,
+    /// By error code.
+    pub failures: BTreeMap<String, usize>,
+}
+
+impl QuietTenant {
+    pub async fn measure(&self, duration: Duration) -> anyhow::Result<Calls> {
+        let quiet = self.clone();
+        let thread = tokio::task::spawn_blocking(move || {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            runtime.enable_all().build()?.block_on(quiet.run(duration))
+        });
+        thread.await?
+    }
+
+    async fn run(&self, duration: Duration) -> anyhow::Result<Calls> {
+        let start = Instant::now();
+        let clients =
+            (0..CLIENTS).map(|it| self.run_client(start + PERIOD * it / CLIENTS, start + duration));
+        let mut all = Calls::default();
+        for calls in try_join_all(clients).await? {
+            all.latencies.extend(calls.latencies);
+            for (code, count) in calls.failures {
+                *all.failures.entry(code).or_default() += count;
+            }
+        }
+        Ok(all)
+    }
+
+    async fn run_client(&self, mut due: Instant, end: Instant) -> anyhow::Result<Calls> {
+        let mut calls = Calls::default();
+        let mut client = self.tenant.client(CALL_LIMIT)?;
+        while due.max(Instant::now()) < end {
+            sleep_until(due).await;
+            due += PERIOD;
+            let url = &self.queue_url;
+            let send = json!({ "QueueUrl": url, "MessageBody": "quiet" });
+            calls.time(&mut client, "SendMessage", send).await;
+            let receive = json!({ "QueueUrl": url });
+            let received = calls.time(&mut client, "ReceiveMessage", receive).await;
+            if let Some(handle) = received["Messages"][0]["ReceiptHandle"].as_str() {
+                let delete = json!({ "QueueUrl": url, "ReceiptHandle": handle });
+                calls.time(&mut client, "DeleteMessage", delete).await;
+            }
+            if self.reconnects {
+                client = self.tenant.client(CALL_LIMIT)?;
+            }
+        }
+        Ok(calls)
+    }
+}
+
+impl Calls {
+    /// Makes one call, without retries. Returns its output, or null if it failed.
+    async fn time(&mut self, client: &mut SqsClient, action: &str, input: Value) -> Value {
+        let start = Instant::now();
+        let result = client.call(action, &input).await;
+        self.latencies.push(start.elapsed());
+        result.unwrap_or_else(|error| {
+            *self.failures.entry(error.code().to_owned()).or_default() += 1;
+            Value::Null
+        })
+    }
+
+    /// The latency that this percentage of the calls did not exceed, in milliseconds.
+    pub fn percentile_ms(&self, percent: usize) -> f64 {
+        let mut sorted = self.latencies.clone();
+        sorted.sort_unstable();
+        let rank = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
+        sorted
+            .get(rank)
+            .map_or(f64::NAN, |it| it.as_secs_f64() * 1_000.0)
+    }
+}
