@@ -807,6 +807,7 @@ pub enum Reason {
     Unspecified = 0,
     Overloaded = 1,
     DiskFull = 2,
+    MemoryFull = 3,
 }
 impl Reason {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -818,6 +819,7 @@ impl Reason {
             Self::Unspecified => "REASON_UNSPECIFIED",
             Self::Overloaded => "REASON_OVERLOADED",
             Self::DiskFull => "REASON_DISK_FULL",
+            Self::MemoryFull => "REASON_MEMORY_FULL",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -826,6 +828,7 @@ impl Reason {
             "REASON_UNSPECIFIED" => Some(Self::Unspecified),
             "REASON_OVERLOADED" => Some(Self::Overloaded),
             "REASON_DISK_FULL" => Some(Self::DiskFull),
+            "REASON_MEMORY_FULL" => Some(Self::MemoryFull),
             _ => None,
         }
     }
@@ -2447,6 +2450,9 @@ pub struct Answers {
     /// the responding node exceeds its budget for the state of queues
     #[prost(bool, tag = "40")]
     pub out_of_memory: bool,
+    /// Only with a probe: the tenants that exceed their share of that budget.
+    #[prost(uint64, repeated, tag = "41")]
+    pub throttled_tenants: ::prost::alloc::vec::Vec<u64>,
 }
 /// Begins a stream without HTTP/2, with the head that a request has there. The answer is StreamOpened; then Requests go one
 /// way and Answers the other.

@@ -36,6 +36,7 @@ use crate::transport::admission::Admission;
 use crate::transport::clocks::{Clocks, WallClock};
 use crate::transport::founding::{FoundingCalls, FoundingService};
 use crate::transport::identity::Identity;
+use crate::transport::memory_pressure::MemoryPressure;
 use crate::transport::peer_requests::{HandlerSlot, NodeCalls, NodeService};
 use crate::transport::peers::Peers;
 use crate::transport::plain::server::PlainServer;
@@ -72,7 +73,7 @@ pub struct RaftNode {
     remembered: RememberedReplicas,
     volume: Volume,
     beats: AtomicBool,
-    out_of_memory: watch::Sender<bool>,
+    memory_pressure: watch::Sender<MemoryPressure>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     stop: watch::Sender<bool>,
     server: Mutex<Option<JoinHandle<()>>>,
@@ -115,7 +116,7 @@ impl RaftNode {
             fetcher,
             remembered,
             beats: AtomicBool::new(false),
-            out_of_memory: watch::Sender::new(false),
+            memory_pressure: watch::Sender::default(),
             tasks: Mutex::default(),
             stop: watch::Sender::new(false),
             server: Mutex::default(),
@@ -282,7 +283,7 @@ impl RaftNode {
             batch_bytes: self.peers().batch_bytes(),
             timeout: FLUSH_TIMEOUT,
             space: self.log.watch_space(),
-            out_of_memory: self.out_of_memory.subscribe(),
+            memory_pressure: self.memory_pressure.subscribe(),
         };
         let plain = PlainServer {
             peers: self.peers().clone(),
@@ -362,9 +363,9 @@ impl RaftNode {
         self.log.has_room()
     }
 
-    /// Reports to the leaders of this node's groups whether it exceeds its memory budget.
-    pub fn set_out_of_memory(&self, out_of_memory: bool) {
-        self.out_of_memory.send_replace(out_of_memory);
+    /// Reports to the leaders of this node's groups whose messages it has no memory for.
+    pub fn set_memory_pressure(&self, pressure: MemoryPressure) {
+        self.memory_pressure.send_replace(pressure);
     }
 
     /// Follows the space on this node's disk: notified when the level changes.

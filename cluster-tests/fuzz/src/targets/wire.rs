@@ -127,6 +127,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         probe: 9,
         wall_clock_ms: 1_700_000_000_000,
         out_of_memory: true,
+        throttled_tenants: vec![7],
         space: Some(node::DiskSpace {
             free_bytes: 10,
             level: 3,

@@ -346,7 +346,13 @@ impl RedriveRunner {
 fn moved_at_most(called: &Result<Reply, CallError>, max: u8) -> u8 {
     match called {
         Ok(Reply::MovedBack { now, .. }) => *now.min(&max),
-        Ok(_) | Err(CallError::QueueGone | CallError::Overloaded | CallError::DiskFull) => 0,
+        Ok(_)
+        | Err(
+            CallError::QueueGone
+            | CallError::Overloaded
+            | CallError::DiskFull
+            | CallError::MemoryFull,
+        ) => 0,
         Err(CallError::NoRoom { .. } | CallError::Unavailable { no_effect: true }) => 0,
         // The step may have been taken, or may be taken later.
         Err(CallError::Unavailable { no_effect: false }) => max,

@@ -1,10 +1,10 @@
-//! Publishes that this node exceeds its memory budget: to the leaders of its groups, which then throttle sends, and as
-//! a health condition.
+//! Publishes that this node is short of memory for queue state: to the leaders of its groups, which then throttle sends,
+//! and as a health condition.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_raft::RaftNode;
+use hikyaku_raft::{MemoryPressure, RaftNode};
 use tokio::time::Instant;
 
 use crate::health::ConditionKind;
@@ -22,10 +22,23 @@ pub async fn monitor_memory(view: Arc<ClusterView>, raft: Arc<RaftNode>, memory:
     let mut clear_at = Instant::now();
     loop {
         let (used, budget) = (memory.total_bytes(), memory.budget_bytes());
-        raft.set_out_of_memory(used > budget);
-        if used > budget {
-            let detail =
-                format!("queue state uses {used} bytes, and limits.memory_bytes is {budget}");
+        memory.update_throttled(|tenant| view.catalogue.limits_of(tenant).weight());
+        let throttled = memory.throttled_tenants();
+        raft.set_memory_pressure(MemoryPressure {
+            is_exceeded: used > budget,
+            throttled_tenants: throttled.iter().map(|it| it.number()).collect(),
+        });
+        if memory.is_throttling() {
+            let whose = match throttled.first() {
+                Some(first) if used <= budget => match throttled.len() - 1 {
+                    0 => format!("tenant {first}"),
+                    more => format!("tenant {first} and {more} more"),
+                },
+                Some(_) | None => "all tenants".to_owned(),
+            };
+            let detail = format!(
+                "queue state uses {used} bytes, and limits.memory_bytes is {budget}; throttling {whose}"
+            );
             view.conditions
                 .raise(ConditionKind::MemoryExhausted, detail);
             clear_at = Instant::now() + CLEAR_AFTER;

@@ -168,6 +168,11 @@ impl Node {
         self.settings.memory_bytes
     }
 
+    /// Whether the sends of some tenant are throttled for the memory of this node's state machines.
+    pub fn is_short_of_memory(&self) -> bool {
+        self.memory.is_throttling()
+    }
+
     /// Counts the sends that this node refused.
     pub fn refusals(&self) -> &Refusals {
         &self.refusals

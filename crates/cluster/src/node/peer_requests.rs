@@ -134,6 +134,7 @@ impl PeerRequestHandler {
             })) => retry(leader_node, no_effect),
             Ok(Err(SubmitError::Overloaded)) => refused(wire::Reason::Overloaded, 0),
             Ok(Err(SubmitError::DiskFull)) => refused(wire::Reason::DiskFull, 0),
+            Ok(Err(SubmitError::MemoryFull)) => refused(wire::Reason::MemoryFull, 0),
             Err(_) => retry(None, false),
         }
     }

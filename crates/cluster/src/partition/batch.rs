@@ -1,11 +1,10 @@
 //! Makes waiting commands into one log entry.
 
-use std::collections::VecDeque;
-
 use bytes::{BufMut, Bytes, BytesMut};
 use hikyaku_queue::{Command, FormatLevel, encode_dated_head, encode_head, encode_head_with_level};
 
 use super::call::Call;
+use super::waiting_calls::WaitingCalls;
 
 /// Most commands in one entry, so that applying it stays short.
 pub const COMMANDS_MAX: usize = 256;
@@ -70,7 +69,7 @@ impl Batch {
 /// Calls whose caller has gone are dropped: a log entry for them would be wasted. Commands and bodies each take at most
 /// about `batch_bytes`, so that the entry fits into a peer message.
 pub fn next_batch(
-    waiting: &mut VecDeque<Call>,
+    waiting: &mut WaitingCalls,
     time: EntryTime,
     batch_bytes: usize,
 ) -> Option<Batch> {
@@ -114,6 +113,7 @@ pub fn unstamp(mut stored: Bytes) -> Option<(u64, Bytes)> {
 mod tests {
     use super::super::call::{Answered, SubmitError};
     use super::*;
+    use hikyaku_metadata::TenantId;
     use hikyaku_queue::{Operation, QueueId, RequestId, decode_head};
     use tokio::sync::oneshot;
 
@@ -151,7 +151,15 @@ mod tests {
         (call, waiting)
     }
 
-    fn calls_of(waiting: &mut VecDeque<Call>) -> usize {
+    fn waiting_of(calls: impl IntoIterator<Item = Call>) -> WaitingCalls {
+        let mut waiting = WaitingCalls::default();
+        for call in calls {
+            waiting.push(call, QueueId(1), TenantId::DEFAULT, || 1);
+        }
+        waiting
+    }
+
+    fn calls_of(waiting: &mut WaitingCalls) -> usize {
         let batch = next_batch(waiting, FIVE, usize::MAX);
         batch.map_or(0, |batch| batch.calls.len())
     }
@@ -160,7 +168,7 @@ mod tests {
     fn closes_an_entry_at_its_command_limit() {
         let (calls, _callers): (Vec<Call>, Vec<Waiting>) =
             (0..=COMMANDS_MAX).map(|_| call(&[1])).unzip();
-        let mut waiting = VecDeque::from(calls);
+        let mut waiting = waiting_of(calls);
         assert_eq!(calls_of(&mut waiting), COMMANDS_MAX);
         assert_eq!(calls_of(&mut waiting), 1);
         assert!(waiting.is_empty());
@@ -170,7 +178,7 @@ mod tests {
     fn an_entry_ends_before_a_forced_call() {
         let (mut calls, _callers): (Vec<Call>, Vec<Waiting>) = (0..4).map(|_| call(&[])).unzip();
         calls[2].forced = true;
-        let mut waiting = VecDeque::from(calls);
+        let mut waiting = waiting_of(calls);
         assert_eq!(calls_of(&mut waiting), 2);
         assert_eq!(calls_of(&mut waiting), 0);
         assert_eq!(waiting.len(), 2);
@@ -179,7 +187,7 @@ mod tests {
     #[test]
     fn one_command_always_fits_and_the_next_waits() {
         let ((large, _one), (small, _other)) = (call(&[BODY_BYTES_MAX, 9]), call(&[1]));
-        let mut waiting = VecDeque::from([large, small]);
+        let mut waiting = waiting_of([large, small]);
         assert_eq!(
             next_batch(&mut waiting, FIVE, usize::MAX)
                 .expect("not empty")
@@ -194,18 +202,18 @@ mod tests {
     fn proposes_nothing_for_a_caller_that_gave_up() {
         let ((abandoned, gone), (wanted, _caller)) = (call(&[1]), call(&[1]));
         drop(gone);
-        let mut waiting = VecDeque::from([abandoned, wanted]);
+        let mut waiting = waiting_of([abandoned, wanted]);
         assert_eq!(calls_of(&mut waiting), 1);
         let (abandoned, gone) = call(&[1]);
         drop(gone);
-        let batch = next_batch(&mut VecDeque::from([abandoned]), FIVE, usize::MAX);
+        let batch = next_batch(&mut waiting_of([abandoned]), FIVE, usize::MAX);
         assert!(batch.is_none());
     }
 
     #[test]
     fn a_message_bears_the_time_of_day_and_its_entry_the_log_time() {
         let (sent, _caller) = call(&[1]);
-        let mut waiting = VecDeque::from([sent]);
+        let mut waiting = waiting_of([sent]);
         let time = EntryTime {
             day_offset_ms: 70,
             sets_day: true,

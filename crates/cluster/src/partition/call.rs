@@ -114,10 +114,13 @@ pub enum SubmitError {
         /// Whether this attempt certainly had no effect.
         no_effect: bool,
     },
-    /// Too many calls wait, or there is no memory for state or bodies. No effect.
+    /// Too many calls wait, or there is no memory for bodies. No effect.
     #[error("the partition is overloaded")]
     Overloaded,
     /// There is no space for new bodies. No effect.
     #[error("the disk is full")]
     DiskFull,
+    /// The tenant has used its share of the memory for queue state. No effect.
+    #[error("the tenant's share of limits.memory_bytes is exhausted")]
+    MemoryFull,
 }

@@ -3,8 +3,9 @@
 mod admission;
 mod answers;
 mod forced;
+mod memory;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ use super::message_rates::RateCounter;
 use super::pending_deliveries::PendingDeliveries;
 use super::return_path::ToLeader;
 use super::unconfirmed_deliveries::ReturnPath;
+use super::waiting_calls::WaitingCalls;
 use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
 use crate::limits::memory_budget::MemoryShare;
 use crate::limits::refusals::Refusals;
@@ -70,9 +72,9 @@ const OWN_BUDGET_MS: u64 = 20_000;
 /// Limits of one hosted partition.
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionLimits {
-    /// Calls that may wait for the leader's task.
+    /// Calls that may wait for the leader's task; 7/8 of them for one tenant.
     pub calls: usize,
-    /// Long polls that may wait at once. Further ones are throttled.
+    /// Long polls that may wait at once; 7/8 of them for one tenant. Further ones are throttled.
     pub parked_polls: usize,
 }
 
@@ -124,7 +126,7 @@ pub struct LeaderTask {
     /// Set while this replica leads and does not know the log time yet. It serves from this moment at the
     /// latest.
     lead_by: Option<Instant>,
-    waiting: VecDeque<Call>,
+    waiting: WaitingCalls,
     /// Until when waiting deletes linger.
     linger_until: Option<Instant>,
     proposals: FuturesUnordered<Proposal>,
@@ -139,6 +141,8 @@ pub struct LeaderTask {
     message_rates: RateCounter,
     busy: mpsc::Sender<BusyQueue>,
     housekeeping_at: Instant,
+    /// When memory is reported ahead of the next housekeeping.
+    memory_report_at: Option<Instant>,
     /// When a group with a disk short of space gets its next entry.
     space_entry_at: Instant,
 }
@@ -208,7 +212,7 @@ impl LeaderTask {
             serving: false,
             term: 0,
             lead_by: None,
-            waiting: VecDeque::new(),
+            waiting: WaitingCalls::default(),
             linger_until: None,
             proposals: FuturesUnordered::new(),
             fetches: FuturesUnordered::new(),
@@ -221,6 +225,7 @@ impl LeaderTask {
             message_rates,
             busy: parts.busy,
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
+            memory_report_at: None,
             space_entry_at: Instant::now(),
         };
         (handle, task.run(stop))
@@ -236,7 +241,7 @@ impl LeaderTask {
             // dropped loses nothing.
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => break,
-                count = self.calls.recv_many(&mut arrived, CALLS_AT_ONCE), if self.has_capacity() => {
+                count = self.calls.recv_many(&mut arrived, CALLS_AT_ONCE), if self.free_places() > 0 => {
                     if count == 0 {
                         break;
                     }
@@ -309,11 +314,12 @@ impl LeaderTask {
         }
     }
 
-    /// Whether more calls may be taken in. Otherwise they fill the channel, and callers are told of the
+    /// How many more calls may be taken in. At zero they fill the channel, and callers are told of the
     /// overload.
-    fn has_capacity(&self) -> bool {
+    fn free_places(&self) -> usize {
         let without_descriptor: usize = self.without_descriptor.values().map(Vec::len).sum();
-        self.waiting.len() + without_descriptor < self.limits.calls
+        let held = self.waiting.len() + without_descriptor;
+        self.limits.calls.saturating_sub(held)
     }
 
     /// Refers all waiting calls to the leader. Entries under way are answered when their outcome is known.
@@ -323,7 +329,7 @@ impl LeaderTask {
             .flatten();
         let calls = self
             .waiting
-            .drain(..)
+            .drain()
             .chain(self.long_polls.drain())
             .chain(without_descriptor);
         for call in calls {
@@ -409,7 +415,7 @@ impl LeaderTask {
         let (now_ms, state_bytes) = self
             .group
             .with_machine(|machine| (machine.0.now(), machine.0.state_bytes()));
-        self.memory.report(state_bytes);
+        self.report_applied_memory(state_bytes);
         for (call, outcome) in calls.into_iter().zip(applied.reply) {
             self.answer(call, outcome.reply, now_ms);
             self.follow_up(outcome.effects);
@@ -453,7 +459,13 @@ impl LeaderTask {
             .lead_by
             .map(|lead_by| lead_by.min(now + HEAR_VOTERS_INTERVAL));
         let deletes = self.linger_until.filter(|_| self.may_propose());
-        let wake_ups = [deadline, self.long_polls.next_expiry(), lead, deletes];
+        let wake_ups = [
+            deadline,
+            self.long_polls.next_expiry(),
+            lead,
+            deletes,
+            self.memory_report_at,
+        ];
         wake_ups
             .into_iter()
             .flatten()
@@ -471,6 +483,9 @@ impl LeaderTask {
             self.grant(queue);
             self.refresh_deadline(queue);
         }
+        if now >= self.housekeeping_at || self.memory_report_at.is_some_and(|at| now >= at) {
+            self.report_memory();
+        }
         if now >= self.housekeeping_at {
             let since = now + HOUSEKEEPING_INTERVAL - self.housekeeping_at;
             self.housekeeping_at = now + HOUSEKEEPING_INTERVAL;
@@ -478,13 +493,12 @@ impl LeaderTask {
             self.pending_deliveries.prune(now);
             self.report_busy_queues(since, now_ms);
             self.message_rates.close_period(since);
-            self.report_memory();
             let due = self
                 .group
                 .with_machine(|machine| machine.0.housekeeping_due(now_ms));
             if self.serving && (due || self.is_space_entry_due(now)) {
                 let command = self.own_command(QueueId(0), Operation::Housekeep);
-                self.waiting.push_back(own_call(command));
+                self.enqueue(own_call(command));
             }
         }
     }
@@ -497,11 +511,6 @@ impl LeaderTask {
             self.space_entry_at = now + SPACE_ENTRY_INTERVAL;
         }
         due
-    }
-
-    fn report_memory(&mut self) {
-        let state_bytes = self.group.with_machine(|machine| machine.0.state_bytes());
-        self.memory.report(state_bytes);
     }
 
     fn report_busy_queues(&mut self, since: Duration, now_ms: u64) {
@@ -556,7 +565,7 @@ impl LeaderTask {
 }
 
 /// Whether the waiting calls would make a small entry.
-fn is_small(waiting: &VecDeque<Call>) -> bool {
+fn is_small(waiting: &WaitingCalls) -> bool {
     let bodies = waiting.iter().flat_map(|call| &call.bodies);
     waiting.len() < SMALL_COMMANDS && bodies.map(Bytes::len).sum::<usize>() < SMALL_BYTES
 }

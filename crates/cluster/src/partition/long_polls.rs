@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::QueueId;
 use tokio::time::Instant;
 
@@ -26,10 +27,13 @@ pub struct LongPolls {
     ends: BTreeSet<(Instant, QueueId, u64)>,
     /// The log times at which queues with parked polls may have something.
     deadlines: BTreeSet<(u64, QueueId)>,
+    /// How many polls of each tenant wait. Zeros stay until [`LongPolls::remove_abandoned`].
+    tenants: BTreeMap<TenantId, usize>,
     next_ticket: u64,
 }
 
 struct QueuePolls {
+    owner: TenantId,
     polls: VecDeque<(u64, Call)>,
     granting: usize,
     window: usize,
@@ -41,9 +45,10 @@ struct QueuePolls {
     looked_at: Option<u64>,
 }
 
-impl Default for QueuePolls {
-    fn default() -> Self {
+impl QueuePolls {
+    fn new(owner: TenantId) -> Self {
         Self {
+            owner,
             polls: VecDeque::new(),
             granting: 0,
             window: 1,
@@ -57,12 +62,21 @@ impl Default for QueuePolls {
 impl LongPolls {
     /// Parks a poll behind the others of its queue. One whose grant found nothing goes before them, since it
     /// came first.
-    pub fn park(&mut self, mut call: Call, until: Instant) {
+    pub fn park(&mut self, mut call: Call, owner: TenantId, until: Instant) {
         self.next_ticket += 1;
         let ticket = self.next_ticket;
         let queue = call.command.queue;
         self.ends.insert((until, queue, ticket));
-        let polls = &mut self.queues.entry(queue).or_default().polls;
+        let parked = self.queues.entry(queue);
+        let parked = parked.or_insert_with(|| QueuePolls::new(owner));
+        if parked.owner != owner {
+            // The catalogue has learned of the queue since its first poll.
+            *self.tenants.entry(parked.owner).or_default() -= parked.polls.len();
+            *self.tenants.entry(owner).or_default() += parked.polls.len();
+            parked.owner = owner;
+        }
+        *self.tenants.entry(owner).or_default() += 1;
+        let polls = &mut parked.polls;
         if std::mem::take(&mut call.granted) {
             polls.push_front((ticket, call));
         } else {
@@ -86,6 +100,11 @@ impl LongPolls {
         self.ends.len()
     }
 
+    /// How many polls of a tenant wait.
+    pub fn len_of(&self, tenant: TenantId) -> usize {
+        self.tenants.get(&tenant).copied().unwrap_or(0)
+    }
+
     /// Whether the next poll of a queue takes messages, and is not a probe.
     pub fn next_receives(&self, queue: QueueId) -> bool {
         let polls = self.queues.get(&queue).map(|parked| &parked.polls);
@@ -105,6 +124,7 @@ impl LongPolls {
                 .wait_until
                 .expect("a parked poll waits until some time");
             self.ends.remove(&(until, queue, ticket));
+            *self.tenants.entry(parked.owner).or_default() -= 1;
             if !call.is_abandoned() {
                 parked.granting += 1;
                 call.granted = true;
@@ -208,6 +228,7 @@ impl LongPolls {
             .polls
             .iter()
             .position(|(candidate, _)| *candidate == ticket)?;
+        *self.tenants.entry(parked.owner).or_default() -= 1;
         parked.polls.remove(position).map(|(_, call)| call)
     }
 
@@ -218,6 +239,7 @@ impl LongPolls {
             return Vec::new();
         };
         let polls = std::mem::take(&mut parked.polls);
+        *self.tenants.entry(parked.owner).or_default() -= polls.len();
         for (ticket, call) in &polls {
             let until = call
                 .wait_until
@@ -237,10 +259,12 @@ impl LongPolls {
                 let kept = !call.is_abandoned();
                 if !kept {
                     self.ends.remove(&(until, *queue, *ticket));
+                    *self.tenants.entry(parked.owner).or_default() -= 1;
                 }
                 kept
             });
         }
+        self.tenants.retain(|_, polls| *polls > 0);
         let idle: Vec<QueueId> = self
             .queues
             .iter()
@@ -257,6 +281,7 @@ impl LongPolls {
     pub fn drain(&mut self) -> Vec<Call> {
         let queues = std::mem::take(&mut self.queues);
         self.ends.clear();
+        self.tenants.clear();
         self.deadlines.clear();
         queues
             .into_values()
@@ -275,6 +300,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     const QUEUE: QueueId = QueueId(1);
+    const OWNER: TenantId = TenantId::DEFAULT;
 
     fn poll(
         number: u128,
@@ -309,7 +335,7 @@ mod tests {
         let mut clients = Vec::new();
         for number in 0..8 {
             let (call, client) = poll(number, until);
-            long_polls.park(call, until);
+            long_polls.park(call, OWNER, until);
             clients.push(client);
         }
         let first = long_polls.grant(QUEUE).expect("one grant is open");
@@ -331,7 +357,7 @@ mod tests {
         let until = Instant::now() + Duration::from_secs(20);
         let mut long_polls = LongPolls::default();
         let (call, client) = poll(1, until);
-        long_polls.park(call, until);
+        long_polls.park(call, OWNER, until);
         drop(client);
         assert!(long_polls.grant(QUEUE).is_none());
         long_polls.remove_abandoned();
@@ -343,8 +369,8 @@ mod tests {
         let until = Instant::now() + Duration::from_secs(20);
         let mut long_polls = LongPolls::default();
         let ((gone, client), (waiting, _client)) = (poll(1, until), poll(2, until));
-        long_polls.park(gone, until);
-        long_polls.park(waiting, until);
+        long_polls.park(gone, OWNER, until);
+        long_polls.park(waiting, OWNER, until);
         drop(client);
         long_polls.remove_abandoned();
         assert_eq!(long_polls.len(), 1);
@@ -357,7 +383,7 @@ mod tests {
         let until = Instant::now() + Duration::from_secs(20);
         let mut long_polls = LongPolls::default();
         let (call, _client) = poll(1, until);
-        long_polls.park(call, until);
+        long_polls.park(call, OWNER, until);
         long_polls.notify_again(QUEUE, 120);
         long_polls.set_deadline(QUEUE, None);
         assert_eq!(long_polls.next_deadline(), Some(120));
@@ -370,11 +396,35 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_tenant_is_counted_for_its_polls_until_they_leave() {
+        let now = Instant::now();
+        let mut long_polls = LongPolls::default();
+        let mut clients = Vec::new();
+        for (seconds, owner) in [(9, TenantId::NONE), (0, OWNER), (9, OWNER), (9, OWNER)] {
+            let until = now + Duration::from_secs(seconds);
+            let (call, client) = poll(1, until);
+            long_polls.park(call, owner, until);
+            clients.push(client);
+        }
+        assert_eq!(long_polls.len_of(TenantId::NONE), 0);
+        assert_eq!(long_polls.len_of(OWNER), 4);
+        long_polls.grant(QUEUE);
+        assert_eq!(long_polls.len_of(OWNER), 3);
+        long_polls.take_expired(now);
+        assert_eq!(long_polls.len_of(OWNER), 2);
+        clients.pop();
+        long_polls.remove_abandoned();
+        assert_eq!(long_polls.len_of(OWNER), 1);
+        long_polls.take_all(QUEUE);
+        assert_eq!(long_polls.len_of(OWNER), 0);
+    }
+
+    #[tokio::test]
     async fn a_wait_expires_once() {
         let until = Instant::now();
         let mut long_polls = LongPolls::default();
         let (call, _client) = poll(1, until);
-        long_polls.park(call, until);
+        long_polls.park(call, OWNER, until);
         assert_eq!(long_polls.take_expired(until).len(), 1);
         assert_eq!(long_polls.take_expired(until).len(), 0);
         assert_eq!(long_polls.len(), 0);

@@ -7,6 +7,7 @@
 //!
 //! Invariants:
 //! - A command is answered once.
+//! - Tenants take turns by weight, and the commands of each keep their order.
 //! - A long poll proposes nothing before its queue has a message for it, or a send that brings one is
 //!   proposed.
 //! - Messages whose client has gone return to their queue, uncounted.
@@ -25,6 +26,7 @@ mod peek;
 mod pending_deliveries;
 mod return_path;
 mod unconfirmed_deliveries;
+mod waiting_calls;
 
 pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};

@@ -65,6 +65,9 @@ pub enum CallError {
     /// There is no space for new messages. Try again later. No effect.
     #[error("the disk is full")]
     DiskFull,
+    /// The tenant has used its share of the memory for queue state. Try again later. No effect.
+    #[error("the tenant's share of limits.memory_bytes is exhausted")]
+    MemoryFull,
     /// There is no memory for the first message of a receive. Its messages returned to their queue,
     /// uncounted.
     #[error("not enough memory for a message of {bytes} bytes")]
@@ -436,7 +439,7 @@ fn result_for_caller(
             reply: Reply::QueueGone,
             ..
         }) => Err(CallError::QueueGone),
-        Err(CallError::Overloaded | CallError::DiskFull) if !no_effect => {
+        Err(CallError::Overloaded | CallError::DiskFull | CallError::MemoryFull) if !no_effect => {
             Err(CallError::Unavailable { no_effect })
         }
         result => result,
@@ -486,6 +489,7 @@ async fn local_attempt(
         Err(SubmitError::NotLeader { no_effect, .. }) => Attempt::Again { no_effect },
         Err(SubmitError::Overloaded) => Attempt::Done(Err(CallError::Overloaded)),
         Err(SubmitError::DiskFull) => Attempt::Done(Err(CallError::DiskFull)),
+        Err(SubmitError::MemoryFull) => Attempt::Done(Err(CallError::MemoryFull)),
     }
 }
 
@@ -504,6 +508,7 @@ fn remote_attempt(response: wire::SubmitResponse, memory: &BodyMemory) -> Attemp
         Some(WireResult::Refused(refused)) => {
             return Attempt::Done(Err(match refused.reason() {
                 wire::Reason::DiskFull => CallError::DiskFull,
+                wire::Reason::MemoryFull => CallError::MemoryFull,
                 wire::Reason::Overloaded | wire::Reason::Unspecified => CallError::Overloaded,
             }));
         }
@@ -558,7 +563,11 @@ mod tests {
 
     #[test]
     fn a_refused_retry_does_not_claim_that_nothing_happened() {
-        for refusal in [CallError::Overloaded, CallError::DiskFull] {
+        for refusal in [
+            CallError::Overloaded,
+            CallError::DiskFull,
+            CallError::MemoryFull,
+        ] {
             assert_eq!(result_for_caller(Err(refusal), true).err(), Some(refusal));
             let unknown = Some(CallError::Unavailable { no_effect: false });
             assert_eq!(result_for_caller(Err(refusal), false).err(), unknown);

@@ -1,5 +1,6 @@
 //! Nodes that run out of memory for message bodies, for state or for long polls.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use futures_util::future::join_all;
 use hikyaku_cluster::{
     BodyMemory, CallError, ConditionKind, Node, NodeSettings, Outgoing, ReceiveError, SendFailure,
 };
-use hikyaku_metadata::QueueRecord;
+use hikyaku_metadata::{Attributes, CreateQueue, QueueRecord, TenantId};
 use hikyaku_raft::RaftConfig;
 use tokio::time::sleep;
 
@@ -45,6 +46,65 @@ async fn fill(node: &Node, queue: &QueueRecord) -> Option<SendFailure> {
         sleep(Duration::from_millis(50)).await;
     }
     None
+}
+
+async fn fifo_queue_of(node: &Node, tenant: TenantId) -> Arc<QueueRecord> {
+    let create = CreateQueue {
+        tenant,
+        name: "own.fifo".to_owned(),
+        fifo: true,
+        attributes: Attributes::default(),
+        tags: BTreeMap::new(),
+    };
+    node.create_queue(create).await.expect("created");
+    let found = node.find_queue(tenant, "own.fifo").await;
+    found.expect("a response").expect("just created")
+}
+
+fn other_tenant() -> TenantId {
+    TenantId::parse("111122223333").expect("twelve digits")
+}
+
+/// Each node has the small budget in turn, so that it is a follower's in most rounds.
+#[tokio::test(start_paused = true)]
+async fn a_tenant_that_fills_the_memory_budget_throttles_only_itself() {
+    for small in 1..=3 {
+        let nodes = cluster_with(|settings| {
+            if settings.node == small {
+                settings.memory_bytes = 512 << 10;
+            }
+        })
+        .await;
+        let node = &nodes[0];
+        let flooded = fifo_queue_of(node, TenantId::DEFAULT).await;
+        let quiet = fifo_queue_of(node, other_tenant()).await;
+        let mut groups = (0..5_000).map(|group| ordered(&format!("{group:0>120}"), 0));
+        let rejected = loop {
+            let batch: Vec<_> = groups.by_ref().take(10).collect();
+            assert!(!batch.is_empty(), "memory is bounded");
+            if let Err(rejected) = try_send(node, &flooded, batch).await {
+                break rejected;
+            }
+            sleep(Duration::from_millis(300)).await;
+        };
+        assert_eq!(rejected, SendFailure::Call(CallError::MemoryFull));
+        send(node, &quiet, vec![ordered("quiet", 0)]).await;
+        for node in &nodes {
+            node.stop().await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn internal_queues_accept_sends_when_the_memory_budget_is_exceeded() {
+    let nodes = cluster_with(|settings| settings.memory_bytes = 1).await;
+    let node = &nodes[0];
+    let orders = fifo_queue_of(node, TenantId::DEFAULT).await;
+    let internal = fifo_queue_of(node, TenantId::SYSTEM).await;
+    let rejected = fill(node, &orders).await;
+    assert_eq!(rejected, Some(SendFailure::Call(CallError::MemoryFull)));
+    sleep(Duration::from_secs(1)).await;
+    send(node, &internal, vec![ordered("audit", 0)]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,7 +164,7 @@ async fn the_memory_budget_of_any_replica_throttles_sends() {
         let (node, small) = (&nodes[0], &nodes[small]);
         let orders = queue(node, "orders.fifo", true).await;
         let rejected = fill(node, &orders).await;
-        assert_eq!(rejected, Some(SendFailure::Call(CallError::Overloaded)));
+        assert_eq!(rejected, Some(SendFailure::Call(CallError::MemoryFull)));
         assert!(small.state_bytes() < 2 * BUDGET_BYTES);
         let is_reported = || small.conditions().is_raised(ConditionKind::MemoryExhausted);
         sleep(Duration::from_secs(1)).await;
@@ -139,7 +199,7 @@ async fn an_exhausted_memory_budget_shows_in_the_cluster_status() {
     let orders = queue(&nodes[0], "orders.fifo", true).await;
     assert_eq!(
         fill(&nodes[0], &orders).await,
-        Some(SendFailure::Call(CallError::Overloaded))
+        Some(SendFailure::Call(CallError::MemoryFull))
     );
     sleep(Duration::from_secs(1)).await;
     assert_eq!(

@@ -34,7 +34,7 @@ impl Gateway {
 fn ready(node: &Node) -> String {
     let space = node.disk_space().filter(|space| space.refuses_sends());
     let free_bytes = space.map(|space| space.free_bytes);
-    answer(free_bytes, node.state_bytes() > node.state_bytes_max())
+    answer(free_bytes, node.is_short_of_memory())
 }
 
 /// `free_on_full_disk` is the free space of a full disk in bytes; `None` while the disk has room.

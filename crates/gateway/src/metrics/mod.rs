@@ -134,7 +134,7 @@ impl Metrics {
             gauge hikyaku_body_memory_bytes "Memory used by message bodies of requests and responses in progress." =>
                 node.body_memory_bytes();
             gauge hikyaku_state_bytes_max
-                "Memory limit for queue state (limits.memory_bytes); sends are throttled above it." =>
+                "Memory limit for queue state (limits.memory_bytes); sends are throttled near it." =>
                 node.state_bytes_max();
             counter hikyaku_sends_refused_total[shortage]
                 "Sends rejected by this node as leader, by the exhausted resource: disk space or memory." => refused_sends;

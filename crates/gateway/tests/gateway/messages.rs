@@ -297,6 +297,7 @@ async fn an_overloaded_node_throttles_sends_and_still_hands_out() {
     assert_eq!(refused.status, 403);
     let code = refused.headers["x-amzn-query-error"].to_str().unwrap();
     assert_eq!(code, "RequestThrottled;Sender");
+    assert!(refused.body.contains("limits.memory_bytes"), "{refused:?}");
     let page = client.get("/metrics").await.body;
     let counted = "hikyaku_sends_refused_total{shortage=\"memory\"} 1";
     assert!(page.lines().any(|line| line == counted), "{page}");

@@ -42,7 +42,8 @@ impl TenantId {
         Self(first + random % (Self::LIMIT - first))
     }
 
-    pub(crate) fn number(self) -> u64 {
+    /// The id as a number, for messages between nodes.
+    pub fn number(self) -> u64 {
         self.0
     }
 }

@@ -458,6 +458,11 @@ impl Partition {
         self.slice_bytes + self.requests.bytes()
     }
 
+    /// The part of [`Partition::state_bytes`] that each queue holds.
+    pub fn state_bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
+        self.slices.iter().map(|(queue, it)| (*queue, it.bytes))
+    }
+
     /// Where the bodies of all existing messages are, ordered by first index and ordinal. Runs of
     /// several entries may interleave. Storage may drop all other bodies.
     pub fn live_runs(&self) -> Vec<LiveRun> {

@@ -89,7 +89,7 @@ fn beat(directory: &Directory) {
 /// and logs when that begins and ends.
 fn judge_space(directory: &Directory, peers: &Peers, own: DiskSpace, before: usize) -> usize {
     let short = peers.short_of_space();
-    let is_short = own.refuses_sends() || !short.is_empty() || !peers.out_of_memory().is_empty();
+    let is_short = own.refuses_sends() || !short.is_empty() || !peers.memory_pressure().is_empty();
     let mut refusing = 0;
     for core in directory.all() {
         if is_short || core.space.is_limited() {

@@ -320,9 +320,14 @@ impl<M: Machine> Group<M> {
         self.core.space.refuses_messages()
     }
 
-    /// Whether this replica leads, and a reachable follower exceeds its memory budget.
-    pub fn has_follower_out_of_memory(&self) -> bool {
-        self.core.space.has_follower_out_of_memory()
+    /// Whether this replica leads, and a reachable follower has no memory for the messages of some tenant.
+    pub fn has_follower_short_of_memory(&self) -> bool {
+        self.core.space.has_follower_short_of_memory()
+    }
+
+    /// The same for one tenant.
+    pub fn follower_throttles(&self, tenant: u64) -> bool {
+        self.core.space.follower_throttles(tenant)
     }
 
     /// Whether this replica leads, and a member is short of space on its disk.

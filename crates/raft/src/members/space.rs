@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
+use crate::transport::memory_pressure::MemoryPressure;
+
 /// What a leader knows of the disks of its group; nothing where another leads.
 #[derive(Debug, Default)]
 pub struct GroupSpace(RwLock<Spaces>);
@@ -15,8 +17,8 @@ pub struct Spaces {
     pub refuses_messages: bool,
     /// A member is short of space.
     pub is_short: bool,
-    /// A reachable follower exceeds its memory budget. Unlike a full disk, more entries would kill its process.
-    pub has_follower_out_of_memory: bool,
+    /// That of all reachable followers.
+    pub memory_pressure: MemoryPressure,
     /// The replicas that get no entries.
     pub paused: BTreeSet<u64>,
 }
@@ -30,8 +32,12 @@ impl GroupSpace {
         self.now().refuses_messages
     }
 
-    pub fn has_follower_out_of_memory(&self) -> bool {
-        self.now().has_follower_out_of_memory
+    pub fn has_follower_short_of_memory(&self) -> bool {
+        self.now().memory_pressure.throttles_any()
+    }
+
+    pub fn follower_throttles(&self, tenant: u64) -> bool {
+        self.now().memory_pressure.throttles(tenant)
     }
 
     pub fn is_short(&self) -> bool {

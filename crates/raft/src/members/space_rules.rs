@@ -13,6 +13,7 @@ use hikyaku_storage::SpaceLevel;
 use crate::group::GroupCore;
 use crate::members::space::Spaces;
 use crate::members::view::{BEHIND_MAX, View};
+use crate::transport::memory_pressure::MemoryPressure;
 use crate::transport::peers::Peers;
 
 impl GroupCore {
@@ -21,10 +22,11 @@ impl GroupCore {
         let view = self.view();
         let level = |node| peers.space(node).map(|space| space.level);
         let spaces = if view.leads {
-            let out_of_memory = peers.out_of_memory();
-            let mut reachable = view.heard.iter().filter_map(|it| view.nodes.get(it));
+            let pressure = peers.memory_pressure();
+            let reachable = view.heard.iter().filter_map(|it| view.nodes.get(it));
+            let short = reachable.filter_map(|node| pressure.get(node));
             Spaces {
-                has_follower_out_of_memory: reachable.any(|node| out_of_memory.contains(node)),
+                memory_pressure: short.fold(MemoryPressure::default(), MemoryPressure::merge),
                 ..view.spaces((self.replica, own), |node| level(node).unwrap_or_default())
             }
         } else {

@@ -13,6 +13,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use super::identity::Identity;
+use super::memory_pressure::MemoryPressure;
 
 /// A channel whose requests carry the head for one receiver.
 pub type PeerChannel = InterceptedService<Channel, HeadWriter>;
@@ -78,6 +79,6 @@ pub trait Destination: Send + Sync + 'static {
     /// Notes what the node said of the space on its disk.
     fn has_space(&self, space: Option<DiskSpace>);
 
-    /// Records whether the node exceeds its memory budget.
-    fn set_out_of_memory(&self, out_of_memory: bool);
+    /// Records whose messages the node has no memory for.
+    fn set_memory_pressure(&self, pressure: MemoryPressure);
 }

@@ -23,6 +23,7 @@ use super::connection::{
 };
 use super::grpc_stream;
 use super::identity::{Identity, Process, Sender};
+use super::memory_pressure::MemoryPressure;
 use super::net::{BoxedStream, CONNECT_TIMEOUT, FarEnd, Net, endpoint};
 use super::plain::{self, OpenError};
 use super::processes::Processes;
@@ -102,11 +103,11 @@ impl Destination for OnePeer {
         }
     }
 
-    fn set_out_of_memory(&self, out_of_memory: bool) {
+    fn set_memory_pressure(&self, pressure: MemoryPressure) {
         if let Some(peers) = self.peers.upgrade()
             && let Some(peer) = peers.lock().get_mut(&self.node)
         {
-            peer.out_of_memory = out_of_memory;
+            peer.memory_pressure = pressure;
         }
     }
 
@@ -129,8 +130,8 @@ struct Peer {
     reached: Option<Instant>,
     /// On its disk, as it said last; none when it says nothing.
     space: Option<DiskSpace>,
-    /// Whether it exceeds its memory budget, as it last reported.
-    out_of_memory: bool,
+    /// As it last reported.
+    memory_pressure: MemoryPressure,
     /// For requests that are not Raft's. It connects on first use and again after a failure.
     channel: Option<Channel>,
     /// When data last arrived on `channel`.
@@ -210,7 +211,7 @@ impl Peers {
                     certificate_name: None,
                     reached: None,
                     space: None,
-                    out_of_memory: false,
+                    memory_pressure: MemoryPressure::default(),
                     channel: None,
                     received: Progress::default(),
                     forward: None,
@@ -283,11 +284,15 @@ impl Peers {
         short.map(|(node, _)| *node).collect()
     }
 
-    /// The nodes that exceed their memory budget.
-    pub(crate) fn out_of_memory(&self) -> Vec<u64> {
+    /// The nodes that are short of memory.
+    pub(crate) fn memory_pressure(&self) -> BTreeMap<u64, MemoryPressure> {
         let known = self.lock();
-        let exhausted = known.iter().filter(|(_, peer)| peer.out_of_memory);
-        exhausted.map(|(node, _)| *node).collect()
+        let short = known
+            .iter()
+            .filter(|(_, it)| it.memory_pressure.throttles_any());
+        short
+            .map(|(node, it)| (*node, it.memory_pressure.clone()))
+            .collect()
     }
 
     fn set_space(&self, node: u64, space: Option<DiskSpace>) {

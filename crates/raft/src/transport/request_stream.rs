@@ -28,6 +28,7 @@ use tonic::Status;
 
 use super::clocks::Clocks;
 use super::connection::{ConnectError, Destination, PeerStream, StreamKind};
+use super::memory_pressure::MemoryPressure;
 use super::progress::Progress;
 use super::send_window::SendWindow;
 use super::space::space_from_wire;
@@ -514,8 +515,11 @@ impl Conversation {
         let wall_clock_ms = answers.wall_clock_ms;
         self.note_space(answers.space);
         // Taken from one stream only, so that an older report cannot overtake a newer one.
-        if matches!(self.kind, StreamKind::Control) {
-            self.destination.set_out_of_memory(answers.out_of_memory);
+        if matches!(self.kind, StreamKind::Control) && answers.probe != 0 {
+            self.destination.set_memory_pressure(MemoryPressure {
+                is_exceeded: answers.out_of_memory,
+                throttled_tenants: answers.throttled_tenants.into_iter().collect(),
+            });
         }
         if self
             .probe

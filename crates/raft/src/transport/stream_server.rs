@@ -26,6 +26,7 @@ use tonic::Status;
 
 use super::clocks::Clocks;
 use super::heartbeat_answers;
+use super::memory_pressure::MemoryPressure;
 use super::peer_requests::HandlerSlot;
 use super::plain::server::{AnswerMessages, RequestMessages};
 use super::space::space_to_wire;
@@ -65,8 +66,8 @@ pub struct RequestServer {
     pub batch_bytes: usize,
     /// The space on this node's disk.
     pub space: watch::Receiver<DiskSpace>,
-    /// Whether this node exceeds its memory budget.
-    pub out_of_memory: watch::Receiver<bool>,
+    /// Whose messages this node has no memory for.
+    pub memory_pressure: watch::Receiver<MemoryPressure>,
 }
 
 impl RequestServer {
@@ -142,7 +143,11 @@ impl Conversation {
         self.ready_bytes = 0;
         answers.wall_clock_ms = self.server.clocks.wall_clock_ms();
         answers.space = Some(space_to_wire(*self.server.space.borrow()));
-        answers.out_of_memory = *self.server.out_of_memory.borrow();
+        let pressure = self.server.memory_pressure.borrow();
+        answers.out_of_memory = pressure.is_exceeded;
+        if answers.probe != 0 {
+            answers.throttled_tenants = pressure.throttled_tenants.iter().copied().collect();
+        }
         Some(Ok(answers))
     }
 

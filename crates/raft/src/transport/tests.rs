@@ -588,6 +588,7 @@ fn writes_what_the_first_version_wrote() {
         wall_clock_ms: 2,
         space: None,
         out_of_memory: false,
+        throttled_tenants: Vec::new(),
     };
     let bytes: &[u8] = &[
         10, 8, 8, 3, 18, 4, 10, 0, 32, 9, 10, 9, 8, 4, 42, 5, 8, 2, 18, 1, 120, 16, 1, 24, 2,

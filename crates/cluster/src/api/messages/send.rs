@@ -101,9 +101,11 @@ impl Node {
             let (first, second) = self.router().choose(&record.descriptor.spread);
             request.partition = first;
             let mut sent = self.send_to(&request).await;
-            // Both errors mean that the attempt had no effect.
-            if let (Err(CallError::Overloaded | CallError::DiskFull), Some(second)) =
-                (&sent, second)
+            // These errors mean that the attempt had no effect.
+            if let (
+                Err(CallError::Overloaded | CallError::DiskFull | CallError::MemoryFull),
+                Some(second),
+            ) = (&sent, second)
             {
                 request.partition = second;
                 sent = self.send_to(&request).await;

@@ -1,11 +1,13 @@
 //! Decides about each call that arrives: refused, proposed, parked or answered at once.
 
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::{Operation, QueueId, QueueKind, Reply};
 use tokio::time::Instant;
 
 use super::LeaderTask;
 use crate::limits::refusals::Shortage;
 use crate::partition::call::{Call, SubmitError};
+use crate::partition::waiting_calls::is_within_share;
 
 /// How long the notified probes have to receive before others are notified, in log time.
 const NOTIFY_AGAIN_MS: u64 = 20;
@@ -22,16 +24,18 @@ impl LeaderTask {
         }
         if let Operation::ReturnUnread { receive, .. } = call.command.operation {
             self.cancelled.note(receive);
+        } else if !self.has_place_for(call.command.queue) {
+            return call.refuse(SubmitError::Overloaded);
         }
         // A retry of a send that was applied gets its answer even without space for new messages.
         if matches!(call.command.operation, Operation::Send { .. })
-            && let Some(shortage) = self.shortage()
+            && let Some(shortage) = self.shortage(call.command.queue)
             && !self.has_answer(&call)
         {
             return self.refuse_send(call, shortage);
         }
         match call.command.operation {
-            _ if call.forced => self.waiting.push_back(call),
+            _ if call.forced => self.enqueue(call),
             Operation::Send { .. } => self.admit_send(call),
             Operation::Receive { .. } if call.is_probe() => self.admit_probe(call),
             Operation::Receive { .. } => self.admit_receive(call),
@@ -45,10 +49,35 @@ impl LeaderTask {
                 let operation = &mut call.command.operation;
                 self.group
                     .with_machine(|machine| machine.0.invalidate_lost_handles(operation));
-                self.waiting.push_back(call);
+                self.enqueue(call);
             }
-            _ => self.waiting.push_back(call),
+            _ => self.enqueue(call),
         }
+    }
+
+    /// The owner of a queue; [`TenantId::NONE`] if the catalogue does not have the queue.
+    pub(super) fn owner_of(&self, queue: QueueId) -> TenantId {
+        let record = self.catalogue.get(queue);
+        record.map_or(TenantId::NONE, |record| record.tenant)
+    }
+
+    /// Whether the owner of a queue is within its share of the waiting calls.
+    fn has_place_for(&self, queue: QueueId) -> bool {
+        let free = self.free_places();
+        is_within_share(self.waiting.len(), free)
+            || is_within_share(self.waiting.len_of(self.owner_of(queue)), free)
+    }
+
+    /// Lets a call wait for its tenant's turn.
+    pub(super) fn enqueue(&mut self, call: Call) {
+        self.enqueue_with(call.command.queue, call);
+    }
+
+    /// The same, in order with the calls of `queue`.
+    pub(super) fn enqueue_with(&mut self, queue: QueueId, call: Call) {
+        let owner = self.owner_of(queue);
+        let weight = || self.catalogue.limits_of(owner).weight();
+        self.waiting.push(call, queue, owner, weight);
     }
 
     /// Proposes a send, and right behind it the long polls that will get its messages: one entry brings the
@@ -56,7 +85,7 @@ impl LeaderTask {
     fn admit_send(&mut self, call: Call) {
         let queue = call.command.queue;
         let mut coming = self.visible_at_once(&call);
-        self.waiting.push_back(call);
+        self.enqueue(call);
         while coming > 0
             && self.long_polls.next_receives(queue)
             && let Some(poll) = self.long_polls.grant(queue)
@@ -64,7 +93,7 @@ impl LeaderTask {
             if let Operation::Receive { max, .. } = poll.command.operation {
                 coming = coming.saturating_sub(max.into());
             }
-            self.waiting.push_back(poll);
+            self.enqueue(poll);
         }
     }
 
@@ -88,11 +117,11 @@ impl LeaderTask {
         })
     }
 
-    /// What is too scarce for new messages, if anything.
-    fn shortage(&self) -> Option<Shortage> {
+    /// What is too scarce for new messages of a queue, if anything.
+    fn shortage(&self, queue: QueueId) -> Option<Shortage> {
         if !self.raft.has_room() || self.group.refuses_messages() {
             Some(Shortage::Disk)
-        } else if self.memory.is_exceeded() || self.group.has_follower_out_of_memory() {
+        } else if self.is_out_of_memory_for(queue) {
             Some(Shortage::Memory)
         } else {
             None
@@ -103,7 +132,7 @@ impl LeaderTask {
         self.refusals.count(shortage);
         let error = match shortage {
             Shortage::Disk => SubmitError::DiskFull,
-            Shortage::Memory => SubmitError::Overloaded,
+            Shortage::Memory => SubmitError::MemoryFull,
         };
         call.refuse(error);
     }
@@ -173,7 +202,7 @@ impl LeaderTask {
         // Polls that came earlier are served first.
         let first_in_line = !self.long_polls.has_queue(queue) || call.wait_until.is_none();
         if at_once || (candidate && first_in_line) {
-            self.waiting.push_back(call);
+            self.enqueue(call);
             return;
         }
         self.park_or_answer(call, now_ms);
@@ -186,10 +215,15 @@ impl LeaderTask {
         let queue = call.command.queue;
         match call.wait_until {
             Some(until) if !self.is_cancelled(&call) && until > Instant::now() => {
-                if self.long_polls.len() >= self.limits.parked_polls {
+                let owner = self.owner_of(queue);
+                let free = self
+                    .limits
+                    .parked_polls
+                    .saturating_sub(self.long_polls.len());
+                if !is_within_share(self.long_polls.len_of(owner), free) {
                     return call.refuse(SubmitError::Overloaded);
                 }
-                self.long_polls.park(call, until);
+                self.long_polls.park(call, owner, until);
                 self.refresh_deadline(queue);
             }
             _ => self.answer_without_messages(call, now_ms),
@@ -220,7 +254,7 @@ impl LeaderTask {
                 call.answer_empty(now_ms);
                 self.long_polls.notified(queue);
             } else {
-                self.waiting.push_back(call);
+                self.enqueue(call);
             }
         }
         if told > 0 && self.long_polls.has_queue(queue) {

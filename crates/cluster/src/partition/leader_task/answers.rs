@@ -125,6 +125,16 @@ impl LeaderTask {
         }
     }
 
+    /// Proposes a descriptor, and then the calls that need it. They may be for a source of its queue.
+    fn enqueue_behind(&mut self, descriptor: Descriptor, calls: Vec<Call>) {
+        let queue = descriptor.id;
+        let put = own_call(self.own_command(queue, Operation::PutDescriptor(descriptor)));
+        self.enqueue_with(calls.first().map_or(queue, |it| it.command.queue), put);
+        for call in calls {
+            self.enqueue(call);
+        }
+    }
+
     pub(super) fn fetched(
         &mut self,
         queue: QueueId,
@@ -132,12 +142,7 @@ impl LeaderTask {
     ) {
         let calls = self.without_descriptor.remove(&queue).unwrap_or_default();
         match descriptor {
-            Ok(Some(descriptor)) => {
-                self.waiting.push_back(own_call(
-                    self.own_command(queue, Operation::PutDescriptor(descriptor)),
-                ));
-                self.waiting.extend(calls);
-            }
+            Ok(Some(descriptor)) => self.enqueue_behind(descriptor, calls),
             Ok(None) => {
                 let now_ms = self.now_ms();
                 let own = |call: &Call| call.command.queue == queue;
@@ -146,10 +151,7 @@ impl LeaderTask {
                     call.answer(Reply::QueueGone, now_ms);
                 }
                 if !others.is_empty() {
-                    let put = Operation::PutDescriptor(Descriptor::of_a_gone_queue(queue));
-                    self.waiting
-                        .push_back(own_call(self.own_command(queue, put)));
-                    self.waiting.extend(others);
+                    self.enqueue_behind(Descriptor::of_a_gone_queue(queue), others);
                 }
             }
             Err(MetadataUnreachable) => {

@@ -29,6 +29,7 @@ pub(crate) fn of_call(error: CallError) -> SqsError {
         CallError::Unavailable { no_effect: _ } => SqsError::service_unavailable(),
         CallError::Overloaded | CallError::NoRoom { .. } => SqsError::throttled(),
         CallError::DiskFull => disk_full(),
+        CallError::MemoryFull => memory_full(),
         CallError::QueueGone => SqsError::queue_does_not_exist(),
     }
 }
@@ -70,7 +71,7 @@ fn is_without_effect(error: CallError) -> bool {
     match error {
         CallError::Unavailable { no_effect } => no_effect,
         CallError::Overloaded | CallError::NoRoom { .. } => true,
-        CallError::DiskFull | CallError::QueueGone => true,
+        CallError::DiskFull | CallError::MemoryFull | CallError::QueueGone => true,
     }
 }
 
@@ -80,9 +81,16 @@ pub(crate) fn of_entry_call(error: CallError) -> SqsError {
         CallError::Unavailable { no_effect: _ }
         | CallError::Overloaded
         | CallError::NoRoom { .. }
+        | CallError::MemoryFull
         | CallError::DiskFull => SqsError::internal(),
         CallError::QueueGone => SqsError::queue_does_not_exist(),
     }
+}
+
+fn memory_full() -> SqsError {
+    let text = "The account's queues exceed their share of the memory for queue state (limits.memory_bytes). \
+                Receive and delete messages, or try again later.";
+    SqsError::new(ErrorCode::RequestThrottled, text)
 }
 
 /// A 503 rather than throttling, since the client's rate is not the cause, and so that it counts among the 5xx.
