@@ -9,8 +9,9 @@ use anyhow::{Context, ensure};
 use clap::{Arg, Args};
 use hikyaku_server::config::{KEYS, Preset};
 use hikyaku_server::{Config, Loaded, LocalTenant, OnHangup, StartupHook, TenantId, serve_with};
-use std::io::{Write, stderr};
+use std::io::{Read, Write, stderr};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs, process};
@@ -31,6 +32,13 @@ pub struct Dev {
     /// Defaults to 000000000000.
     #[arg(long, value_name = "ID", value_parser = TenantId::parse)]
     account_id: Option<TenantId>,
+
+    /// Require access keys, so that tenants, their keys and their limits take effect.
+    ///
+    /// Create keys with `hikyaku key create`. Unless `auth.sealing_key_file` is set, a sealing key is generated in the
+    /// data directory.
+    #[arg(long, conflicts_with = "account_id")]
+    multi_tenant: bool,
 
     /// Use the defaults of the container image.
     ///
@@ -56,6 +64,11 @@ const MIN_FREE: &str = "16MiB";
 const OPERATORS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9326);
 
 const DATA_DIR: &str = "HIKYAKU_DATA_DIR";
+
+const ANY_CREDENTIALS: &str = "auth.accept_any_credentials";
+
+/// The generated sealing key in the data directory. It is hidden, because a new volume must have no other files.
+const SEALING_KEY_FILE: &str = ".sealing-key";
 
 /// A subdirectory, so that a container started without arguments never serves a node's volume without authentication.
 const CONTAINER_DATA_DIR: &str = "/var/lib/hikyaku/dev";
@@ -114,12 +127,18 @@ impl Dev {
                 .values
                 .extend(CONTAINER_VALUES.map(|(key, value)| (key, value.to_owned())));
         }
+        if self.multi_tenant {
+            preset.values.retain(|(key, _)| *key != ANY_CREDENTIALS);
+        }
         let mut loaded =
             Loaded::load(Some(preset), None, environment, self.flags.0)?.fit_to_machine()?;
         if loaded.config.admin.listen == Some(address) {
             loaded.config.admin.listener = Some(Arc::new(operators));
         } else {
             drop(operators);
+        }
+        if self.multi_tenant {
+            enable_stored_keys(&mut loaded.config)?;
         }
         loaded.config.release = release();
         ensure!(
@@ -130,6 +149,41 @@ impl Dev {
         let hook = startup_hook(loaded.config.clone(), self.ephemeral, queues);
         Ok(serve_with(loaded, OnHangup::Stop, Some(hook))?)
     }
+}
+
+/// Gives the server a sealing key, which is generated on the first start.
+fn enable_stored_keys(config: &mut Config) -> anyhow::Result<()> {
+    ensure!(
+        !config.auth.accept_any_credentials,
+        "--multi-tenant cannot be combined with {ANY_CREDENTIALS}"
+    );
+    if config.auth.sealing_key_file.is_some() {
+        return Ok(());
+    }
+    let path = config.data_dir.join(SEALING_KEY_FILE);
+    if !path.exists() {
+        generate_sealing_key(&config.data_dir, &path)
+            .with_context(|| format!("cannot create {}", path.display()))?;
+    }
+    config.auth.sealing_key_file = Some(path);
+    Ok(())
+}
+
+fn generate_sealing_key(directory: &Path, path: &Path) -> std::io::Result<()> {
+    let mut key = [0; 64];
+    fs::File::open("/dev/urandom")?.read_exact(&mut key)?;
+    let digits: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(directory)?;
+    let mut file = fs::File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    file.write_all(digits.as_bytes())?;
+    file.sync_all()
 }
 
 /// Prints the greeting once the ports are bound, and creates the queues before the first request is served.
@@ -194,7 +248,7 @@ fn preset(data_dir: &Path, operators: SocketAddr) -> Preset {
         name: "hikyaku dev",
         values: vec![
             ("admin.listen", operators.to_string()),
-            ("auth.accept_any_credentials", true.to_string()),
+            (ANY_CREDENTIALS, true.to_string()),
             ("cluster.auto_finalize", true.to_string()),
             // A queue does not change with the load, so tests give the same results.
             ("cluster.grow_queues", false.to_string()),
@@ -214,6 +268,8 @@ fn print_startup_hint(config: &Config, ephemeral: bool) -> std::io::Result<()> {
     let mut err = stderr().lock();
     let credentials = if config.auth.accept_any_credentials {
         &format!("account {}, any credentials", config.auth.default_tenant())
+    } else if config.auth.keys.is_empty() {
+        "credentials from `hikyaku key create`"
     } else {
         "credentials from auth.keys"
     };
@@ -279,7 +335,6 @@ impl Temporary {
 
 /// Creates a directory that only this user can read. Fails if it exists: another user may have created it.
 fn create_private(path: &Path) -> std::io::Result<()> {
-    use std::os::unix::fs::DirBuilderExt;
     fs::DirBuilder::new().mode(0o700).create(path)
 }
 

@@ -73,6 +73,16 @@ enum Command {
     Tenant(operator::tenant::Tenant),
     /// Manage the access keys of tenants.
     Key(operator::key::Key),
+    /// Manage plans: named sets of tenant limits.
+    Plan(operator::plan::Plan),
+    /// Manage named tokens for the admin port, each with a role.
+    Token(operator::token::Token),
+    /// Show the metered usage of tenants, for billing.
+    ///
+    /// JSON and CSV have more fields than the table.
+    Usage(operator::usage::Usage),
+    /// Show the audit log, oldest record first.
+    Audit(operator::audit::Audit),
     /// Shut down one node gracefully; an alias of `node stop`.
     Drain(operator::stop::Drain),
     /// Modify the data directory of a stopped node.
@@ -130,6 +140,10 @@ fn main() -> ExitCode {
         Command::Message(message) => message.run(),
         Command::Tenant(tenant) => tenant.run(),
         Command::Key(key) => key.run(),
+        Command::Plan(plan) => plan.run(),
+        Command::Token(token) => token.run(),
+        Command::Usage(usage) => usage.run(),
+        Command::Audit(audit) => audit.run(),
         Command::Drain(drain) => drain.run(),
         Command::Volume(volume) => volume.run(),
         Command::Kubernetes(kubernetes) => kubernetes.run(),

@@ -6,6 +6,23 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::patch::present;
 
+/// What [`NewKey::send`] allows. Batch actions are authorised as their single forms. Clients look up a queue's URL and
+/// attributes before they use it.
+pub const SEND_ACTIONS: &[&str] = &[
+    "sqs:SendMessage",
+    "sqs:GetQueueUrl",
+    "sqs:GetQueueAttributes",
+];
+
+/// What [`NewKey::consume`] allows.
+pub const CONSUME_ACTIONS: &[&str] = &[
+    "sqs:ReceiveMessage",
+    "sqs:DeleteMessage",
+    "sqs:ChangeMessageVisibility",
+    "sqs:GetQueueUrl",
+    "sqs:GetQueueAttributes",
+];
+
 /// An access key, without its secret.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AccessKey {
@@ -29,6 +46,8 @@ pub struct AccessKey {
     /// When it last signed a request. Updated at most every 15 minutes.
     #[schema(format = DateTime)]
     pub last_used_at: Option<String>,
+    /// The id of the sealing key that encrypts its secret.
+    pub sealed_by: String,
 }
 
 /// The state of an access key.

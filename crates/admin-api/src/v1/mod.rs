@@ -24,8 +24,8 @@ use crate::declaration::{Declaration, Permission, RequestKind};
 pub use audit::{AuditActor, AuditRecord, ListAudit};
 pub use cluster::{Cluster, ClusterNode, GetCluster};
 pub use keys::{
-    AccessKey, CreateKey, CreatedKey, DeleteKey, GetKey, KeyChanges, KeyState, ListKeys, NewKey,
-    UpdateKey,
+    AccessKey, CONSUME_ACTIONS, CreateKey, CreatedKey, DeleteKey, GetKey, KeyChanges, KeyState,
+    ListKeys, NewKey, SEND_ACTIONS, UpdateKey,
 };
 pub use limits::{Limits, LimitsPatch, UNLIMITED};
 pub use page::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page};

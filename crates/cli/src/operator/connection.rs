@@ -23,7 +23,7 @@ use tonic::{Code, Response, Status};
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The error for an answer without the expected value.
-const INCOMPLETE_ANSWER: &str = "the node returned an incomplete response";
+pub const INCOMPLETE_ANSWER: &str = "the node returned an incomplete response";
 
 /// A connection to a node.
 pub struct Connection {
@@ -57,6 +57,37 @@ impl fmt::Display for NotReady {
 }
 
 impl std::error::Error for NotReady {}
+
+/// The node rejected an admin request, with this code.
+#[derive(Debug)]
+pub struct Rejected(Code, String);
+
+impl Rejected {
+    /// Whether the error is a rejection with this code.
+    pub fn is(error: &Error, code: Code) -> bool {
+        error.downcast_ref::<Self>().is_some_and(|it| it.0 == code)
+    }
+}
+
+impl fmt::Display for Rejected {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.1)
+    }
+}
+
+impl std::error::Error for Rejected {}
+
+/// The node runs a release without the operation. The request had no effect.
+#[derive(Debug)]
+pub struct Unsupported;
+
+impl fmt::Display for Unsupported {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("the node's version does not support this command; upgrade the node")
+    }
+}
+
+impl std::error::Error for Unsupported {}
 
 impl Connection {
     /// Connects to the first address that responds.
@@ -159,9 +190,7 @@ impl Connection {
             | Code::AlreadyExists
             | Code::PermissionDenied
             | Code::FailedPrecondition
-            | Code::InvalidArgument => {
-                anyhow!("{message}")
-            }
+            | Code::InvalidArgument => Error::new(Rejected(status.code(), message.to_owned())),
             Code::Unimplemented => {
                 // Every version answers this one.
                 match self.nodes.call(Once, survey, |_| None).await {
@@ -170,11 +199,7 @@ impl Connection {
                             "{address} is the peer port (cluster.peer_listen); use the admin port (admin.listen)"
                         )
                     }
-                    Ok(_) | Err(_) => {
-                        anyhow!(
-                            "the node's version does not support this command; upgrade the node"
-                        )
-                    }
+                    Ok(_) | Err(_) => Error::new(Unsupported),
                 }
             }
             Code::Unavailable if !message.is_empty() => Error::new(NotReady(message.to_owned())),
@@ -282,65 +307,6 @@ impl Connection {
         let (name, input) = (O::DECLARATION.name, serde_json::to_value(request)?);
         let output = self.sqs(tenant, name, &input).await?;
         serde_json::from_value(output).with_context(|| format!("invalid response to {name}"))
-    }
-
-    /// Creates a tenant; `true` if there was one with this name.
-    pub async fn create_tenant(
-        &mut self,
-        request: wire::CreateTenantRequest,
-    ) -> anyhow::Result<(wire::Tenant, bool)> {
-        let answer = self.call(Client::create_tenant, request).await?;
-        Ok((answer.tenant.context(INCOMPLETE_ANSWER)?, answer.existed))
-    }
-
-    /// The tenants, deleted ones included.
-    pub async fn tenants(&mut self) -> anyhow::Result<Vec<wire::Tenant>> {
-        Ok(self
-            .call(Client::list_tenants, wire::ListTenantsRequest {})
-            .await?
-            .tenants)
-    }
-
-    /// Sets the wanted state of a tenant, and gives the tenant.
-    pub async fn set_tenant_state(
-        &mut self,
-        tenant: String,
-        state: wire::TenantState,
-    ) -> anyhow::Result<wire::Tenant> {
-        let state = state.into();
-        let request = wire::SetTenantStateRequest { tenant, state };
-        self.call(Client::set_tenant_state, request)
-            .await?
-            .tenant
-            .context(INCOMPLETE_ANSWER)
-    }
-
-    /// Creates an access key, and gives it with its secret.
-    pub async fn create_access_key(
-        &mut self,
-        request: wire::CreateAccessKeyRequest,
-    ) -> anyhow::Result<(wire::AccessKey, String)> {
-        let answer = self.call(Client::create_access_key, request).await?;
-        Ok((answer.key.context(INCOMPLETE_ANSWER)?, answer.secret))
-    }
-
-    /// The access keys of a tenant, or of all when it is empty.
-    pub async fn access_keys(&mut self, tenant: String) -> anyhow::Result<Vec<wire::AccessKey>> {
-        let request = wire::ListAccessKeysRequest { tenant };
-        Ok(self.call(Client::list_access_keys, request).await?.keys)
-    }
-
-    /// Enables, disables or deletes an access key.
-    pub async fn change_access_key(
-        &mut self,
-        key: String,
-        change: wire::AccessKeyChange,
-    ) -> anyhow::Result<()> {
-        let change = change.into();
-        let request = wire::ChangeAccessKeyRequest { key, change };
-        self.call(Client::change_access_key, request)
-            .await
-            .map(drop)
     }
 }
 

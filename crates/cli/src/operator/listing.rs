@@ -15,7 +15,7 @@ pub struct Listing {
     /// Queues are missing, because the node is of a release without paging.
     pub is_truncated: bool,
     /// Counts may be too low, because a partition leader did not respond.
-    has_partial_counts: bool,
+    pub has_partial_counts: bool,
 }
 
 impl Listing {

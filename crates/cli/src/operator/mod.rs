@@ -6,6 +6,7 @@
 
 mod address;
 pub mod apply;
+pub mod audit;
 mod blocked;
 mod channel;
 pub mod chosen;
@@ -22,20 +23,26 @@ mod finalize;
 pub mod key;
 mod keyboard;
 pub mod kubernetes;
+mod limits;
 mod listing;
 pub mod message;
 mod message_view;
 mod names;
 pub mod node;
 mod output;
+mod overview;
+mod pages;
 pub mod partition;
 mod pause;
+pub mod plan;
 mod port;
 mod profile;
 mod progress;
+mod provisioning;
 pub mod queue;
 pub mod queue_file;
 pub mod receive;
+mod records;
 mod recover;
 mod retry;
 #[cfg(test)]
@@ -46,7 +53,10 @@ mod sqs;
 pub mod stop;
 mod table;
 pub mod tenant;
+mod times;
+pub mod token;
 pub mod top;
+pub mod usage;
 pub mod version;
 
 use clap::Args;
@@ -149,7 +159,7 @@ pub struct TenantArgs {
     #[command(flatten)]
     connection: ConnectionArgs,
 
-    /// The id or name of the tenant that owns the queues. Defaults to the context's tenant, or 000000000000.
+    /// The id or name of the tenant that owns the queues. Defaults to the context's tenant, the token's, or 000000000000.
     #[arg(long, global = true, help_heading = CONNECTION)]
     tenant: Option<String>,
 

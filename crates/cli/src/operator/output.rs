@@ -29,11 +29,13 @@ const HEADING: &str = "Output";
 
 /// The form of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Format {
+pub enum Format {
     /// A human-readable table.
     Table,
     /// JSON with all available fields.
     Json,
+    /// JSON Lines: the same fields, with each item on one line.
+    Jsonl,
     /// Comma-separated values, with the table's columns.
     Csv,
     /// Only the name or id of each item.
@@ -46,9 +48,35 @@ impl OutputArgs {
         self.format == Format::Table
     }
 
-    /// Whether the output format is JSON.
+    /// Whether the output format is JSON or JSON Lines.
     pub fn is_json(&self) -> bool {
-        self.format == Format::Json
+        matches!(self.format, Format::Json | Format::Jsonl)
+    }
+
+    pub fn format(&self) -> Format {
+        self.format
+    }
+
+    pub fn has_headers(&self) -> bool {
+        !self.no_headers
+    }
+
+    /// Whether `--columns` is given.
+    pub fn selects_columns(&self) -> bool {
+        !self.columns.is_empty()
+    }
+
+    /// The same flags, but without headers unless `is_first`: for the pages of one list.
+    pub fn with_headers_if(&self, is_first: bool) -> Self {
+        Self {
+            no_headers: self.no_headers || !is_first,
+            ..self.clone()
+        }
+    }
+
+    /// Rejects a mistyped `--columns` before a request whose response cannot be shown again.
+    pub fn check_columns(&self, table: &Table) -> anyhow::Result<()> {
+        table.select(&self.columns).map(drop)
     }
 
     /// Shows an answer: `table`, or `json` if that is asked for.
@@ -66,11 +94,24 @@ impl OutputArgs {
         let table = chosen.as_ref().unwrap_or(table);
         match self.format {
             Format::Json => Ok(escape::json(&format!("{:#}\n", json()))),
+            Format::Jsonl => Ok(json_lines(json())),
             Format::Table => Ok(table.text(!self.no_headers, heading_style())),
             Format::Csv => table.csv(!self.no_headers),
             Format::Name => Ok(table.names()),
         }
     }
+}
+
+/// A line for each item of an array, or one line for any other value.
+fn json_lines(value: Value) -> String {
+    let items = match value {
+        Value::Array(items) => items,
+        item => vec![item],
+    };
+    items
+        .iter()
+        .map(|item| escape::json(&format!("{item}\n")))
+        .collect()
 }
 
 /// Headings are bold on a terminal, unless `NO_COLOR` is set.
@@ -85,9 +126,14 @@ fn heading_style() -> Style {
 
 /// Writes to standard output. It is no error if the reader of a pipe has closed it.
 pub fn write(text: &str) -> anyhow::Result<()> {
+    write_if_open(text).map(drop)
+}
+
+/// The same, and returns `false` if the pipe is closed.
+pub fn write_if_open(text: &str) -> anyhow::Result<bool> {
     match stdout().write_all(text.as_bytes()) {
-        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-        written => Ok(written?),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
+        written => Ok(written.map(|()| true)?),
     }
 }
 

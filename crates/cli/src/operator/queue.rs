@@ -1,7 +1,7 @@
 //! `hikyaku queue`: the queues of a tenant.
 
 use super::blocked::Blocked;
-use super::listing::Listing;
+use super::overview::{ListedQueue, Overview};
 use super::pause::{Pause, paused};
 use super::progress::Progress;
 use super::sqs::TenantQueues;
@@ -9,7 +9,6 @@ use super::table::{Cell, Table};
 use super::{TenantArgs, block_on, note};
 use anyhow::bail;
 use clap::{Args, Subcommand, ValueEnum};
-use hikyaku_admin_api::QueueStats;
 use hikyaku_admin_api::operations::{PauseQueue, ResumeQueue};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -37,6 +36,10 @@ enum Command {
         /// The sort order.
         #[arg(long, value_enum, default_value_t = Sort::Name)]
         sort: Sort,
+
+        /// List the queues of all tenants.
+        #[arg(long)]
+        all_tenants: bool,
     },
     /// Show the attributes and tags of a queue.
     Show(One),
@@ -119,7 +122,11 @@ impl Queue {
     pub fn run(self) -> anyhow::Result<()> {
         let args = &self.args;
         match self.command {
-            Command::List { prefix, sort } => block_on(list(args, &prefix, sort)),
+            Command::List {
+                prefix,
+                sort,
+                all_tenants,
+            } => block_on(list(args, &prefix, sort, all_tenants)),
             Command::Show(one) => block_on(show_one(args, &one.queue)),
             Command::Create { one, attributes } => block_on(create(args, &one.queue, attributes)),
             Command::Set { one, attributes } => block_on(set(args, &one.queue, attributes)),
@@ -133,55 +140,68 @@ impl Queue {
     }
 }
 
-async fn list(args: &TenantArgs, prefix: &str, sort: Sort) -> anyhow::Result<()> {
-    let mut tenant = TenantQueues::open(args).await?;
-    let listing = Listing::read(&mut tenant, prefix).await?;
+async fn list(
+    args: &TenantArgs,
+    prefix: &str,
+    sort: Sort,
+    all_tenants: bool,
+) -> anyhow::Result<()> {
+    let mut overview = Overview::open(args, all_tenants).await?;
+    let (mut queues, listing) = overview.read(prefix).await?;
     listing.warn_if_incomplete();
-    let mut queues = listing.queues;
     match sort {
         Sort::Name => {}
-        Sort::Messages => queues.sort_by_key(|queue| std::cmp::Reverse(queue.messages())),
+        Sort::Messages => queues.sort_by_key(|queue| std::cmp::Reverse(queue.stats.messages())),
         Sort::Age => queues.sort_by(|one, other| {
-            let age = |queue: &QueueStats| queue.oldest_seconds.unwrap_or_default();
+            let age = |queue: &ListedQueue| queue.stats.oldest_seconds.unwrap_or_default();
             age(other).total_cmp(&age(one))
         }),
     }
+    let json = || queues.iter().map(ListedQueue::json).collect();
     args.connection
         .output
-        .print(&table(&queues), || json!(queues))
+        .print(&table(&overview, &queues), json)?;
+    if queues.is_empty() {
+        overview.suggest_all_tenants(args, prefix).await;
+    }
+    Ok(())
 }
 
-fn table(queues: &[QueueStats]) -> Table {
-    let mut table = Table::new(&[
-        "QUEUE",
-        "VISIBLE",
-        "IN FLIGHT",
-        "DELAYED",
-        "OLDEST",
-        "BYTES",
-        "PAUSED",
-        "DEAD-LETTER QUEUE",
-    ])
-    .csv_name("DEAD-LETTER QUEUE", "dead_letters_to");
-    for queue in queues {
+fn table(overview: &Overview, queues: &[ListedQueue]) -> Table {
+    let mut table = overview
+        .table(&[
+            "QUEUE",
+            "VISIBLE",
+            "IN FLIGHT",
+            "DELAYED",
+            "OLDEST",
+            "BYTES",
+            "PAUSED",
+            "DEAD-LETTER QUEUE",
+        ])
+        .csv_name("DEAD-LETTER QUEUE", "dead_letters_to");
+    for listed in queues {
+        let queue = &listed.stats;
         let oldest = queue.oldest_seconds.filter(|_| queue.messages() > 0);
-        table.row([
-            queue.name.as_str().into(),
-            queue.visible.to_string().into(),
-            queue.in_flight.to_string().into(),
-            queue.delayed.to_string().into(),
-            oldest.map_or_else(|| Cell::from(""), Cell::Seconds),
-            queue
-                .bytes
-                .map_or_else(String::new, |it| it.to_string())
-                .into(),
-            paused(queue).into(),
-            queue
-                .dead_letter_queue
-                .as_deref()
-                .unwrap_or_default()
-                .into(),
-        ]);
+        table.row(
+            listed.row([
+                queue.name.as_str().into(),
+                queue.visible.to_string().into(),
+                queue.in_flight.to_string().into(),
+                queue.delayed.to_string().into(),
+                oldest.map_or_else(|| Cell::from(""), Cell::Seconds),
+                queue
+                    .bytes
+                    .map_or_else(String::new, |it| it.to_string())
+                    .into(),
+                paused(queue).into(),
+                queue
+                    .dead_letter_queue
+                    .as_deref()
+                    .unwrap_or_default()
+                    .into(),
+            ]),
+        );
     }
     table
 }

@@ -1,11 +1,12 @@
 //! Actions of the SQS API for one tenant: on the admin port, or with access keys at any SQS endpoint.
 
-use super::connection::{Connection, RefusedAction};
+use super::connection::{Connection, RefusedAction, Unsupported};
 use super::endpoint::EndpointQueues;
 use super::{DEFAULT_TENANT, TenantArgs};
 use anyhow::{bail, ensure};
 use hikyaku_admin_api::QueueStats;
 use hikyaku_admin_api::operations::{ListQueueNumbers, QueueOperation, QueuePage};
+use hikyaku_admin_api::v1::GetIdentity;
 use serde_json::Value;
 
 /// Runs actions for a tenant.
@@ -33,9 +34,14 @@ impl TenantQueues {
             let queues = EndpointQueues::open(url, &chosen)?;
             return Ok(Self::Endpoint(Box::new(queues)));
         }
+        let mut connection = Box::new(Connection::open(&args.connection).await?);
+        let tenant = match chosen.tenant {
+            None if chosen.token_file.is_some() => tenant_of_token(&mut connection).await?,
+            tenant => tenant,
+        };
         Ok(Self::Operator {
-            connection: Box::new(Connection::open(&args.connection).await?),
-            tenant: chosen.tenant.unwrap_or_else(|| DEFAULT_TENANT.to_owned()),
+            connection,
+            tenant: tenant.unwrap_or_else(|| DEFAULT_TENANT.to_owned()),
         })
     }
 
@@ -77,6 +83,14 @@ impl TenantQueues {
             Self::Operator { connection, tenant } => connection.sqs(tenant, action, input).await,
             Self::Endpoint(queues) => queues.run(action, input).await,
         }
+    }
+}
+
+/// The tenant that the token is restricted to, if any.
+async fn tenant_of_token(connection: &mut Connection) -> anyhow::Result<Option<String>> {
+    match connection.request(&GetIdentity {}).await {
+        Err(error) if error.is::<Unsupported>() => Ok(None),
+        identity => Ok(identity?.tenant),
     }
 }
 

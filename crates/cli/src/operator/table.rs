@@ -6,6 +6,8 @@
 use super::escape;
 use anyhow::Context;
 use clap::builder::styling::Style;
+use hikyaku_admin::status::names::size;
+use std::collections::BTreeMap;
 
 /// The space between two columns.
 const GAP: &str = "  ";
@@ -32,6 +34,8 @@ pub enum Cell {
     Text(String),
     /// A duration: in its largest unit for people, in seconds for scripts.
     Seconds(f64),
+    /// A size: with a unit for people, in bytes for scripts.
+    Bytes(u64),
 }
 
 impl From<String> for Cell {
@@ -161,6 +165,7 @@ impl Table {
             .map(|cell| match cell {
                 Cell::Text(text) => escape::line(text),
                 Cell::Seconds(seconds) => duration(*seconds),
+                Cell::Bytes(bytes) => size(*bytes),
             })
             .collect();
         if let Some((column, length)) = self.short
@@ -182,6 +187,7 @@ impl Table {
             writer.write_record(row.iter().map(|cell| match cell {
                 Cell::Text(text) => escape::csv(text),
                 Cell::Seconds(seconds) => format!("{seconds:.0}"),
+                Cell::Bytes(bytes) => bytes.to_string(),
             }))?;
         }
         Ok(String::from_utf8(writer.into_inner()?)?)
@@ -192,6 +198,7 @@ impl Table {
         let names = self.rows.iter().map(|row| match &row[self.name] {
             Cell::Text(text) => escape::line(text) + "\n",
             Cell::Seconds(seconds) => format!("{seconds:.0}\n"),
+            Cell::Bytes(bytes) => format!("{bytes}\n"),
         });
         names.collect()
     }
@@ -207,6 +214,12 @@ impl Table {
 fn column_name(heading: &str) -> String {
     let name = heading.trim().to_lowercase();
     name.replace([' ', '-'], "_").replace('/', "_per_")
+}
+
+/// A map in one cell: `KEY=VALUE`, separated by spaces.
+pub fn pairs(map: &BTreeMap<String, String>) -> String {
+    let pairs = map.iter().map(|(key, value)| format!("{key}={value}"));
+    pairs.collect::<Vec<_>>().join(" ")
 }
 
 /// A duration in its largest unit.

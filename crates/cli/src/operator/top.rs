@@ -1,14 +1,13 @@
 //! `hikyaku top`: the queues whose messages become more or fewer, and how fast.
 
 use super::keyboard::wait_for_quit;
-use super::listing::Listing;
 use super::output::clear_screen;
-use super::sqs::TenantQueues;
+use super::overview::{ListedQueue, Overview, Owner};
 use super::table::{Cell, Table};
 use super::{TenantArgs, block_on, note};
 use clap::{Args, value_parser};
 use hikyaku_admin_api::QueueStats;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, stdin, stdout};
 use std::time::Duration;
@@ -30,12 +29,19 @@ pub struct Top {
     /// The maximum number of queues to show.
     #[arg(long, value_name = "QUEUES", default_value_t = 20)]
     max: usize,
+
+    /// Show the queues of all tenants.
+    #[arg(long)]
+    all_tenants: bool,
 }
+
+/// Queues by tenant and name.
+type Snapshot = BTreeMap<(Option<Owner>, String), ListedQueue>;
 
 /// What is in a queue, and how fast that changes.
 #[derive(Debug)]
 struct Moving {
-    queue: QueueStats,
+    queue: ListedQueue,
     /// Messages a second; below zero where they become fewer.
     growth: f64,
 }
@@ -55,18 +61,18 @@ impl Top {
     async fn watch(self, has_keyboard: bool) -> anyhow::Result<()> {
         let is_refreshed = stdout().is_terminal();
         let times = self.count.or((!is_refreshed).then_some(1));
-        let mut tenant = TenantQueues::open(&self.args).await?;
-        let first = Listing::read(&mut tenant, "").await?;
+        let mut overview = Overview::open(&self.args, self.all_tenants).await?;
+        let (first, _) = overview.read("").await?;
         let (mut before, mut since) = (by_name(first), Instant::now());
         let mut shown = 0;
         while times.is_none_or(|times| shown < times) {
             sleep(Duration::from_secs(self.interval)).await;
-            let listing = Listing::read(&mut tenant, "").await?;
+            let (queues, listing) = overview.read("").await?;
             if is_refreshed {
                 clear_screen();
             }
             listing.warn_if_incomplete();
-            let now = by_name(listing);
+            let now = by_name(queues);
             let mut moving = moving(&before, &now, since.elapsed().as_secs_f64());
             let active = moving.len();
             moving.truncate(self.max);
@@ -74,8 +80,13 @@ impl Top {
             if active == 0 {
                 note("no active queues");
             }
+            if before.is_empty() {
+                overview.suggest_all_tenants(&self.args, "").await;
+            }
             let output = &self.args.connection.output;
-            output.print(&table(&moving), || moving.iter().map(json_of).collect())?;
+            output.print(&table(&overview, &moving), || {
+                moving.iter().map(json_of).collect()
+            })?;
             if active > self.max {
                 note(&format!(
                     "showing {} of {active} active queues; --max shows more",
@@ -91,21 +102,18 @@ impl Top {
     }
 }
 
-fn by_name(listing: Listing) -> BTreeMap<String, QueueStats> {
-    let named = |queue: QueueStats| (queue.name.clone(), queue);
-    listing.queues.into_iter().map(named).collect()
+fn by_name(queues: Vec<ListedQueue>) -> Snapshot {
+    let named = |queue: ListedQueue| ((queue.owner.clone(), queue.stats.name.clone()), queue);
+    queues.into_iter().map(named).collect()
 }
 
 /// The queues that changed or have consumers at work; those that grow fastest first.
-fn moving(
-    before: &BTreeMap<String, QueueStats>,
-    now: &BTreeMap<String, QueueStats>,
-    seconds: f64,
-) -> Vec<Moving> {
+fn moving(before: &Snapshot, now: &Snapshot, seconds: f64) -> Vec<Moving> {
     let moving = now.iter().filter_map(|(name, queue)| {
-        let earlier = before.get(name).map_or(0, QueueStats::messages);
-        let growth = (queue.messages() as f64 - earlier as f64) / seconds;
-        let moves = growth != 0.0 || before.get(name).is_some_and(|it| is_used(it, queue));
+        let before = before.get(name).map(|it| &it.stats);
+        let earlier = before.map_or(0, QueueStats::messages);
+        let growth = (queue.stats.messages() as f64 - earlier as f64) / seconds;
+        let moves = growth != 0.0 || before.is_some_and(|it| is_used(it, &queue.stats));
         moves.then(|| Moving {
             queue: queue.clone(),
             growth,
@@ -122,7 +130,7 @@ fn is_used(before: &QueueStats, now: &QueueStats) -> bool {
     now.sent_per_second.is_some_and(|rate| rate > 0.0) || counts(before) != counts(now)
 }
 
-fn table(moving: &[Moving]) -> Table {
+fn table(overview: &Overview, moving: &[Moving]) -> Table {
     let columns = [
         "QUEUE",
         "GROWTH/S",
@@ -133,58 +141,86 @@ fn table(moving: &[Moving]) -> Table {
         "DELAYED",
         "OLDEST",
     ];
-    let mut table = Table::new(&columns).csv_name("GROWTH/S", "grows_per_s");
-    for Moving { queue, growth } in moving {
+    let mut table = overview.table(&columns).csv_name("GROWTH/S", "grows_per_s");
+    for Moving {
+        queue: listed,
+        growth,
+    } in moving
+    {
+        let queue = &listed.stats;
         // SQS endpoints do not report rates.
         let rate = |rate: Option<f64>| rate.map_or_else(String::new, |rate| format!("{rate:.1}"));
-        table.row([
-            queue.name.as_str().into(),
-            format!("{growth:+.1}").into(),
-            rate(queue.sent_per_second).into(),
-            rate(queue.deleted_per_second).into(),
-            queue.visible.to_string().into(),
-            queue.in_flight.to_string().into(),
-            queue.delayed.to_string().into(),
-            queue
-                .oldest_seconds
-                .map_or_else(|| "".into(), Cell::Seconds),
-        ]);
+        table.row(
+            listed.row([
+                queue.name.as_str().into(),
+                format!("{growth:+.1}").into(),
+                rate(queue.sent_per_second).into(),
+                rate(queue.deleted_per_second).into(),
+                queue.visible.to_string().into(),
+                queue.in_flight.to_string().into(),
+                queue.delayed.to_string().into(),
+                queue
+                    .oldest_seconds
+                    .map_or_else(|| "".into(), Cell::Seconds),
+            ]),
+        );
     }
     table
 }
 
 fn json_of(moving: &Moving) -> Value {
-    let mut json = json!(moving.queue);
+    let mut json = moving.queue.json();
     json["GrowthPerSecond"] = moving.growth.into();
     json
 }
 
 #[cfg(test)]
 mod tests {
-    use super::moving;
-    use hikyaku_admin_api::QueueStats;
-    use std::collections::BTreeMap;
+    use super::{ListedQueue, by_name, moving};
+    use hikyaku_admin_api::{QueueStats, v1};
+
+    #[test]
+    fn queues_of_the_same_name_in_two_tenants_are_distinct() {
+        let queues = |counts: [u64; 2]| {
+            let queues = ["1", "2"]
+                .into_iter()
+                .zip(counts)
+                .map(|(tenant, visible)| v1::Queue {
+                    tenant: tenant.to_owned(),
+                    visible,
+                    ..v1::Queue::default()
+                });
+            by_name(queues.map(ListedQueue::from).collect())
+        };
+        let moving = moving(&queues([1, 9]), &queues([3, 9]), 1.0);
+        let shown = moving
+            .iter()
+            .map(|it| (it.queue.json()["Tenant"].take(), it.growth));
+        assert!(shown.eq([(serde_json::json!("1"), 2.0)]));
+    }
 
     #[test]
     fn queues_that_grow_come_first_and_those_that_rest_are_left_out() {
-        let queues = |numbers: [(u64, u64); 4]| -> BTreeMap<String, QueueStats> {
+        let queues = |numbers: [(u64, u64); 4]| {
             let names = ["drained", "growing", "resting", "used"];
             let queues = names.into_iter().zip(numbers);
             let queue = |(name, (visible, in_flight)): (&str, (u64, u64))| {
-                let queue = QueueStats {
+                let stats = QueueStats {
                     name: name.to_owned(),
                     visible,
                     in_flight,
                     ..QueueStats::default()
                 };
-                (name.to_owned(), queue)
+                ListedQueue { owner: None, stats }
             };
-            queues.map(queue).collect()
+            by_name(queues.map(queue).collect())
         };
         let before = queues([(10, 0), (1, 0), (5, 0), (3, 1)]);
         let now = queues([(0, 0), (5, 0), (5, 0), (2, 2)]);
         let moving = moving(&before, &now, 2.0);
-        let shown = moving.iter().map(|it| (it.queue.name.as_str(), it.growth));
+        let shown = moving
+            .iter()
+            .map(|it| (it.queue.stats.name.as_str(), it.growth));
         let expected = [("growing", 2.0), ("used", 0.0), ("drained", -5.0)];
         assert!(shown.eq(expected));
     }

@@ -37,3 +37,4 @@ pub use resources::Resources;
 pub use tls::TlsConfig;
 pub use traces::{Collector, SampleRatio, TracesConfig};
 pub use users::ConfiguredUser;
+pub use value::bytes_as_number;

@@ -53,7 +53,7 @@ const EXPECTED_SIZE: &str = "expected a number of bytes, optionally with a binar
                              decimal unit (KB, MB, GB, TB)";
 
 /// Turns `64MiB` and the like into bytes; a plain number is bytes already.
-pub(crate) fn bytes_as_number(text: &str) -> Result<String, String> {
+pub fn bytes_as_number(text: &str) -> Result<String, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = &text[digits.len()..];
     if unit.is_empty() {

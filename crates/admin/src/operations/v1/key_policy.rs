@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hikyaku_admin_api::v1::NewKey;
+use hikyaku_admin_api::v1::{CONSUME_ACTIONS, NewKey, SEND_ACTIONS};
 use hikyaku_aws::policy::IdentityPolicy;
 use hikyaku_metadata::{CreateAccessKeyError, KEY_POLICY_BYTES_MAX, TenantId};
 use serde_json::{Map, Value, json};
@@ -13,26 +13,12 @@ use crate::operations::request::invalid;
 /// The longest pattern: a queue name.
 const PATTERN_BYTES_MAX: usize = 80;
 
-/// Batch actions are authorised as their single forms. Clients look up a queue's URL and attributes before they use it.
-const SEND: &[&str] = &[
-    "sqs:SendMessage",
-    "sqs:GetQueueUrl",
-    "sqs:GetQueueAttributes",
-];
-const CONSUME: &[&str] = &[
-    "sqs:ReceiveMessage",
-    "sqs:DeleteMessage",
-    "sqs:ChangeMessageVisibility",
-    "sqs:GetQueueUrl",
-    "sqs:GetQueueAttributes",
-];
-
 /// The policy text of a new key; `None` if it has all permissions of its tenant.
 pub(super) fn of_new_key(tenant: TenantId, key: &NewKey) -> Result<Option<Arc<str>>, Status> {
     let mut statements = Vec::new();
     for (field, pattern, actions) in [
-        ("send", &key.send, SEND),
-        ("consume", &key.consume, CONSUME),
+        ("send", &key.send, SEND_ACTIONS),
+        ("consume", &key.consume, CONSUME_ACTIONS),
     ] {
         let Some(pattern) = pattern else { continue };
         if key.policy.is_some() {

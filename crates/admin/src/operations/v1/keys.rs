@@ -274,6 +274,7 @@ fn to_json(node: &Node, tenant: TenantId, id: &str, record: &AccessKeyRecord) ->
         created_at: time::format(record.created_at_ms),
         expires_at: expires_at_ms.map(time::format),
         last_used_at: record.last_used_at_ms.map(time::format),
+        sealed_by: format!("{:08x}", record.sealed.key),
     }
 }
 

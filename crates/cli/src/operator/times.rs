@@ -1,0 +1,154 @@
+//! Times in flags: RFC 3339, a date, or a duration from now. All are sent to the node as RFC 3339.
+
+use chrono::{Months, NaiveDate};
+use hikyaku_admin_api::v1::time;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// The units of a duration, in seconds.
+const UNITS: [(char, u64); 5] = [
+    ('s', 1),
+    ('m', 60),
+    ('h', 3_600),
+    ('d', 86_400),
+    ('w', 604_800),
+];
+
+/// The longest duration: 100 years.
+const DURATION_SECONDS_MAX: u64 = 36_525 * 86_400;
+
+/// The value of a time flag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Time {
+    /// Milliseconds since the epoch.
+    Absolute(u64),
+    /// Seconds from now. The flag determines the direction.
+    Relative(u64),
+}
+
+/// A calendar month in UTC, as an RFC 3339 range whose end is exclusive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Month {
+    pub from: String,
+    pub to: String,
+}
+
+impl Time {
+    /// Parses an RFC 3339 time, a date (its start in UTC) or a duration.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        if let Ok(at_ms) = time::parse(text).or_else(|_| time::parse(&midnight(text))) {
+            return Ok(Self::Absolute(at_ms));
+        }
+        let duration = UNITS.into_iter().find_map(|(unit, seconds)| {
+            let count: u64 = text.strip_suffix(unit)?.parse().ok()?;
+            Some(count.saturating_mul(seconds))
+        });
+        match duration {
+            Some(seconds @ ..=DURATION_SECONDS_MAX) => Ok(Self::Relative(seconds)),
+            Some(_) => Err("a duration must not exceed 100 years".to_owned()),
+            None => Err(
+                "expected a time (2027-01-31T09:00:00Z), a date (2027-01-31) \
+                         or a duration (90s, 15m, 12h, 30d, 2w)"
+                    .to_owned(),
+            ),
+        }
+    }
+
+    /// The time, with a duration counted backwards from now.
+    pub fn past(self) -> String {
+        time::format(match self {
+            Self::Absolute(at_ms) => at_ms,
+            Self::Relative(seconds) => now_seconds().saturating_sub(seconds) * 1_000,
+        })
+    }
+
+    /// The time, with a duration counted forwards from now.
+    pub fn future(self) -> String {
+        time::format(match self {
+            Self::Absolute(at_ms) => at_ms,
+            Self::Relative(seconds) => (now_seconds() + seconds) * 1_000,
+        })
+    }
+}
+
+impl Month {
+    /// Parses `YYYY-MM`.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let first = format!("{text}-01");
+        let from = midnight(&first);
+        let next = time::parse(&from).ok().and_then(|_| {
+            let first: NaiveDate = first.parse().ok()?;
+            first.checked_add_months(Months::new(1))
+        });
+        let to = midnight(&next.ok_or("expected a month such as 2027-01")?.to_string());
+        Ok(Self { from, to })
+    }
+}
+
+/// A time of the API in ms since the epoch, as JSON output has it.
+pub fn epoch_ms(at: Option<&str>) -> Option<u64> {
+    time::parse(at?).ok()
+}
+
+/// A time of the API without its fraction of a second, for tables.
+pub fn to_second(at: &str) -> String {
+    time::parse(at).map_or_else(|_| at.to_owned(), |ms| time::format(ms - ms % 1_000))
+}
+
+/// The same, or `never`.
+pub fn or_never(at: Option<&str>) -> String {
+    at.map_or_else(|| "never".to_owned(), to_second)
+}
+
+fn midnight(date: &str) -> String {
+    format!("{date}T00:00:00Z")
+}
+
+fn now_seconds() -> u64 {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+    since_epoch.unwrap_or_default().as_secs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Month, Time};
+
+    #[test]
+    fn a_time_is_rfc_3339_a_date_or_a_duration() {
+        for (text, time) in [
+            ("1970-01-01T09:00:01+09:00", Time::Absolute(1_000)),
+            ("1970-01-02", Time::Absolute(86_400_000)),
+            ("90s", Time::Relative(90)),
+            ("15m", Time::Relative(900)),
+            ("2w", Time::Relative(1_209_600)),
+        ] {
+            assert_eq!(Time::parse(text), Ok(time));
+        }
+        for text in [
+            "",
+            "d",
+            "30",
+            "-1d",
+            "1.5h",
+            "1M",
+            "2027-02-30",
+            "2027-01-31T09:00",
+            "１d",
+        ] {
+            assert!(
+                Time::parse(text).unwrap_err().contains("expected"),
+                "{text}"
+            );
+        }
+        let error = Time::parse(&format!("{}w", u64::MAX)).unwrap_err();
+        assert!(error.contains("100 years"));
+    }
+
+    #[test]
+    fn a_month_ends_where_the_next_begins() {
+        let Month { from, to } = Month::parse("2026-12").unwrap();
+        assert_eq!([from, to], ["2026-12-01T00:00:00Z", "2027-01-01T00:00:00Z"]);
+        for text in ["", "2026", "2026-13", "26-12", "2026-1", "2026-12-01"] {
+            assert!(Month::parse(text).is_err(), "{text}");
+        }
+    }
+}
