@@ -4,6 +4,7 @@
 //!
 //! - `run=dev`: run here against `hikyaku dev`.
 //! - `run=cluster`: run here against a cluster of several nodes.
+//! - `run=tenants`, `run=tenants-eventually`: run by `walkthrough`, which also checks the output.
 //! - `run=awscli`: run by `cluster-tests/clients/awscli_suite.sh`, which has AWS's command line.
 //! - `skip="REASON"`: not run, or not from the page.
 
@@ -12,6 +13,7 @@ mod links;
 mod messages;
 mod tables;
 mod vocabulary;
+mod walkthrough;
 
 use std::fs;
 use std::path::{Path, PathBuf};

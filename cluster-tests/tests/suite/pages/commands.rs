@@ -17,8 +17,8 @@ use tokio::time::{sleep, timeout};
 use super::{Block, Page, manual};
 
 /// What the pages call the ports of the server, and a node.
-const CLIENTS: &str = "127.0.0.1:9324";
-const OPERATORS: &str = "127.0.0.1:9326";
+pub(super) const CLIENTS: &str = "127.0.0.1:9324";
+pub(super) const OPERATORS: &str = "127.0.0.1:9326";
 const NODE: &str = "NODE";
 
 /// For all commands of a page together; a node loses its replicas meanwhile.
@@ -38,7 +38,7 @@ fn mark(page: &Page, block: &Block<'_>) -> Option<Mark> {
     let mark = match block.info.split_once(' ').unwrap_or((block.info, "")) {
         ("sh", "run=dev") => Mark::Dev,
         ("sh", "run=cluster") => Mark::Cluster,
-        ("sh", "run=awscli") => Mark::Elsewhere,
+        ("sh", "run=awscli" | "run=tenants" | "run=tenants-eventually") => Mark::Elsewhere,
         ("sh", why) if why.starts_with("skip=\"") && why.len() > 8 => Mark::Elsewhere,
         ("sh", mark) => panic!("{}: a block is marked {mark:?}", page.path.display()),
         _ => return None,
@@ -55,7 +55,7 @@ fn script(page: &Page, wanted: Mark) -> Option<String> {
 }
 
 /// Runs commands in a folder of their own, with the built program in the path.
-async fn run(page: &Page, script: &str, folder: &TempDir) -> anyhow::Result<()> {
+pub(super) async fn run(page: &Page, script: &str, folder: &TempDir) -> anyhow::Result<()> {
     let programs = folder.path().join("bin");
     fs::create_dir(&programs)?;
     symlink(binary()?, programs.join("hikyaku"))?;

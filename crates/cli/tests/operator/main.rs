@@ -15,6 +15,7 @@ mod messages;
 mod queues;
 mod server;
 mod stop;
+mod tenancy;
 
 use std::process::Command;
 

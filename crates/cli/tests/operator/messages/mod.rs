@@ -24,7 +24,7 @@ use tonic::transport::Endpoint;
 const CONCURRENCY: usize = 256;
 
 /// A server with queues. Command lines are split at spaces.
-struct Fixture(Server);
+pub struct Fixture(pub Server);
 
 impl Fixture {
     fn with_queues(queues: &[&str]) -> Self {
@@ -35,20 +35,20 @@ impl Fixture {
         fixture
     }
 
-    fn run(&self, line: &str) -> Output {
+    pub(crate) fn run(&self, line: &str) -> Output {
         let arguments: Vec<&str> = line.split(' ').collect();
         run(&arguments, &[("HIKYAKU_ADMIN_ADDRESS", &self.0.operators)])
     }
 
     #[track_caller]
-    fn ok(&self, line: &str) -> String {
+    pub fn ok(&self, line: &str) -> String {
         let output = self.run(line);
         assert_eq!(output.code, 0, "{line}: {}", output.notes);
         output.shown.trim_end().to_owned()
     }
 
     #[track_caller]
-    fn fails(&self, line: &str, reason: &str) -> String {
+    pub fn fails(&self, line: &str, reason: &str) -> String {
         let output = self.run(line);
         assert!(
             output.code == 1 && output.notes.contains(reason),
@@ -57,7 +57,7 @@ impl Fixture {
         output.shown.trim_end().to_owned()
     }
 
-    fn json(&self, line: &str) -> Value {
+    pub fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.ok(&format!("{line} -o json"))).unwrap()
     }
 

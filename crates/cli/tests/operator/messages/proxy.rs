@@ -22,17 +22,30 @@ use tonic_prost::ProstCodec;
 type Hook = Arc<dyn Fn(&str, &mut Value) -> bool + Send + Sync>;
 
 #[derive(Clone)]
-struct Proxy(Channel, Hook);
+struct Proxy {
+    channel: Channel,
+    hook: Hook,
+    has_call_rpc: bool,
+}
 
 struct Intercepted(Channel, Hook);
 
 impl Fixture {
     /// Sends all further commands through a proxy.
     pub fn intercept(&mut self, hook: impl Fn(&str, &mut Value) -> bool + Send + Sync + 'static) {
+        self.proxy(Arc::new(hook), true);
+    }
+
+    /// Makes the server look like a release before 0.4.0.
+    pub fn remove_call_rpc(&mut self) {
+        self.proxy(Arc::new(|_, _| true), false);
+    }
+
+    fn proxy(&mut self, hook: Hook, has_call_rpc: bool) {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let upstream = std::mem::replace(&mut self.0.operators, address);
-        thread::spawn(move || serve_proxy(listener, upstream, Arc::new(hook)));
+        thread::spawn(move || serve_proxy(listener, upstream, hook, has_call_rpc));
     }
 }
 
@@ -65,8 +78,15 @@ impl Service<http::Request<Body>> for Proxy {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let Self(mut channel, hook) = self.clone();
+        let Self {
+            mut channel,
+            hook,
+            has_call_rpc,
+        } = self.clone();
         Box::pin(async move {
+            if !has_call_rpc && request.uri().path().ends_with("/Call") {
+                return Ok(Status::unimplemented("").into_http());
+            }
             if request.uri().path().ends_with("/Sqs") {
                 return Ok(Grpc::new(ProstCodec::default())
                     .unary(Intercepted(channel, hook), request)
@@ -81,14 +101,18 @@ impl Service<http::Request<Body>> for Proxy {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn serve_proxy(listener: TcpListener, upstream: String, hook: Hook) {
+async fn serve_proxy(listener: TcpListener, upstream: String, hook: Hook, has_call_rpc: bool) {
     listener.set_nonblocking(true).unwrap();
     let incoming = TcpIncoming::from(tokio::net::TcpListener::from_std(listener).unwrap());
     let channel = Endpoint::from_shared(format!("http://{upstream}"))
         .unwrap()
         .connect_lazy();
     Server::builder()
-        .add_service(Proxy(channel, hook))
+        .add_service(Proxy {
+            channel,
+            hook,
+            has_call_rpc,
+        })
         .serve_with_incoming(incoming)
         .await
         .unwrap();
