@@ -15,6 +15,7 @@ mod tenants;
 pub mod time;
 mod tokens;
 mod usage;
+mod usage_csv;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -39,6 +40,7 @@ pub use tokens::{
     CreateToken, CreatedToken, DeleteToken, GetIdentity, Identity, ListTokens, Token,
 };
 pub use usage::{Granularity, ListUsage, UsageRecord};
+pub use usage_csv::usage_csv;
 
 /// The request of an operation.
 pub trait ApiOperation: Serialize + DeserializeOwned {
