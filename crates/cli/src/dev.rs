@@ -30,7 +30,7 @@ pub struct Dev {
     /// The 12-digit account id in queue URLs and ARNs.
     ///
     /// Defaults to 000000000000.
-    #[arg(long, value_name = "ID", value_parser = TenantId::parse)]
+    #[arg(long, value_name = "ID", value_parser = TenantId::parse_unreserved)]
     account_id: Option<TenantId>,
 
     /// Require access keys, so that tenants, their keys and their limits take effect.

@@ -17,6 +17,7 @@ mod controller;
 mod formats;
 mod founding;
 mod health;
+mod journal;
 mod limits;
 mod metadata;
 mod node;
@@ -41,6 +42,10 @@ pub use founding::{
     KnownCluster, MemberAddress, find_cluster,
 };
 pub use health::{Condition, ConditionKind, Conditions};
+pub use journal::{
+    InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,
+    JournalError, JournalId, JournalPosition,
+};
 pub use limits::body_memory::{BodyMemory, BodyPermit};
 pub use limits::refusals::{Refusals, Shortage};
 pub use metadata::catalogue::Catalogue;

@@ -118,7 +118,7 @@ pub use record::tenant::{
     DEFAULT_TENANT_NAME, DESCRIPTION_BYTES_MAX, TENANT_NAME_BYTES_MAX, TENANTS_MAX,
     TENANTS_MAX_BEFORE_LEVEL_6, TenantRecord, TenantState, is_name,
 };
-pub use record::tenant_id::{InvalidTenantId, TenantId};
+pub use record::tenant_id::{InvalidTenantId, TenantId, UnusableTenantId};
 pub use record::tenant_settings::{
     KEY_POLICY_BYTES_MAX, KEY_USE_PRECISION_MS, KeyRestrictions, LABELS_MAX, TenantSettings,
     is_label_key, is_label_value,

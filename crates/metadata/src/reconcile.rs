@@ -15,7 +15,7 @@ use crate::command::queue::delete_queue::DeleteQueue;
 use crate::command::queue::set_attributes::SetAttributes;
 use crate::command::tenant::create_tenant::CreateTenant;
 use crate::command::tenant::set_tenant_state::SetTenantState;
-use crate::record::attributes::Attributes;
+use crate::record::attributes::{Attributes, INTERNAL_VISIBILITY_TIMEOUT_MS};
 use crate::record::queue::QueueRecord;
 use crate::record::tenant::TenantState;
 use crate::record::tenant_id::TenantId;
@@ -125,6 +125,20 @@ impl ClusterState {
                 fifo: lost.is_fifo(),
                 attributes: Attributes::of(lost, self.formats),
                 tags: lost.tags.clone(),
+            })
+        })
+    }
+
+    /// Recreates an internal queue whose name is unknown or taken, so that its entries expire without becoming visible
+    /// in [`LOST_AND_FOUND`]. `None` for any other queue.
+    pub fn plan_internal_adoption(&self, held: &Descriptor) -> Option<Command> {
+        (held.visibility_timeout_ms >= INTERNAL_VISIBILITY_TIMEOUT_MS).then(|| {
+            Command::CreateQueue(CreateQueue {
+                tenant: TenantId::SYSTEM,
+                name: format!("recovered-{}", self.next_queue),
+                fifo: false,
+                attributes: Attributes::internal(held.retention_ms),
+                tags: BTreeMap::new(),
             })
         })
     }

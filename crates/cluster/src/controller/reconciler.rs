@@ -282,6 +282,9 @@ impl Reconciler {
             return vec![restore];
         }
         if let Some(slice) = slice.filter(|it| it.id == next) {
+            if let Some(adoption) = metadata.plan_internal_adoption(slice) {
+                return vec![adoption];
+            }
             let lost = lost.filter(|it| it.descriptor.id == next);
             let unused = TenantId::from_random(self.entropy.draw_nonzero_u64());
             return vec![metadata.plan_adoption(slice.kind, lost, unused)];

@@ -92,13 +92,14 @@ impl Catalogue {
         self.read().records.queues.by_key().get(&queue).cloned()
     }
 
-    /// Every queue. For metrics.
+    /// Every queue except the internal ones. For metrics.
     pub fn all(&self) -> Vec<Arc<QueueRecord>> {
         self.read()
             .records
             .queues
             .by_key()
             .values()
+            .filter(|it| it.tenant != TenantId::SYSTEM)
             .cloned()
             .collect()
     }
@@ -217,9 +218,11 @@ impl Catalogue {
         state.records.tenants.by_key().get(owner).cloned()
     }
 
-    /// How many queues there are.
+    /// How many queues there are, not counting the internal ones.
     pub fn queue_count(&self) -> usize {
-        self.read().records.queues.by_key().len()
+        let state = self.read();
+        let internal = state.names.get(&TenantId::SYSTEM).map_or(0, BTreeMap::len);
+        state.records.queues.by_key().len() - internal
     }
 
     /// Watches the log index of the metadata up to which the copy is complete.

@@ -117,7 +117,9 @@ impl Router {
         for handle in handles.filter(|handle| handle.leadership().serving) {
             for (queue, stored) in handle.stored_bytes() {
                 // The queue was deleted, and its messages are removed soon.
-                if let Some(record) = catalogue.get(queue) {
+                if let Some(record) = catalogue.get(queue)
+                    && record.tenant != TenantId::SYSTEM
+                {
                     *bytes.entry(record.tenant).or_default() += stored;
                 }
             }

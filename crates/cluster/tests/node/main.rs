@@ -9,6 +9,7 @@ mod forced;
 mod formats;
 mod full_disks;
 mod health;
+mod journals;
 mod membership;
 mod memory;
 mod message_limit;

@@ -149,7 +149,21 @@ impl fmt::Display for AttributeName {
     }
 }
 
+/// The visibility timeout of internal queues, which are never received from. It exceeds the maximum of SQS, and so
+/// identifies their descriptors when the metadata has lost their records.
+pub(crate) const INTERNAL_VISIBILITY_TIMEOUT_MS: u64 = 86_400_000;
+
 impl Attributes {
+    /// The attributes of an internal queue, which stays on one partition.
+    pub fn internal(retention_ms: u64) -> Self {
+        Self {
+            visibility_timeout_ms: Some(INTERNAL_VISIBILITY_TIMEOUT_MS),
+            retention_ms: Some(retention_ms),
+            spread_width: Some(1),
+            ..Self::default()
+        }
+    }
+
     /// The attributes that create a queue like this one, as far as the level supports them.
     pub(crate) fn of(record: &QueueRecord, level: FormatLevel) -> Self {
         let mut all = Self::all(&record.settings, &record.descriptor);

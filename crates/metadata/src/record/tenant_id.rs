@@ -13,6 +13,17 @@ pub struct TenantId(u64);
 #[error("a tenant id must be 12 digits, not {0:?}")]
 pub struct InvalidTenantId(pub String);
 
+/// A text that is not the id of a tenant that may have keys and queues.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UnusableTenantId {
+    /// It is not an id.
+    #[error(transparent)]
+    Invalid(#[from] InvalidTenantId),
+    /// It is [`TenantId::SYSTEM`].
+    #[error("the tenant id {} is reserved for internal queues", TenantId::SYSTEM)]
+    Reserved,
+}
+
 impl TenantId {
     /// The tenant of a cluster that does not use tenants.
     pub const DEFAULT: Self = Self(0);
@@ -34,6 +45,14 @@ impl TenantId {
             return Err(invalid());
         }
         text.parse().map(Self).map_err(|_| invalid())
+    }
+
+    /// Like [`Self::parse`], but rejects [`Self::SYSTEM`].
+    pub fn parse_unreserved(text: &str) -> Result<Self, UnusableTenantId> {
+        match Self::parse(text)? {
+            Self::SYSTEM => Err(UnusableTenantId::Reserved),
+            tenant => Ok(tenant),
+        }
     }
 
     /// An id without leading zeros, like an AWS account id, from a random number.
@@ -79,6 +98,16 @@ mod tests {
         assert_eq!(TenantId::DEFAULT.to_string(), "000000000000");
         let tenant = TenantId::parse("000123456789").unwrap();
         assert_eq!(tenant.to_string(), "000123456789");
+    }
+
+    #[test]
+    fn the_id_of_internal_queues_is_reserved() {
+        let parsed = TenantId::parse_unreserved(&TenantId::SYSTEM.to_string());
+        assert_eq!(parsed, Err(super::UnusableTenantId::Reserved));
+        assert_eq!(
+            TenantId::parse_unreserved("000000000000"),
+            Ok(TenantId::DEFAULT)
+        );
     }
 
     #[test]

@@ -112,7 +112,7 @@ impl Value for ConfiguredKey {
         else {
             return Err(EXPECTED.to_owned());
         };
-        let tenant = TenantId::parse(tenant).map_err(|error| error.to_string())?;
+        let tenant = TenantId::parse_unreserved(tenant).map_err(|error| error.to_string())?;
         let access_key_id = id.to_owned();
         if let Some(path) = secret.strip_prefix('@') {
             let path = PathBuf::parse(path)?;

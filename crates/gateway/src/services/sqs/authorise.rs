@@ -153,7 +153,7 @@ fn authorise_foreign_queue(
     name: &QueueName,
 ) -> Result<GrantedQueue, SqsError> {
     let none = SqsError::queue_does_not_exist;
-    let tenant = TenantId::parse(account.as_str()).map_err(|_| none())?;
+    let tenant = TenantId::parse_unreserved(account.as_str()).map_err(|_| none())?;
     let record = call.node.catalogue().find(tenant, name.as_str());
     match decide(call, operation, account, name.as_str(), record.as_deref()) {
         Decision::Allowed => Ok(GrantedQueue {
