@@ -183,7 +183,7 @@ impl Connection {
         let message = status.message();
         Err(match status.code() {
             Code::Unauthenticated if endpoint.has_token() => {
-                anyhow!("the node at {address} rejected the admin token")
+                anyhow!("the node at {address} rejected the admin token ({message})")
             }
             Code::Unauthenticated => anyhow!("{message}; pass the token with --token-file"),
             Code::NotFound

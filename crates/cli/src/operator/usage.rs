@@ -116,5 +116,8 @@ impl Record for v1::UsageRecord {
         }
         table
     }
-    //CSV
+
+    fn csv(records: &[Self], with_headers: bool) -> anyhow::Result<String> {
+        Ok(v1::usage_csv(records, with_headers))
+    }
 }

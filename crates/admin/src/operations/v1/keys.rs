@@ -29,7 +29,8 @@ pub(crate) async fn create(
     let sealing = call.service.sealing.as_ref().ok_or_else(|| {
         Status::failed_precondition(
             "this node has no sealing key to encrypt secrets with: generate one with `openssl rand -hex 64`, \
-             set auth.sealing_key_file to the same key on every node, and restart them",
+             set auth.sealing_key_file to the same key on every node, and restart them; in development, use \
+             `hikyaku dev --multi-tenant`",
         )
     })?;
     let tenant = call.tenant(node, &request.tenant).await?;

@@ -17,6 +17,8 @@ fn many_queues(count: usize) -> Fixture {
 fn assert_last_queue_is_included(server: &Fixture, count: usize) {
     assert_eq!(server.json("tenant show default")["messages"], 1);
     assert_eq!(server.ok("queue list -o name").lines().count(), count);
+    let of_all_tenants = server.ok("queue list --all-tenants -o name");
+    assert_eq!(of_all_tenants.lines().count(), count);
     let mut top = server
         .shell("exec \"$H\" top --interval 1 -o name")
         .spawn()
