@@ -123,7 +123,7 @@ test("all pages of the queue list are shown", async () => {
     const input = { ...route.request().postDataJSON(), MaxResults: 1 };
     await route.continue({ postData: JSON.stringify(input) });
   });
-  await page.goto(`${server.url}console/#/queues`);
+  await page.goto(`${server.url}console/#/queues/000000000000`);
   await page.getByRole("grid").getByText("page-1").waitFor();
   assert.ok(await page.getByRole("grid").getByText("page-2").isVisible());
   assert.ok(await page.getByText("Only the first").isHidden());

@@ -114,30 +114,40 @@ async function launch(variables) {
  * A development server with an admin port.
  *
  * @param {Record<string, string>} [variables] of its configuration
+ * @param {string} [token] the admin token, if the variables set one
  */
-export async function startServer(variables = {}) {
+export async function startServer(variables = {}, token) {
   const { child, exited, clients, operators } = await launch(variables);
   const url = `http://127.0.0.1:${operators}/`;
+  /**
+   * @param {string} method
+   * @param {string} path
+   * @param {object} [input]
+   * @returns {Promise<any>}
+   */
+  const request = async (method, path, input) => {
+    const headers = {
+      "content-type": "application/json",
+      ...(token && { authorization: `Bearer ${token}` }),
+    };
+    const response = await fetch(`${url}${path}`, { method, headers, body: JSON.stringify(input) });
+    const output = await response.json();
+    assert.ok(response.ok, `${path}: ${output.message}`);
+    return output;
+  };
   return {
     url,
     endpoint: `http://127.0.0.1:${clients}/`,
     /**
-     * Runs an action for the default tenant, as the page does.
+     * Runs an action, as the page does.
      *
      * @param {string} action
      * @param {object} input
-     * @returns {Promise<any>}
      */
-    run: async (action, input) => {
-      const response = await fetch(`${url}console/api/sqs/default/${action}`, {
-        method: "POST",
-        headers: { "content-type": "application/json" },
-        body: JSON.stringify(input),
-      });
-      const answer = await response.json();
-      assert.ok(response.ok, `${action}: ${answer.message}`);
-      return answer;
-    },
+    run: (action, input, tenant = "default") =>
+      request("POST", `console/api/sqs/${tenant}/${action}`, input),
+    /** Calls the admin API. @type {typeof request} */
+    api: (method, path, input) => request(method, `v1/${path}`, input),
     stop: async () => {
       child.kill("SIGTERM");
       await exited;
@@ -150,17 +160,18 @@ export async function startServer(variables = {}) {
  *
  * @param {import("playwright-core").Page} page
  * @param {string} selector the element that contains the button
+ * @param {{ tenant?: string, tokenFile?: string }} [options]
  */
-export async function runCopied(page, selector) {
+export async function runCopied(page, selector, { tenant = "000000000000", tokenFile } = {}) {
   // The note of an earlier copy would end the wait before the clipboard changes.
   await page.locator("#notes").evaluate((notes) => notes.replaceChildren());
   await page.locator(selector).getByRole("button", { name: "Copy as command" }).click();
   await page.getByText("Command copied.").waitFor();
   const line = await page.evaluate(() => navigator.clipboard.readText());
-  assert.ok(line.includes(`--tenant 000000000000 --admin ${new URL(page.url()).host}`), line);
+  assert.ok(line.includes(` ${tenant} --admin ${new URL(page.url()).host}`), line);
   assert.doesNotMatch(line, /[\t\u009b\u202e]/);
   const { PATH, HIKYAKU_BIN } = process.env;
   const script = `hikyaku() { "$HIKYAKU_BIN" -o json "$@"; }; ${line}`;
-  const env = { PATH, HIKYAKU_BIN, HOME: "/nonexistent" };
+  const env = { PATH, HIKYAKU_BIN, HOME: "/nonexistent", HIKYAKU_ADMIN_TOKEN_FILE: tokenFile };
   return JSON.parse(execFileSync("bash", ["--norc", "-c", script], { env, encoding: "utf8" }));
 }

@@ -1,6 +1,7 @@
 // The part of the address after `#`: what is shown. It can be bookmarked and sent to a colleague.
 //
-// #/queues/TENANT?find=orders&sort=messages   #/queues/TENANT/QUEUE?tab=settings   #/cluster   #/tenants
+// #/queues   #/queues/TENANT?find=orders&sort=waiting   #/queues/TENANT/QUEUE?tab=settings   #/cluster
+// #/tenants   #/tenants/TENANT?metric=sent&range=7d
 
 /** @typedef {import("./types.js").Route} Route */
 
@@ -10,10 +11,13 @@ export const DEFAULT_TENANT = "000000000000";
 export function readAddress() {
   const [path, options] = location.hash.replace(/^#\/?/, "").split("?");
   const [view, tenant, queue] = path.split("/").map(decoded);
-  const known = view === "cluster" || view === "tenants" ? view : "queues";
+  /** @type {Route["view"]} */
+  let known = queue ? "queue" : "queues";
+  if (view === "cluster") known = view;
+  if (view === "tenants") known = tenant ? "tenant" : view;
   return {
-    view: known === "queues" && queue ? "queue" : known,
-    tenant: tenant || DEFAULT_TENANT,
+    view: known,
+    tenant: tenant || (queue ? DEFAULT_TENANT : ""),
     queue: queue ?? "",
     options: new URLSearchParams(options),
   };
@@ -27,6 +31,9 @@ function decoded(part) {
     return part;
   }
 }
+
+/** @param {string} tenant */
+export const tenantAddress = (tenant) => `#/tenants/${encodeURIComponent(tenant)}`;
 
 /** @param {string} tenant */
 export const queuesAddress = (tenant) => `#/queues/${encodeURIComponent(tenant)}`;

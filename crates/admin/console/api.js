@@ -1,7 +1,6 @@
 // Asks the node. The operator's token, if one is wanted, stays in this tab's session storage.
 
 /** @typedef {import("./types.js").Cluster} Cluster */
-/** @typedef {import("./types.js").Tenant} Tenant */
 
 const TOKEN = "hikyaku.token";
 
@@ -44,7 +43,7 @@ async function call(path, options) {
     const token = sessionStorage.getItem(TOKEN);
     const headers = new Headers(options.headers);
     if (token) headers.set("authorization", `Bearer ${token}`);
-    const response = await fetch(`api/${path}`, { ...options, headers }).catch((error) => {
+    const response = await fetch(path, { ...options, headers }).catch((error) => {
       if (options.signal?.aborted) throw error;
       throw new ApiError("The node is unreachable.", "Unreachable", 0);
     });
@@ -53,10 +52,12 @@ async function call(path, options) {
       code: "Unreadable",
       message: `The node responded with status ${response.status}.`,
     }));
-    if (response.status !== 401) throw new ApiError(message, code, response.status);
+    // Only the metrics token may not read its own identity, and it can do nothing here.
+    const isUseless = token && response.status === 403 && path.startsWith("../v1/identity");
+    if (response.status !== 401 && !isUseless) throw new ApiError(message, code, response.status);
     // Several requests may learn at once that a token is wanted: one question is enough.
     if (token === sessionStorage.getItem(TOKEN)) {
-      asking ??= askForToken(code === "WrongToken" ? "Invalid token." : "")
+      asking ??= askForToken(token ? "Invalid token." : "")
         .then((given) => sessionStorage.setItem(TOKEN, given))
         .finally(() => (asking = null));
       await asking;
@@ -68,13 +69,32 @@ async function call(path, options) {
  * @param {AbortSignal} [signal]
  * @returns {Promise<Cluster>}
  */
-export const readCluster = (signal) => call("cluster", { signal });
+export const readCluster = (signal) => call("api/cluster", { signal });
 
 /**
+ * The stored bytes by tenant id.
+ *
  * @param {AbortSignal} [signal]
- * @returns {Promise<Tenant[]>}
  */
-export const readTenants = async (signal) => (await call("tenants", { signal })).tenants;
+export async function readStoredBytes(signal) {
+  /** @type {{ tenants: { tenant: string, stored_bytes: number }[] }} */
+  const { tenants } = await call("api/tenants", { signal });
+  return new Map(tenants.map((it) => [it.tenant, it.stored_bytes]));
+}
+
+/**
+ * Reads a resource of the admin API.
+ *
+ * @param {string} path after `/v1/`
+ * @param {Record<string, string | number | null>} query null values are omitted
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<any>}
+ */
+export function read(path, query, signal) {
+  const given = Object.entries(query).filter(([, value]) => value !== null);
+  const text = String(new URLSearchParams(given.map(([name, value]) => [name, String(value)])));
+  return call(`../v1/${path}${text && "?"}${text}`, { signal });
+}
 
 /**
  * Runs an action as the root of a tenant.
@@ -86,7 +106,7 @@ export const readTenants = async (signal) => (await call("tenants", { signal }))
  * @returns {Promise<any>}
  */
 export function run(tenant, action, input, signal) {
-  return call(`sqs/${encodeURIComponent(tenant)}/${action}`, {
+  return call(`api/sqs/${encodeURIComponent(tenant)}/${action}`, {
     method: "POST",
     headers: { "content-type": "application/json" },
     body: JSON.stringify(input),

@@ -26,7 +26,7 @@ function adminAddress() {
 /**
  * A line for a shell. It always names the cluster and the tenant, because the user's context may select others.
  *
- * @param {string} tenant
+ * @param {string} tenant empty for a command without `--tenant`
  * @param {string} command such as `queue purge`
  * @param {string[]} operands
  * @param {Record<string, string | string[] | true | undefined>} [flags] those with an empty value are omitted

@@ -3,6 +3,9 @@
 const WHOLE = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 const TENTHS = new Intl.NumberFormat("en-US", { maximumFractionDigits: 1 });
 
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 24 * HOUR_MS;
+
 /** @param {number} number */
 export const count = (number) => WHOLE.format(number);
 
@@ -40,7 +43,7 @@ export function duration(seconds) {
 /** @param {number} bytes */
 export function size(bytes) {
   const units = ["KiB", "MiB", "GiB", "TiB"];
-  if (bytes < 1024) return `${bytes} B`;
+  if (bytes < 1024) return `${Math.round(bytes)} B`;
   const power = Math.min(Math.floor(Math.log2(bytes) / 10), units.length);
   return `${TENTHS.format(bytes / 1024 ** power)} ${units[power - 1]}`;
 }
@@ -54,6 +57,13 @@ export function moment(ms) {
   const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
   return local.toISOString().slice(0, 19).replace("T", " ");
 }
+
+/**
+ * A moment in RFC 3339, to the second, as the API and the CLI take it.
+ *
+ * @param {number} ms since the epoch
+ */
+export const timestamp = (ms) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
 
 /**
  * The time since a moment.

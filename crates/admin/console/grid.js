@@ -22,6 +22,14 @@ const SPARE_ROWS = 6;
  * @property {Item | null} item
  */
 
+/**
+ * Orders texts by code unit, as the node does.
+ *
+ * @param {string} one
+ * @param {string} other
+ */
+export const compare = (one, other) => (one < other ? -1 : Number(one > other));
+
 /** @template Item */
 export class Grid {
   /**
@@ -86,7 +94,7 @@ export class Grid {
   showOrder(order) {
     this.columns.forEach((column, index) => {
       if (!column.sort) return;
-      const direction = column.sort === "name" ? "ascending" : "descending";
+      const direction = ["name", "tenant"].includes(column.sort) ? "ascending" : "descending";
       this.headers[index].setAttribute("aria-sort", column.sort === order ? direction : "none");
     });
   }

@@ -1,29 +1,41 @@
 // The frame of the page: it shows the view that the address names, the state of the cluster, and asks for the token.
 
-import { DEFAULT_TENANT, queuesAddress, readAddress } from "./address.js";
-import { onTokenWanted, readCluster, readTenants } from "./api.js";
+import { denial, identity, may } from "./access.js";
+import { readAddress, tenantAddress } from "./address.js";
+import { onTokenWanted, read, readCluster } from "./api.js";
 import { clusterView, verdict } from "./cluster.js";
 import { ask, field } from "./dialog.js";
 import { element, setText } from "./dom.js";
 import { onPollingError, pause, poll } from "./polling.js";
 import { queueView } from "./queue.js";
 import { queuesView } from "./queues.js";
+import { tenantView } from "./tenant.js";
 import { tenantsView } from "./tenants.js";
 
 /** @typedef {import("./types.js").Route} Route */
 /** @typedef {import("./types.js").View} View */
 
 const STATUS_INTERVAL_MS = 5_000;
-const TENANTS_INTERVAL_MS = 30_000;
+const IDENTITY_INTERVAL_MS = 60_000;
 
-/** @type {Record<Route["view"], (route: Route) => View>} */
-const VIEWS = { queues: queuesView, queue: queueView, cluster: clusterView, tenants: tenantsView };
+/**
+ * Each view with its entry in the navigation, and the permission that it needs.
+ *
+ * @type {Record<Route["view"], [(route: Route) => View, string, import("./access.js").Permission]>}
+ */
+const VIEWS = {
+  queues: [queuesView, "queues", "View"],
+  queue: [queueView, "queues", "View"],
+  cluster: [clusterView, "cluster", "ViewCluster"],
+  tenants: [tenantsView, "tenants", "ViewTenants"],
+  tenant: [tenantView, "tenants", "ViewTenants"],
+};
 
 const main = byId("main");
 const state = byId("state");
 const trouble = byId("trouble");
 const live = byId("live");
-const tenants = /** @type {HTMLSelectElement} */ (byId("tenant"));
+const scope = byId("scope");
 
 /** @param {string} id */
 function byId(id) {
@@ -36,26 +48,78 @@ let view = null;
 /** What the view was made for. Its options change the address, and not the view. */
 let shown = "";
 
+/** @type {import("./polling.js").Poll | null} */
+let clusterPolling = null;
+
+/** Where the role begins. */
+function homeAddress() {
+  if (identity.tenant) return tenantAddress(identity.tenant);
+  return may("View") ? "#/queues" : "#/tenants";
+}
+
+/**
+ * @param {string} section
+ * @returns {View}
+ */
+function deniedView(section) {
+  const title = "Access denied";
+  const content = [element("h1", {}, title), element("p", {}, denial(`the ${section}`))];
+  return { title, element: element("section", { class: "view" }, ...content), close: () => {} };
+}
+
 function showAddress() {
+  if (["", "#/"].includes(location.hash)) history.replaceState(null, "", homeAddress());
   const route = readAddress();
+  const [create, section, permission] = VIEWS[route.view];
+  if (section === "queues") route.tenant ||= identity.tenant ?? "";
   const wanted = [route.view, route.tenant, route.queue].join("/");
   if (wanted === shown) return;
   const isFirst = view === null;
   shown = wanted;
   view?.close();
-  view = VIEWS[route.view](route);
+  view = may(permission) ? create(route) : deniedView(section);
   main.replaceChildren(view.element);
   document.title = `${view.title} · Hikyaku`;
   for (const link of document.querySelectorAll("nav a")) {
-    const isCurrent =
-      link.getAttribute("data-view") === (route.view === "queue" ? "queues" : route.view);
-    if (isCurrent) link.setAttribute("aria-current", "page");
+    if (link.getAttribute("data-view") === section) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
-  byId("to-queues").setAttribute("href", queuesAddress(route.tenant));
-  tenants.value = route.tenant;
+  showScope(section === "queues" ? route.tenant : "");
   // The focus was in the view that is gone. A screen reader reads on at the new one.
   if (!isFirst) main.focus();
+}
+
+/**
+ * Names the tenant whose queues are shown.
+ *
+ * @param {string} tenant empty for none
+ */
+async function showScope(tenant) {
+  scope.hidden = !tenant;
+  const address = tenantAddress(tenant);
+  if (!tenant || scope.getAttribute("href") === address) return;
+  scope.setAttribute("href", address);
+  setText(scope, `Tenant ${tenant}`);
+  // The id stays if the name is unknown, as for a tenant that exists only in a node's configuration.
+  const found = await read(`tenants/${encodeURIComponent(tenant)}`, {}).catch(() => null);
+  if (found?.name && scope.getAttribute("href") === address) setText(scope, `Tenant ${found.name}`);
+}
+
+/** Adapts the frame to the role, and creates the view again. */
+function showIdentity() {
+  for (const link of document.querySelectorAll("nav a")) {
+    const [, , permission] = VIEWS[/** @type {Route["view"]} */ (link.getAttribute("data-view"))];
+    link.toggleAttribute("hidden", !may(permission));
+  }
+  byId("to-tenants").setAttribute("href", identity.tenant ? homeAddress() : "#/tenants");
+  setText(byId("to-tenants"), identity.tenant ? "Tenant" : "Tenants");
+  byId("role").hidden = !identity.token;
+  setText(byId("role"), `Token ${identity.token} (${identity.role})`);
+  state.hidden = !may("ViewCluster");
+  clusterPolling?.stop();
+  clusterPolling = may("ViewCluster") ? followCluster() : null;
+  shown = "";
+  showAddress();
 }
 
 /** @param {string} reason why the last token was refused */
@@ -69,7 +133,7 @@ async function askForToken(reason) {
         field(
           "Token",
           token,
-          "The contents of admin.token_file. The token is kept until you close this tab.",
+          "A named token, or the contents of admin.token_file. It is kept until you close this tab.",
         ),
       ],
       action: "Continue",
@@ -79,24 +143,17 @@ async function askForToken(reason) {
   }
 }
 
-function followTenants() {
-  poll(async (signal) => {
-    const known = (await readTenants(signal)).filter((tenant) => tenant.state !== "deleted");
-    const current = readAddress().tenant;
-    const isSame =
-      known.map((it) => it.tenant).join() === [...tenants.options].map((it) => it.value).join();
-    if (!isSame) {
-      tenants.replaceChildren(
-        ...known.map(({ tenant, name }) => element("option", { value: tenant }, name || tenant)),
-      );
-      tenants.value = current;
-    }
-    byId("tenant-part").hidden = known.length < 2 && current === DEFAULT_TENANT;
-  }, TENANTS_INTERVAL_MS);
+function followIdentity() {
+  return poll(async (signal) => {
+    const before = JSON.stringify(identity);
+    // An older node has no such route. The views report any other failure themselves.
+    Object.assign(identity, await read("identity", {}, signal).catch(() => ({})));
+    if (!view || JSON.stringify(identity) !== before) showIdentity();
+  }, IDENTITY_INTERVAL_MS);
 }
 
 function followCluster() {
-  poll(async (signal) => {
+  return poll(async (signal) => {
     const { state: kind, text } = verdict(await readCluster(signal));
     state.className = `state ${kind}`;
     setText(state, text);
@@ -108,12 +165,16 @@ byId("skip").addEventListener("click", (event) => {
   event.preventDefault();
   main.focus();
 });
-onTokenWanted(askForToken);
+onTokenWanted(async (reason) => {
+  const token = await askForToken(reason);
+  // Once it is stored: it may have another role than the previous one.
+  setTimeout(identifying.now);
+  return token;
+});
 onPollingError((error) => {
   trouble.hidden = error === null;
   setText(trouble, error ? `${error.message} The data shown may be stale.` : "");
 });
-tenants.addEventListener("change", () => (location.hash = queuesAddress(tenants.value)));
 live.addEventListener("click", () => {
   const isLive = live.getAttribute("aria-pressed") !== "true";
   live.setAttribute("aria-pressed", String(isLive));
@@ -140,7 +201,5 @@ document.addEventListener("keydown", (event) => {
       main.querySelector("[role=tabpanel]:not([hidden]) .refresh")
     )?.click();
 });
-addEventListener("hashchange", showAddress);
-showAddress();
-followCluster();
-followTenants();
+addEventListener("hashchange", () => view && showAddress());
+const identifying = followIdentity();

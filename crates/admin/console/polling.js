@@ -49,7 +49,7 @@ export function pause(paused) {
  * Calls `ask` now, and again after each pause.
  *
  * @param {(signal: AbortSignal) => Promise<void>} ask
- * @param {number} pauseMs
+ * @param {number | (() => number)} pauseMs
  * @returns {Poll}
  */
 export function poll(ask, pauseMs) {
@@ -78,7 +78,8 @@ export function poll(ask, pauseMs) {
     if (signal.aborted) return;
     report(error);
     const took = performance.now() - began;
-    timer = setTimeout(() => mayAsk() && now(), Math.max(pauseMs, took / BUSY_SHARE));
+    const leastMs = typeof pauseMs === "number" ? pauseMs : pauseMs();
+    timer = setTimeout(() => mayAsk() && now(), Math.max(leastMs, took / BUSY_SHARE));
   };
 
   polls.set(now, null);

@@ -1,5 +1,6 @@
 // One queue: its numbers, its messages, its settings, and what can be done to it.
 
+import { denial, may } from "./access.js";
 import { queueAddress, queuesAddress, setOption } from "./address.js";
 import { run } from "./api.js";
 import { blockedGroupList } from "./blocked_groups.js";
@@ -40,8 +41,8 @@ export function queueView({ tenant, queue, options }) {
   const figures = figureList();
   const line = chart(600, 64);
   const lineage = element("p", { class: "lineage" });
-  const messages = messageList(tenant, queue);
-  const blocked = queue.endsWith(".fifo") ? blockedGroupList(tenant, queue) : null;
+  const messages = may("ReadMessages") ? messageList(tenant, queue) : null;
+  const blocked = messages && queue.endsWith(".fifo") ? blockedGroupList(tenant, queue) : null;
   const settings = settingsList(tenant, queue);
   const moving = moveProgress(tenant, queue);
   const missing = element(
@@ -55,7 +56,7 @@ export function queueView({ tenant, queue, options }) {
   const amount = () => (numbers ? messagesIn(numbers) : 0);
   const refreshAfter = async (/** @type {Promise<boolean>} */ action) => {
     if (await action) {
-      messages.refresh();
+      messages?.refresh();
       if (blocked && !blocked.element.hidden) blocked.refresh();
       polling.now();
     }
@@ -71,7 +72,7 @@ export function queueView({ tenant, queue, options }) {
   };
   const actions = element(
     "div",
-    { class: "actions" },
+    { class: "actions", hidden: !may("ManageQueues") },
     button("Send message", () => refreshAfter(sendMessage(tenant, queue)), { class: "primary" }),
     move,
     pause,
@@ -119,7 +120,9 @@ export function queueView({ tenant, queue, options }) {
     paused.replaceChildren(
       isPaused ? "The queue is paused: no messages are delivered. " : "",
       groups.length > 0 ? "Paused message groups: " : "",
-      ...groups.map((group) => button(`Resume ${group}`, () => resume(group))),
+      ...groups.map((group) =>
+        may("ManageQueues") ? button(`Resume ${group}`, () => resume(group)) : `${group} `,
+      ),
     );
   }
 
@@ -140,7 +143,7 @@ export function queueView({ tenant, queue, options }) {
 
   /** @type {Record<string, HTMLElement>} */
   const parts = {
-    messages: messages.element,
+    ...(messages && { messages: messages.element }),
     ...(blocked && { blocked: blocked.element }),
     settings: settings.element,
   };
@@ -176,7 +179,7 @@ export function queueView({ tenant, queue, options }) {
     other?.click();
     other?.focus();
   });
-  open(Object.keys(parts).find((name) => name === options.get("tab")) ?? "messages");
+  open(Object.keys(parts).find((name) => name === options.get("tab")) ?? Object.keys(parts)[0]);
 
   return {
     title: queue,
@@ -194,7 +197,13 @@ export function queueView({ tenant, queue, options }) {
         element("div", { class: "history" }, line.picture),
       ),
       moving.element,
-      element("div", { class: "tools" }, tabList, lineage),
+      element(
+        "div",
+        { class: "tools" },
+        tabList,
+        lineage,
+        !messages && element("small", {}, denial("messages")),
+      ),
       ...Object.values(parts),
     ),
     close: () => {

@@ -1,35 +1,36 @@
-// All queues of a tenant, with what is in them.
+// The queues of one tenant or of all, with what is in them.
 
-import { queueAddress, setOption } from "./address.js";
+import { identity, may } from "./access.js";
+import { DEFAULT_TENANT, queueAddress, setOption, tenantAddress } from "./address.js";
 import { chart, record } from "./chart.js";
+import { commandLine } from "./command_line.js";
+import { copy } from "./dialog.js";
 import { button, element, setText } from "./dom.js";
 import { count, counted, duration, rate } from "./format.js";
-import { Grid } from "./grid.js";
-import { allPages } from "./paging.js";
-import { poll } from "./polling.js";
+import { Grid, compare } from "./grid.js";
+import { listSearch } from "./list_search.js";
 import { createQueue } from "./queue_actions.js";
+import { followQueues } from "./queue_source.js";
 
-/** @typedef {import("./types.js").QueueNumbers} QueueNumbers */
-/** @typedef {import("./types.js").QueueList} QueueList */
+/** @typedef {import("./queue_source.js").ListedQueue} ListedQueue */
 /** @typedef {import("./types.js").Route} Route */
 
-const INTERVAL_MS = 2_000;
-
-/** @param {QueueNumbers} queue */
+/** @param {Pick<ListedQueue, "Visible" | "InFlight" | "Delayed">} queue */
 export const messagesIn = (queue) => queue.Visible + queue.InFlight + queue.Delayed;
 
 /**
  * Whether more comes in than is deleted. Consumers that keep up are a little behind at times.
  *
- * @param {QueueNumbers} queue
+ * @param {ListedQueue} queue
  */
 function isGrowing(queue) {
   return queue.SentPerSecond > 1.05 * queue.DeletedPerSecond;
 }
 
-/** @type {Record<string, (one: QueueNumbers, other: QueueNumbers) => number>} */
+/** @type {Record<string, (one: ListedQueue, other: ListedQueue) => number>} */
 const ORDERS = {
-  name: () => 0,
+  name: (one, other) => compare(one.Name, other.Name),
+  tenant: (one, other) => compare(one.TenantName, other.TenantName),
   waiting: (one, other) => other.Visible - one.Visible,
   flight: (one, other) => other.InFlight - one.InFlight,
   delayed: (one, other) => other.Delayed - one.Delayed,
@@ -41,6 +42,7 @@ const ORDERS = {
 /** @type {import("./grid.js").Column[]} */
 const COLUMNS = [
   { title: "Queue", name: "name", sort: "name" },
+  { title: "Tenant", name: "owner", sort: "tenant" },
   { title: "Visible", name: "waiting", sort: "waiting" },
   { title: "In flight", name: "flight", sort: "flight" },
   { title: "Delayed", name: "delayed", sort: "delayed" },
@@ -51,12 +53,15 @@ const COLUMNS = [
 ];
 
 /** What the buttons above the table select. */
-/** @type {Record<string, { title: string, has: (queue: QueueNumbers, targets: Set<string>) => boolean }>} */
+/** @type {Record<string, { title: string, has: (queue: ListedQueue, targets: Set<string>) => boolean }>} */
 const SELECTIONS = {
   "": { title: "All", has: () => true },
   filled: { title: "Not empty", has: (queue) => messagesIn(queue) > 0 },
   growing: { title: "Growing", has: isGrowing },
-  dead: { title: "Dead-letter queues", has: (queue, targets) => targets.has(queue.Name) },
+  dead: {
+    title: "Dead-letter queues",
+    has: (queue, targets) => targets.has(`${queue.Tenant}/${queue.Name}`),
+  },
 };
 
 /**
@@ -64,9 +69,8 @@ const SELECTIONS = {
  * @returns {import("./types.js").View}
  */
 export function queuesView({ tenant, options }) {
-  /** @type {QueueList | null} */
+  /** @type {import("./queue_source.js").QueueListing | null} */
   let list = null;
-  let find = options.get("find") ?? "";
   let order = options.get("sort") ?? "name";
   let selection = options.get("show") ?? "";
   if (!(order in ORDERS)) order = "name";
@@ -76,8 +80,8 @@ export function queuesView({ tenant, options }) {
     label: "Queues",
     name: "queues",
     columns: COLUMNS,
-    row: () => queueRow(tenant),
-    open: (queue) => (location.hash = queueAddress(tenant, queue.Name)),
+    row: queueRow,
+    open: (queue) => (location.hash = queueAddress(queue.Tenant, queue.Name)),
     sort: (wanted) => {
       order = wanted;
       setOption("sort", wanted === "name" ? "" : wanted);
@@ -86,25 +90,9 @@ export function queuesView({ tenant, options }) {
   });
   const totals = totalsLine();
   const warning = element("p", { class: "warning", hidden: true });
-  const search = element("input", {
-    type: "search",
-    value: find,
-    placeholder: "Search queues",
-    "aria-label": "Search queues",
-    "aria-keyshortcuts": "/",
-    oninput: () => {
-      find = search.value;
-      setOption("find", find);
-      grid.element.scrollTop = 0;
-      grid.current = 0;
-      show();
-    },
-  });
-  search.addEventListener("keydown", (event) => {
-    if (event.key !== "ArrowDown" && event.key !== "Enter") return;
-    event.preventDefault();
-    grid.element.focus();
-  });
+  const search = listSearch("Search queues", options, grid, show);
+  /** Whether the list has queues of other tenants than the default one. */
+  let isShared = false;
   const tabs = Object.entries(SELECTIONS).map(([key, { title }]) => {
     const number = element("span", { class: "number" });
     const onclick = () => {
@@ -117,12 +105,12 @@ export function queuesView({ tenant, options }) {
 
   function show() {
     if (!list) return;
-    const { Queues: queues, Truncated: isTruncated, Complete: isComplete } = list;
-    const targets = new Set(queues.map((queue) => queue.DeadLetterQueue ?? ""));
-    const wanted = find.trim().toLowerCase();
-    const found = wanted
-      ? queues.filter((queue) => queue.Name.toLowerCase().includes(wanted))
-      : queues;
+    const { queues, isTruncated, isComplete, isLoading } = list;
+    const sources = queues.filter((queue) => queue.DeadLetterQueue);
+    const targets = new Set(sources.map((queue) => `${queue.Tenant}/${queue.DeadLetterQueue}`));
+    const found = search.filter(queues, (queue) =>
+      isShared ? `${queue.Name} ${queue.TenantName} ${queue.Tenant}` : queue.Name,
+    );
     for (const { key, number, tab } of tabs) {
       const { has } = SELECTIONS[key];
       setText(number, count(found.filter((queue) => has(queue, targets)).length));
@@ -130,10 +118,9 @@ export function queuesView({ tenant, options }) {
     }
     const { has } = SELECTIONS[selection];
     const shown = found.filter((queue) => has(queue, targets)).sort(ORDERS[order]);
-    const none =
-      queues.length === 0
-        ? "There are no queues yet. Create one here or with an SQS client."
-        : "No queues match.";
+    const hint = may("ManageQueues") ? " Create one here or with an SQS client." : "";
+    const empty = `${tenant ? "This tenant has" : "There are"} no queues yet.${hint}`;
+    const none = isLoading ? "Loading queues…" : queues.length === 0 ? empty : "No queues match.";
     grid.showOrder(order);
     grid.setItems(shown, none);
     totals.show(queues);
@@ -145,50 +132,60 @@ export function queuesView({ tenant, options }) {
     warning.hidden = isComplete && !isTruncated;
   }
 
-  const polling = poll(async (signal) => {
-    /** @type {QueueList[]} */
-    const pages = await allPages(tenant, "ListQueueNumbers", {}, signal);
-    list = {
-      Queues: pages.flatMap((page) => page.Queues),
-      Truncated: pages.every((page) => page.Truncated),
-      Complete: pages.every((page) => page.Complete),
-    };
-    const now = Date.now();
-    for (const queue of list.Queues) record(`${tenant}/${queue.Name}`, messagesIn(queue), now);
-    show();
-  }, INTERVAL_MS);
-
   const create = async () => {
-    const name = await createQueue(tenant);
-    if (name) location.hash = queueAddress(tenant, name);
+    const owner = tenant || DEFAULT_TENANT;
+    const name = await createQueue(owner);
+    if (name) location.hash = queueAddress(owner, name);
   };
+  const creator = button("Create queue", create, { hidden: !may("ManageQueues") });
+  const command = () =>
+    commandLine(tenant, "queue list", [], tenant ? {} : { "all-tenants": true });
+
+  const source = followQueues(tenant, (listing) => {
+    list = listing;
+    const { queues, isLoading } = listing;
+    isShared = !tenant && queues.some((queue) => queue.Tenant !== DEFAULT_TENANT);
+    grid.element.classList.toggle("shared", isShared);
+    // Among several tenants it would be unclear whose queue it creates.
+    creator.hidden = isShared || !may("ManageQueues");
+    search.element.placeholder = isShared ? "Search by queue or tenant" : "Search queues";
+    const now = Date.now();
+    if (!isLoading) for (const it of queues) record(`${it.Tenant}/${it.Name}`, messagesIn(it), now);
+    show();
+  });
+
   return {
     title: "Queues",
     element: element(
       "section",
       { class: "view view-queues" },
+      tenant &&
+        !identity.tenant &&
+        element("a", { class: "back", href: "#/queues" }, "Queues of all tenants"),
       element(
         "header",
         { class: "view-head" },
         element("h1", {}, "Queues"),
         totals.element,
-        button("Create queue", create),
+        creator,
       ),
       element(
         "div",
         { class: "tools" },
-        search,
+        search.element,
         element(
           "div",
           { class: "choices", role: "group", "aria-label": "Show" },
           ...tabs.map(({ tab }) => tab),
         ),
+        button("Copy as command", () => copy(command(), "Command"), { class: "quiet" }),
+        source.status,
       ),
       warning,
       grid.element,
     ),
     close: () => {
-      polling.stop();
+      source.stop();
       grid.close();
     },
   };
@@ -197,9 +194,9 @@ export function queuesView({ tenant, options }) {
 /** The sums over all queues. */
 function totalsLine() {
   const line = element("p", { class: "totals" });
-  /** @param {QueueNumbers[]} queues */
+  /** @param {ListedQueue[]} queues */
   const show = (queues) => {
-    const sum = (/** @type {(queue: QueueNumbers) => number} */ of) =>
+    const sum = (/** @type {(queue: ListedQueue) => number} */ of) =>
       queues.reduce((total, queue) => total + of(queue), 0);
     const parts = [
       `${count(sum((it) => it.Visible))} visible`,
@@ -211,21 +208,23 @@ function totalsLine() {
   return { element: line, show };
 }
 
-/** @param {string} tenant */
-function queueRow(tenant) {
+function queueRow() {
+  const owner = element("a", { tabindex: -1 });
   const link = element("a", { tabindex: -1 });
   const tag = element("span", { class: "tag", hidden: true }, "FIFO");
   const paused = element("span", { class: "badge blocked", hidden: true }, "paused");
-  const cells = COLUMNS.slice(1, -1).map(() => element("span"));
+  const cells = COLUMNS.slice(2, -1).map(() => element("span"));
   const [waiting, flight, delayed, oldest, sent, deleted] = cells;
   const trend = chart(120, 24);
-  /** @param {QueueNumbers} queue */
+  /** @param {ListedQueue} queue */
   const show = (queue) => {
     setText(link, queue.Name);
-    link.href = queueAddress(tenant, queue.Name);
+    link.href = queueAddress(queue.Tenant, queue.Name);
+    setText(owner, queue.TenantName);
+    owner.href = tenantAddress(queue.Tenant);
     link.title = queue.Name;
     tag.hidden = !queue.Fifo;
-    paused.hidden = !queue.Paused && queue.PausedMessageGroups.length === 0;
+    paused.hidden = !queue.HasPause;
     /** @type {[HTMLElement, number, (number: number) => string][]} */
     const numbers = [
       [waiting, queue.Visible, count],
@@ -242,10 +241,15 @@ function queueRow(tenant) {
     const isEmpty = messagesIn(queue) === 0;
     setText(oldest, isEmpty ? "–" : duration(queue.OldestSeconds));
     oldest.classList.toggle("zero", isEmpty);
-    trend.show(`${tenant}/${queue.Name}`, Date.now());
+    trend.show(`${queue.Tenant}/${queue.Name}`, Date.now());
   };
   return {
-    cells: [element("span", {}, link, tag, paused), ...cells, element("span", {}, trend.picture)],
+    cells: [
+      element("span", {}, link, tag, paused),
+      element("span", {}, owner),
+      ...cells,
+      element("span", {}, trend.picture),
+    ],
     show,
   };
 }

@@ -1,5 +1,6 @@
 // How far the move of a queue's dead letters is.
 
+import { may } from "./access.js";
 import { run } from "./api.js";
 import { messageOf, note } from "./dialog.js";
 import { button, element, setText } from "./dom.js";
@@ -63,7 +64,8 @@ export function moveProgress(tenant, queue) {
     setText(text, endings[task.Status]);
     bar.max = Math.max(1, all);
     bar.value = moved;
-    bar.hidden = stop.hidden = !isRunning;
+    bar.hidden = !isRunning;
+    stop.hidden = !isRunning || !may("ManageQueues");
   }
 
   return {

@@ -1,5 +1,6 @@
 // The attributes and tags of a queue.
 
+import { may } from "./access.js";
 import { run } from "./api.js";
 import { ask, field } from "./dialog.js";
 import { button, element } from "./dom.js";
@@ -71,7 +72,10 @@ export function settingsList(tenant, queue) {
     const text = isJson
       ? element("pre", {}, ...readable(value))
       : element("span", {}, value, explained(name, value));
-    return [element("dt", {}, name), element("dd", {}, text, CHANGEABLE.includes(name) && change)];
+    return [
+      element("dt", {}, name),
+      element("dd", {}, text, CHANGEABLE.includes(name) && may("ManageQueues") && change),
+    ];
   }
 
   /**

@@ -1,4 +1,4 @@
-// What the API under /console/api/ answers, for the type checker alone.
+// The responses of /console/api/ and /v1/, for the type checker.
 
 /** A queue in the answer of `ListQueueNumbers`. */
 export interface QueueNumbers {
@@ -116,19 +116,96 @@ export interface Cluster {
   version: string;
 }
 
-export interface Tenant {
+export interface Page<Item> {
+  items: Item[];
+  next_cursor: string | null;
+}
+
+export interface Identity {
+  token: string | null;
+  role: string;
+  tenant: string | null;
+}
+
+/** A queue in the response of `/v1/queues`. */
+export interface Queue {
   tenant: string;
+  tenant_name: string | null;
+  name: string;
+  fifo: boolean;
+  visible: number;
+  in_flight: number;
+  delayed: number;
+  oldest_seconds: number | null;
+  bytes: number;
+  sent_per_second: number;
+  deleted_per_second: number;
+  dead_letter_queue: string | null;
+  paused: boolean;
+  paused_groups: number;
+  complete: boolean;
+}
+
+export interface Tenant {
+  id: string;
   name: string;
   state: string;
-  created_at_ms: number | null;
+  created_at: string | null;
+  labels: Record<string, string>;
+  plan: string | null;
   queues: number;
   keys: number;
-  stored_bytes: number;
+}
+
+export interface TenantLimits {
+  effective_limits: Partial<
+    Record<keyof TenantLimits["usage"] | "request_burst" | "byte_burst" | "weight", number>
+  >;
+  usage: {
+    requests_per_second: number | null;
+    bytes_per_second: number | null;
+    stored_bytes: number | null;
+    queues: number;
+    connections: number | null;
+  };
+}
+
+export interface AccessKey {
+  id: string;
+  tenant: string;
+  state: string;
+  description: string;
+  policy: Record<string, any> | null;
+  expires_at: string | null;
+  last_used_at: string | null;
+}
+
+export interface UsageRecord {
+  start: string;
+  requests: number;
+  standard_units: number;
+  fifo_units: number;
+  messages_sent: number;
+  messages_received: number;
+  messages_deleted: number;
+  bytes_in: number;
+  bytes_out: number;
+  estimated_byte_hours: number;
+}
+
+export interface AuditRecord {
+  time: string;
+  actor: { kind: string; name: string | null };
+  source: string | null;
+  action: string;
+  details: Record<string, string>;
+  outcome: string;
 }
 
 /** What the part of the address after `#` says. */
 export interface Route {
-  view: "queues" | "queue" | "cluster" | "tenants";
+  view: "queues" | "queue" | "cluster" | "tenants" | "tenant";
+  /** Empty in a list of all tenants or of their queues. */
   tenant: string;
   queue: string;
   options: URLSearchParams;

@@ -48,6 +48,8 @@ pub struct Queue {
     pub dead_letter_queue: Option<String>,
     /// Whether delivery from the whole queue is paused.
     pub paused: bool,
+    /// The number of its message groups that are paused.
+    pub paused_groups: u64,
     /// Whether every partition leader responded. Otherwise the counts may be too low.
     pub complete: bool,
 }

@@ -39,6 +39,7 @@ pub(super) async fn list(
             deleted_per_second: rounded(found.rates.deleted),
             dead_letter_queue: target.map(|it| it.queue.clone()),
             paused: record.descriptor.paused.queue,
+            paused_groups: record.descriptor.paused.message_groups.len() as u64,
             complete: numbers.is_complete,
         }
     });

@@ -1,0 +1,220 @@
+// Views across tenants, the page of one tenant, and tokens with lesser roles.
+
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, afterEach, before, beforeEach, test } from "node:test";
+import { contrasts } from "./contrast.js";
+import { SHOW_MS, intercept, runCopied, startBrowser, startServer, until } from "./support.js";
+
+const TOKEN = "a-token-that-only-this-test-knows-0123456789";
+const MARKUP = "<img src=x onerror=alert(1)>";
+const [ACME, GLOBEX] = ["111111111111", "222222222222"];
+
+let folder = "";
+/** @type {Awaited<ReturnType<typeof startServer>>} */
+let server;
+/** @type {import("playwright-core").Browser} */
+let browser;
+/** @type {import("playwright-core").Page} */
+let page;
+/** @type {string[]} */
+let errors;
+
+before(async () => {
+  folder = await mkdtemp(join(tmpdir(), "hikyaku-console-"));
+  await writeFile(join(folder, "token"), TOKEN);
+  await writeFile(join(folder, "sealing-key"), randomBytes(64).toString("hex"));
+  const variables = {
+    HIKYAKU_ADMIN_TOKEN_FILE: join(folder, "token"),
+    HIKYAKU_AUTH_SEALING_KEY_FILE: join(folder, "sealing-key"),
+  };
+  [server, browser] = await Promise.all([startServer(variables, TOKEN), startBrowser()]);
+  await server.api("PUT", "plans/starter", { limits: { queues: 5, stored_bytes: 2 ** 20 } });
+  const labels = { customer: "cus_Nx12" };
+  await server.api("POST", "tenants", { name: "acme", id: ACME, plan: "starter", labels });
+  await server.api("POST", "tenants", { name: "globex", id: GLOBEX });
+  for (const QueueName of ["orders", "mail", "sms", "push"]) {
+    await server.run("CreateQueue", { QueueName }, ACME);
+  }
+  await server.run("CreateQueue", { QueueName: "orders" }, GLOBEX);
+  await server.run("SendMessage", { QueueUrl: "orders", MessageBody: "for globex" }, GLOBEX);
+  const key = { description: MARKUP, send: "orders-*", expires_at: "2099-06-15T12:00:00Z" };
+  await server.api("POST", "tenants/acme/keys", key);
+});
+
+beforeEach(async () => {
+  page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
+  page.setDefaultTimeout(SHOW_MS);
+  errors = [];
+  page.on("pageerror", (error) => errors.push(error.message));
+});
+
+afterEach(async () => {
+  await page.close();
+  assert.deepEqual(errors, []);
+});
+
+after(async () => {
+  await browser?.close();
+  await server?.stop();
+  await rm(folder, { recursive: true });
+});
+
+/**
+ * @param {string} address
+ * @param {string} token
+ */
+async function open(address, token = TOKEN) {
+  await page.addInitScript((it) => sessionStorage.setItem("hikyaku.token", it), token);
+  await page.goto(`${server.url}console/#/${address}`);
+}
+
+/**
+ * @param {string} role
+ * @param {string} [tenant]
+ */
+const tokenOf = async (role, tenant) =>
+  (await server.api("POST", "tokens", { name: role.replace("_", "-"), role, tenant })).secret;
+
+/** @param {string} name */
+const section = (name) => page.getByRole("region", { name, exact: true });
+
+/** @param {string} name */
+const copied = (name) =>
+  runCopied(page, `section[aria-label="${name}"]`, {
+    tenant: ACME,
+    tokenFile: join(folder, "token"),
+  });
+
+const links = () => page.getByRole("navigation").getByRole("link").allTextContents();
+
+test("the landing page lists the queues of all tenants, from all pages", async () => {
+  await intercept(page, "**/v1/queues?*", (route) =>
+    route.continue({ url: route.request().url().replace("limit=1000", "limit=2") }),
+  );
+  await open("");
+  await page.getByText("As of").waitFor();
+  await page.getByText("5 queues: ").waitFor();
+  await page.getByRole("searchbox").fill("globex ord");
+  assert.equal(await page.getByRole("grid").getAttribute("aria-rowcount"), "2");
+  await page.getByRole("link", { name: "orders" }).click();
+  await page.getByRole("grid", { name: "Messages" }).getByText("for globex").waitFor();
+  await page.getByRole("link", { name: "Tenant globex" }).click();
+  await page.getByRole("heading", { name: "globex" }).waitFor();
+});
+
+test("a tenant is found by its label, and its page shows limits, keys and audit records", async () => {
+  await until("the key is in the audit log", async () => {
+    return (await server.api("GET", "audit?tenant=acme&action=CreateKey")).items.length > 0;
+  });
+  await open("tenants");
+  await page.getByRole("link", { name: "globex" }).waitFor();
+  await page.getByRole("searchbox").fill("CUS_nx");
+  await page.getByText("1 of 3 tenants").waitFor();
+  await page.keyboard.press("Enter");
+  await page.keyboard.press("Enter");
+  await page.getByText("plan starter").waitFor();
+  const queues = section("Limits").getByRole("group", { name: "Queues" });
+  await queues.getByText("near limit").waitFor();
+  assert.equal(await queues.getByRole("meter").getAttribute("aria-valuenow"), "80");
+  const key = section("Access keys").getByRole("row").filter({ hasText: MARKUP });
+  assert.match(await key.innerText(), /active\s+send to orders-\*\s+2099-06-1.*\snever/s);
+  assert.equal(await page.locator("main img").count(), 0);
+  await section("Audit log").getByText("CreateKey").waitFor();
+  const actions = await section("Audit log").locator("td:nth-child(3)").allTextContents();
+  assert.deepEqual([actions[0], actions.at(-1)], ["CreateKey", "CreateTenant"]);
+  await section("Usage").getByRole("img").waitFor();
+  for (const name of ["Limits", "Usage", "Access keys", "Audit log"]) await copied(name);
+
+  for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
+    await page.emulateMedia({ colorScheme });
+    const faint = (await page.evaluate(contrasts)).filter(({ contrast }) => contrast < 4.5);
+    assert.deepEqual(faint, [], colorScheme);
+  }
+  await page.setViewportSize({ width: 360, height: 640 });
+  assert.ok(await page.locator("main").evaluate((it) => it.scrollWidth <= it.clientWidth));
+  await page.getByRole("link", { name: "4 queues" }).click();
+  await page.getByText("4 queues: ").waitFor();
+});
+
+test("the usage chart has axes, and hours without usage are zero", async () => {
+  await page.clock.setFixedTime("2030-01-02T12:30:00Z");
+  const items = [{ start: "2030-01-02T09:00:00Z", requests: 1_800, bytes_in: 3 * 2 ** 20 }];
+  await intercept(page, "**/v1/usage?*", (route) =>
+    route.fulfill({ json: { items, next_cursor: null } }),
+  );
+  await open("tenants/acme");
+  const chart = page.getByRole("img", { name: "peak of 1,800 requests in the hour from" });
+  await chart.waitFor();
+  const texts = await chart.locator("text").allTextContents();
+  assert.deepEqual(texts.slice(0, 6), ["requests per hour", "0", "500", "1K", "1.5K", "2K"]);
+  assert.ok(texts.includes("Jan 2") && texts.includes("Time (UTC)"), texts.join());
+  await page.getByLabel("Metric").selectOption("Bytes in");
+  await section("Usage").getByText("MiB per hour").waitFor();
+  await page.getByText("Show as table").click();
+  const values = await section("Usage").locator("td:nth-child(2)").allTextContents();
+  assert.deepEqual(values, Array(24).fill("0 B").with(3, "3 MiB"));
+});
+
+test("a long audit log is read from its end, and a rejected section shows the reason", async () => {
+  const now = Date.now();
+  const records = Array.from({ length: 5_000 }, (_, index) => ({
+    time: new Date(now - (5_000 - index) * 700).toISOString(),
+    actor: { kind: "admin_token" },
+    action: `Action${5_000 - index}`,
+    details: {},
+    outcome: "Ok",
+  }));
+  await intercept(page, "**/v1/audit?*", (route) => {
+    const query = Object.fromEntries(new URL(route.request().url()).searchParams);
+    const [from, to] = [query.from, query.to].map((it) => new Date(it).toISOString());
+    const items = records.filter(({ time }) => from <= time && time < to);
+    const json = { items: items.slice(0, 1_000), next_cursor: items.length > 1_000 ? "1" : null };
+    return route.fulfill({ json });
+  });
+  const json = { code: "Conflict", message: "the cluster is not finalized" };
+  await intercept(page, "**/v1/usage?*", (route) => route.fulfill({ status: 409, json }));
+  await open("tenants/acme");
+  await section("Usage").getByText(json.message).waitFor();
+  await page.getByRole("button", { name: "Show older records" }).click();
+  await page.getByText("Action40").waitFor();
+  assert.deepEqual(
+    await section("Audit log").locator("td:nth-child(3)").allTextContents(),
+    Array.from({ length: 40 }, (_, index) => `Action${index + 1}`),
+  );
+});
+
+test("a tenant's token lands on its tenant, and sees no other", async () => {
+  await open("", await tokenOf("tenant", "globex"));
+  await page.getByRole("heading", { name: "globex" }).waitFor();
+  assert.deepEqual(await links(), ["Queues", "Tenant"]);
+  await page.getByRole("link", { name: "Queues", exact: true }).click();
+  await page.getByText("1 queue: ").waitFor();
+  await page.getByRole("link", { name: "orders" }).click();
+  await page.getByText("for globex").waitFor();
+  assert.ok(await page.locator("#trouble").isHidden());
+});
+
+test("a billing token lands on the tenants, and is shown what it may not read", async () => {
+  await open("", await tokenOf("billing"));
+  await page.getByRole("link", { name: "acme" }).click();
+  await section("Limits").getByText("near limit").waitFor();
+  for (const name of ["Access keys", "Audit log"]) {
+    await section(name).getByText("role billing may not read").waitFor();
+  }
+  assert.deepEqual(await links(), ["Tenants"]);
+  await page.goto(`${server.url}console/#/cluster`);
+  await page.getByText("may not read the cluster").waitFor();
+  assert.ok(await page.locator("#trouble").isHidden());
+});
+
+test("a read-only token sees the settings of a queue, without messages or actions", async () => {
+  await open(`queues/${GLOBEX}/orders`, await tokenOf("read_only"));
+  await page.getByText("VisibilityTimeout").waitFor();
+  assert.deepEqual(await page.getByRole("tab").allTextContents(), ["Settings"]);
+  assert.equal(await page.locator("main").getByRole("button").count(), 0);
+  assert.ok(await page.locator("#trouble").isHidden());
+});

@@ -1,0 +1,96 @@
+// A tenant's current use of each limit.
+
+import { read } from "./api.js";
+import { commandLine } from "./command_line.js";
+import { drawing, element, setText } from "./dom.js";
+import { count, rate, size } from "./format.js";
+import { panel } from "./panel.js";
+import { poll } from "./polling.js";
+
+/** @typedef {import("./types.js").TenantLimits} TenantLimits */
+
+const INTERVAL_MS = 3_000;
+
+/** The share of a limit from which it is marked. */
+const NEAR = 0.8;
+
+/**
+ * @typedef {object} Meter
+ * @property {keyof TenantLimits["usage"]} name
+ * @property {string} title
+ * @property {(value: number) => string} format
+ * @property {"request_burst" | "byte_burst"} [burst]
+ */
+
+/** @type {Meter[]} */
+const METERS = [
+  { name: "requests_per_second", title: "Requests/s", format: rate, burst: "request_burst" },
+  { name: "bytes_per_second", title: "Bytes sent/s", format: size, burst: "byte_burst" },
+  { name: "stored_bytes", title: "Stored", format: size },
+  { name: "queues", title: "Queues", format: count },
+  { name: "connections", title: "Connections", format: count },
+];
+
+/** @param {string} tenant */
+export function limitsPanel(tenant) {
+  const weight = element("span", { class: "zero" });
+  const section = panel({
+    title: "Limits",
+    permission: "ViewTenants",
+    controls: [weight],
+    command: () => commandLine("", "tenant limits", [tenant]),
+  });
+  const meters = METERS.map(meter);
+  /** @param {TenantLimits} limits */
+  const show = (limits) => {
+    if (!section.body.firstChild) {
+      section.body.append(element("div", { class: "meters" }, ...meters.map((it) => it.element)));
+    }
+    for (const it of meters) it.show(limits);
+    setText(weight, `Weight ${limits.effective_limits.weight ?? 1}`);
+  };
+  const polling = poll(
+    () => section.load((signal) => read(`tenants/${tenant}/limits`, {}, signal), show),
+    INTERVAL_MS,
+  );
+  const close = () => {
+    polling.stop();
+    section.close();
+  };
+  return { element: section.element, close };
+}
+
+/** @param {Meter} meter */
+function meter({ name, title, format, burst }) {
+  const mark = element("span");
+  const value = element("strong");
+  const maximum = element("small");
+  const fill = drawing("rect", { height: "100%" });
+  const bar = drawing("svg", { role: "meter", "aria-label": title }, fill);
+  const shown = element(
+    "div",
+    { role: "group", "aria-label": title },
+    element("p", { class: "meter-title" }, title, mark),
+    element("p", {}, value, " ", maximum),
+    bar,
+  );
+  /** @param {TenantLimits} limits */
+  const show = ({ usage, effective_limits: limits }) => {
+    const [used, limit = -1] = [usage[name], limits[name]];
+    const hasShare = limit >= 0 && used !== null;
+    const share = !hasShare ? 0 : used >= limit ? 1 : used / limit;
+    const level = share >= 1 ? "blocked" : share >= NEAR ? "delayed" : "";
+    shown.className = `meter ${level}`;
+    mark.className = `badge ${level}`;
+    mark.hidden = !level;
+    setText(mark, level && (share >= 1 ? "at limit" : "near limit"));
+    setText(value, used === null ? "unknown" : format(used));
+    const burstSize = (burst && limits[burst]) ?? -1;
+    const burstText = burstSize < 0 ? "" : `, burst ${format(burstSize)}`;
+    setText(maximum, limit < 0 ? "no limit" : `of ${format(limit)}${burstText}`);
+    bar.toggleAttribute("hidden", !hasShare);
+    bar.setAttribute("aria-valuenow", String(Math.floor(100 * share)));
+    fill.setAttribute("width", `${100 * share}%`);
+  };
+  return { element: shown, show };
+}
