@@ -22,5 +22,6 @@ mod sdk;
 mod sled;
 mod tenants;
 mod traces;
+mod usage;
 mod version;
 mod volume;

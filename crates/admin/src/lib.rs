@@ -37,6 +37,7 @@ pub mod status;
 mod stop;
 mod tenant_actions;
 mod token;
+mod usage_metrics;
 
 pub use operation::Operation;
 pub use port::{AdminPort, serve};

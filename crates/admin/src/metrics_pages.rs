@@ -14,10 +14,12 @@ use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::{Counts, PartitionId, QueueId};
 
+use crate::usage_metrics;
+
 /// The default of the parameter `top`: how many queues or tenants have series of their own.
 const TOP: usize = 1_000;
 
-/// The highest value of `top`; there are five series for each queue or tenant.
+/// The highest value of `top`; each queue or tenant has a series in every family.
 const TOP_MAX: usize = 10_000;
 
 /// The label values of all queues or tenants without series of their own.
@@ -141,10 +143,13 @@ pub(crate) fn queues(node: &Node, filter: &Filter) -> String {
     page("hikyaku_queue", &["tenant", "queue"], rows, filter.top)
 }
 
-/// The page `/metrics/tenants`: the sum over all queues of each tenant.
+/// The page `/metrics/tenants`: the sum over all queues of each tenant, and its usage on this process.
 pub(crate) fn tenants(node: &Node, filter: &Filter) -> String {
     let rows = rows(node, filter, |tenant, _| vec![tenant.to_string()]);
+    let mut totals = node.meter().totals();
+    totals.retain(|tenant, _| filter.tenant.is_none_or(|only| only == *tenant));
     page("hikyaku_tenant", &["tenant"], rows, filter.top)
+        + &usage_metrics::counters(&totals, filter.top, OTHER)
 }
 
 /// The messages in the partitions that this node leads, added up by the labels of their queues.

@@ -27,6 +27,7 @@ mod recovery;
 mod router;
 mod state_machines;
 pub mod trace;
+mod usage;
 
 pub use api::inspection::{Page, Peeked, Position};
 pub use api::messages::{
@@ -61,3 +62,9 @@ pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};
 pub use router::queue_numbers::{AllQueueNumbers, QueueNumbers};
 pub use router::stored_bytes::TooManyBytes;
 pub use router::{CallError, Router};
+pub use usage::counts::{HOUR_MS, Quantities, Usage, UsageKey};
+pub use usage::entry::UsageEntry;
+pub use usage::meter::{Charge, Meter, UsageTotals};
+pub use usage::query::{UsageQuery, UsageRow};
+pub use usage::store::UsageError;
+pub use usage::tasks::Metering;

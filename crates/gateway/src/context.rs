@@ -14,6 +14,7 @@ use crate::auth::policies::PolicyCache;
 use crate::auth::tenant::Tenant;
 use crate::config::GatewayLimits;
 use crate::http::client::RequestSource;
+use crate::metering::Tally;
 use crate::metrics::Metrics;
 
 /// An authenticated request to a service with the actions `A` and the grants `G`.
@@ -52,6 +53,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) region: &'a str,
     /// Counters for messages and failed entries of batches.
     pub(crate) metrics: &'a Metrics,
+    /// What the request is billed for.
+    pub(crate) tally: &'a Tally,
     /// Becomes true when the server shuts down.
     pub(crate) stop: &'a watch::Receiver<bool>,
     /// The memory for the message bodies in the response, held until the response is sent.

@@ -18,6 +18,7 @@ mod gateway;
 mod http;
 mod ids;
 mod limits;
+mod metering;
 mod metrics;
 mod operator;
 mod pipeline;

@@ -5,7 +5,8 @@
 //!    rate, and precedes parsing, so that malformed requests count too. Actions check the quotas: see [`crate::limits`].
 //! 3. **Select** the service, by `X-Amz-Target` or by the parameters of the form.
 //! 4. **Parse**, **authorise** and **run** the request, through the [`Service`].
-//! 5. **Meter** it: every outcome is counted, timed, logged and added to its span.
+//! 5. **Meter** it: every outcome is counted, timed, logged and added to its span. Those that the service bills
+//!    count towards a tenant's usage: see [`crate::metering`].
 //!
 //! The first stage that fails determines the error, so clients can observe this order.
 
@@ -38,6 +39,7 @@ use crate::http::cors;
 use crate::http::responses::{response_of, success};
 use crate::http::route::Route;
 use crate::ids::draw_uuid;
+use crate::metering::{PendingCharges, Tally};
 use crate::metrics::{SUCCESS, UNKNOWN_ACTION};
 use crate::service::Service;
 use crate::services::{ActionId, AsyncVisitor, SIGNING_NAMES, ServiceId, Visitor};
@@ -48,6 +50,8 @@ pub(crate) struct Pipeline<'a> {
     pub(crate) gateway: &'a Gateway,
     pub(crate) head: &'a Parts,
     pub(crate) client: Client<'a>,
+    /// Holds the charge for the request until its response is written.
+    pub(crate) charges: &'a PendingCharges,
     /// Becomes true when the server shuts down.
     pub(crate) stop: &'a watch::Receiver<bool>,
 }
@@ -261,7 +265,14 @@ impl Pipeline<'_> {
             service: target.service,
             index: action.index(),
         });
-        match self.execute::<S>(action, request).await {
+        let tally = Tally::default();
+        let result = self.execute::<S>(action, request, &tally).await;
+        if S::is_billed(result.as_ref().err())
+            && let Some(charge) = tally.into_charge(request.caller.tenant().id, action.name())
+        {
+            self.charges.push(request.node.meter(), charge);
+        }
+        match result {
             Ok(output) => self.succeeded::<S>(target, action, output),
             Err(error) => self.failed::<S>(target, &error),
         }
@@ -286,6 +297,7 @@ impl Pipeline<'_> {
         &self,
         action: S::Action,
         request: &Admitted<'_>,
+        tally: &Tally,
     ) -> Result<ActionOutput, S::Error> {
         let (gateway, caller) = (self.gateway, request.caller);
         let access = gateway.access();
@@ -315,6 +327,7 @@ impl Pipeline<'_> {
             accepted_regions: Some(regions),
             region: signed_region.unwrap_or(regions.configured),
             metrics: &gateway.metrics,
+            tally,
             stop: self.stop,
             permits: Mutex::default(),
         };

@@ -59,6 +59,11 @@ pub(crate) trait Service: Sized + 'static {
         Reply::success(protocol, request_id, action, output)
     }
 
+    /// Whether a request that succeeded, or failed with this error, counts towards a tenant's usage.
+    fn is_billed(_error: Option<&Self::Error>) -> bool {
+        false
+    }
+
     /// The span attribute `messaging.destination.name`: the resource that a request names.
     fn destination<'r>(_request: &'r Self::Request<'_>) -> Option<&'r str> {
         None

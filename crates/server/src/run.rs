@@ -25,9 +25,9 @@ use crate::volume::node_id;
 use crate::volume::permissions;
 use crate::volume::time_notes::VolumeTime;
 use hikyaku_cluster::{
-    Clock, Entropy, Founded, Founding, FoundingSettings, KnownCluster, MemoryCopy, Node, NodeParts,
-    NodeSettings, PartitionLimits, PeerWallClock, StartError, SystemClock, SystemEntropy,
-    find_cluster,
+    Clock, Entropy, Founded, Founding, FoundingSettings, KnownCluster, MemoryCopy, Metering, Node,
+    NodeParts, NodeSettings, PartitionLimits, PeerWallClock, StartError, SystemClock,
+    SystemEntropy, find_cluster,
 };
 use hikyaku_gateway::StartupGate;
 use hikyaku_metadata::{JoinNode, PlacementLimits};
@@ -176,11 +176,13 @@ async fn run_router(
     };
     let settings = node_settings(&config, id, found.cluster, false);
     let node = Node::start(settings, parts).await?;
+    let metering = Metering::start(Arc::clone(&node));
     clients.set_node(&node);
     operators.set_node(&node);
     let reason = stop_requested(stop_signal, operators.stop_orders()).await;
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
+    metering.stop().await;
     shutdown.transfer_leaderships(&node).await;
     node.stop().await;
     traces.stop().await;
@@ -268,6 +270,7 @@ async fn run_storage(
     }
     let node = started?;
     founding.set_node(&node);
+    let metering = Metering::start(Arc::clone(&node));
     clients.set_node(&node);
     operators.set_node(&node);
     let groups_founded = async {
@@ -285,6 +288,7 @@ async fn run_storage(
     };
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
+    metering.stop().await;
     shutdown.transfer_leaderships(&node).await;
     node.stop().await;
     level_marker.update(&node).await;

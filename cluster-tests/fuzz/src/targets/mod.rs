@@ -11,6 +11,7 @@ mod queue;
 mod requests;
 mod sigv4;
 mod snapshots;
+mod usage;
 mod wire;
 
 use crate::target::Target;
@@ -31,6 +32,7 @@ pub const TARGETS: &[Target] = &[
     metadata::CHECKPOINTS,
     metadata::ENTRIES,
     metadata::VALUES,
+    usage::ENTRIES,
     wire::MESSAGES,
     frames::REQUESTS,
     frames::RESPONSES,

@@ -44,6 +44,8 @@ use crate::partition::PartitionHandle;
 use crate::ports::{Clock, Entropy};
 use crate::router::Router;
 use crate::router::stored_bytes::StoredBytes;
+use crate::usage::history::History;
+use crate::usage::meter::Meter;
 use key_use::KeyUse;
 use local_replicas::LocalReplicas;
 use log_time_notes::TimeKeeper;
@@ -67,6 +69,8 @@ pub struct Node {
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
     time_keeper: Option<Arc<TimeKeeper>>,
+    meter: Arc<Meter>,
+    usage_history: tokio::sync::Mutex<History>,
     stop: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
 }
@@ -141,6 +145,16 @@ impl Node {
     /// The bytes that tenants have stored.
     pub(crate) fn stored_bytes(&self) -> &StoredBytes {
         &self.stored_bytes
+    }
+
+    /// Counts the billed requests of this process.
+    pub fn meter(&self) -> &Arc<Meter> {
+        &self.meter
+    }
+
+    /// The cluster's usage, as far as this process has read it. The lock lets one reader at a time advance it.
+    pub(crate) fn usage_history(&self) -> &tokio::sync::Mutex<History> {
+        &self.usage_history
     }
 
     /// Sends commands to partition leaders.

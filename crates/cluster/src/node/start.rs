@@ -129,6 +129,8 @@ impl Node {
             refusals: Arc::default(),
             stored_bytes: StoredBytes::default(),
             time_keeper,
+            meter: Arc::default(),
+            usage_history: tokio::sync::Mutex::default(),
             stop,
             tasks: Mutex::default(),
         };

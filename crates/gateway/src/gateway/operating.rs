@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use super::{Gateway, NO_HOST};
 use crate::auth::tenant::Tenant;
 use crate::http::client::RequestSource;
+use crate::metering::Tally;
 use crate::operator;
 use crate::pipeline::unknown_target;
 use crate::service::Service;
@@ -45,6 +46,8 @@ impl Gateway {
         let local = format!("http://{NO_HOST}");
         // Never true: the admin port cancels its own requests at shutdown.
         let (_stop, stop) = watch::channel(false);
+        // Operators' requests are not billed.
+        let tally = Tally::default();
         let mut call = Call {
             node,
             access: &access,
@@ -68,6 +71,7 @@ impl Gateway {
             accepted_regions: None,
             region: &self.config.region,
             metrics: &self.metrics,
+            tally: &tally,
             stop: &stop,
             permits: Mutex::default(),
         };

@@ -13,6 +13,7 @@ use crate::http::connection::{RequestBody, Response};
 use crate::http::cors;
 use crate::http::responses::text;
 use crate::http::route::Route;
+use crate::metering::PendingCharges;
 use crate::pipeline::Pipeline;
 
 impl Gateway {
@@ -22,6 +23,7 @@ impl Gateway {
         request: &Parts,
         body: RequestBody,
         direct: RequestSource,
+        charges: &PendingCharges,
         stop: watch::Receiver<bool>,
     ) -> Response {
         let origin = cors::allowed_origin(&self.config.cors_origins, &request.headers);
@@ -29,7 +31,7 @@ impl Gateway {
             Some(_) if cors::is_preflight(request) => cors::preflight_response(request),
             Some(_) | None => {
                 let client = Client::of(&request.headers, direct, &self.config.trusted_proxies);
-                self.route(request, body, client, &stop).await
+                self.route(request, body, client, charges, &stop).await
             }
         };
         if let Some(origin) = origin {
@@ -47,12 +49,14 @@ impl Gateway {
         head: &Parts,
         body: RequestBody,
         client: Client<'_>,
+        charges: &PendingCharges,
         stop: &watch::Receiver<bool>,
     ) -> Response {
         let pipeline = Pipeline {
             gateway: self,
             head,
             client,
+            charges,
             stop,
         };
         match Route::of(head) {

@@ -17,6 +17,7 @@ use crate::http::listener::{Listener, TcpPort};
 use crate::http::timeouts::Phase;
 use crate::http::tls;
 use crate::limits::connections::CountedConnection;
+use crate::metering::{MeteredStream, PendingCharges};
 use crate::metrics::RefusedConnection;
 
 /// The pause after a failed accept, so that a lack of file descriptors does not cause a busy loop.
@@ -169,6 +170,9 @@ impl Gateway {
     ) where
         Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
+        let charges = &Arc::new(PendingCharges::default());
+        let pending = Arc::clone(charges);
+        let io = MeteredStream { io, pending };
         let handler = |parts: Parts, body: RequestBody| {
             let stop = stop.clone();
             let gateway = self;
@@ -179,7 +183,7 @@ impl Gateway {
             };
             // Boxed, so that an unused connection does not take memory for the future of the largest action.
             let answer: PendingAnswer<'_> =
-                Box::pin(async move { gateway.respond(&parts, body, direct, stop).await });
+                Box::pin(async move { gateway.respond(&parts, body, direct, charges, stop).await });
             answer
         };
         let limits = &self.config.limits;

@@ -147,6 +147,15 @@ pub struct ReceivedMessage<'a> {
     message_attributes: Vec<MessageAttribute<'a>>,
 }
 
+impl ReceivedMessage<'_> {
+    /// The size of the body and of the returned message attributes, in bytes.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        let attributes = self.message_attributes.iter();
+        self.body.len() + attributes.map(MessageAttribute::size_bytes).sum::<usize>()
+    }
+}
+
 impl CheckedReceive<'_> {
     /// A receive that requests every system attribute and message attribute.
     #[must_use]

@@ -121,10 +121,14 @@ impl<'a> MessageAttributes<'a> {
     /// The size that counts against limits: names, data types and values.
     #[must_use]
     pub fn size_bytes(&self) -> usize {
-        let size = |attribute: &MessageAttribute<'_>| {
-            attribute.name.len() + attribute.data_type.len() + attribute.value.as_bytes().len()
-        };
-        self.0.iter().map(size).sum()
+        self.0.iter().map(MessageAttribute::size_bytes).sum()
+    }
+}
+
+impl MessageAttribute<'_> {
+    /// The size of the name, the data type and the value, in bytes.
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.name.len() + self.data_type.len() + self.value.as_bytes().len()
     }
 }
 

@@ -9,6 +9,7 @@ mod queues;
 pub(super) mod tenants;
 mod tokens;
 mod update_limits;
+mod usage;
 
 use hikyaku_admin_api::Declaration;
 use hikyaku_admin_api::v1::{self, ApiOperation};
@@ -85,6 +86,8 @@ handlers! {
     GetPlan => plans::get,
     ListPlans => plans::list,
     DeletePlan => plans::delete,
+
+    ListUsage => usage::list,
 }
 
 /// Parses JSON. An error names the field.

@@ -138,6 +138,7 @@ async fn authorise_own_queue(
     let found = call.node.find_queue(call.tenant.id, name.as_str()).await;
     let record = found.map_err(errors::of_control)?;
     let record = record.ok_or_else(SqsError::queue_does_not_exist)?;
+    call.tally.set_queue(&record);
     let account = &call.tenant.account;
     match decide(call, operation, account, name.as_str(), Some(&record)) {
         Decision::Allowed => Ok(()),
@@ -156,11 +157,16 @@ fn authorise_foreign_queue(
     let tenant = TenantId::parse_unreserved(account.as_str()).map_err(|_| none())?;
     let record = call.node.catalogue().find(tenant, name.as_str());
     match decide(call, operation, account, name.as_str(), record.as_deref()) {
-        Decision::Allowed => Ok(GrantedQueue {
-            tenant,
-            account: account.clone(),
-            name: name.clone(),
-        }),
+        Decision::Allowed => {
+            if let Some(record) = &record {
+                call.tally.set_queue(record);
+            }
+            Ok(GrantedQueue {
+                tenant,
+                account: account.clone(),
+                name: name.clone(),
+            })
+        }
         Decision::Denied(_) | Decision::NotAllowed => Err(none()),
     }
 }

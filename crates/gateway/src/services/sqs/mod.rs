@@ -45,6 +45,11 @@ impl Service for Sqs {
         actions::run(request, call)
     }
 
+    /// Status 403 covers failed authentication, denied access, throttling and exceeded limits.
+    fn is_billed(error: Option<&SqsError>) -> bool {
+        error.is_none_or(|error| !matches!(error.code.shape().status, 403 | 500..))
+    }
+
     fn destination<'r>(request: &'r Request<'_>) -> Option<&'r str> {
         authorise::queue_name(request).map(QueueName::as_str)
     }

@@ -15,6 +15,7 @@ pub(super) async fn run(request: DeleteMessage<'_>, call: &Call<'_>) -> Result<V
     match results.pop().expect("one result per handle") {
         Ok(()) => {
             call.metrics.messages.deleted(&queue);
+            call.tally.deleted();
             Ok(NO_OUTPUT)
         }
         Err(HandleError::Invalid) => Err(call.invalid_handle(handle)),

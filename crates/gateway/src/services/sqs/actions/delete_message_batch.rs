@@ -34,6 +34,7 @@ pub(super) async fn run(
                 |handle| match results.next().expect("one result per handle") {
                     Ok(()) => {
                         call.metrics.messages.deleted(&queue);
+                        call.tally.deleted();
                         Ok(BatchSuccess { id })
                     }
                     Err(HandleError::Invalid) => Err(call.invalid_handle(handle)),

@@ -39,6 +39,7 @@ pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<
             .iter_mut()
             .zip(&sources)
             .filter_map(|(message, source)| present(message, source.as_ref(), &receive))
+            .inspect(|message| call.tally.received(message.size_bytes()))
             .collect();
         call.answer(&ReceiveMessageResponse { messages })
     }))

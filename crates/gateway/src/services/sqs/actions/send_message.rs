@@ -26,6 +26,7 @@ pub(super) async fn run(request: SendMessage<'_>, call: &Call<'_>) -> Result<Vec
         Ok(sent) => {
             let messages = &call.metrics.messages;
             messages.sent(&queue, size_bytes(&message), &sent);
+            call.tally.sent(size_bytes(&message));
             // For a duplicate, id and sequence number are those of the first send. There is no recorded answer of
             // AWS with a sequence number for this case.
             let id = MessageId(sent.id.0);

@@ -45,6 +45,7 @@ pub(super) async fn run(
                 Ok(sent) => {
                     let messages = &call.metrics.messages;
                     messages.sent(&queue, size_bytes(&message), &sent);
+                    call.tally.sent(size_bytes(&message));
                     Ok(SendMessageBatchSuccess::new(
                         id,
                         MessageId(sent.id.0),

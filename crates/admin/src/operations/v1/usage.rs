@@ -1,0 +1,190 @@
+//! Lists usage records.
+
+use std::ops::Range;
+
+use hikyaku_admin_api::v1::{self, Granularity, time};
+use hikyaku_cluster::{HOUR_MS, JournalError, Node, UsageError, UsageKey, UsageQuery, UsageRow};
+use hikyaku_metadata::TenantId;
+use tonic::Status;
+
+use crate::operations::request::{invalid, invalid_cursor, page, page_size, time_ms, unavailable};
+use crate::service::Call;
+
+const DAY_HOURS: u64 = 24;
+
+/// Where a list continues. Times are in hours since the epoch.
+#[derive(Debug, PartialEq)]
+struct Cursor {
+    /// The end of the range, so that a default range does not move between pages.
+    end: u64,
+    /// The start of the period and the key of the last record.
+    last: (u64, UsageKey),
+}
+
+pub(super) async fn list(
+    call: &mut Call<'_>,
+    request: v1::ListUsage,
+) -> Result<v1::Page<v1::UsageRecord>, Status> {
+    let size = page_size(request.limit)?;
+    let cursor = request.cursor.as_deref().map(Cursor::parse);
+    let cursor = cursor.map(|it| it.ok_or_else(invalid_cursor)).transpose()?;
+    let node = &call.service.node()?;
+    let hours = hours(&request, cursor.as_ref(), node.clock().wall_ms())?;
+    let by_queue = request.by_queue.unwrap_or(false);
+    let query = UsageQuery {
+        tenant: call.tenant_filter(node, request.tenant.as_deref()).await?,
+        hours: hours.clone(),
+        period_hours: match request.granularity.unwrap_or(Granularity::Hour) {
+            Granularity::Hour => Some(1),
+            Granularity::Day => Some(DAY_HOURS),
+            Granularity::Total => None,
+        },
+        by_queue,
+        after: cursor.map(|it| it.last),
+        limit: size + 1,
+    };
+    // For the current labels.
+    node.read_barrier().await.map_err(unavailable)?;
+    let rows = node.usage(query).await.map_err(failed)?;
+    let rows = page(rows, size, |row| {
+        let (end, last) = (hours.end, (row.hours.start, row.key.clone()));
+        Cursor { end, last }.text()
+    });
+    let records = rows.items.into_iter();
+    Ok(v1::Page {
+        items: records.map(|row| to_json(node, row, by_queue)).collect(),
+        next_cursor: rows.next_cursor,
+    })
+}
+
+/// The range of a request, in hours since the epoch.
+fn hours(
+    request: &v1::ListUsage,
+    cursor: Option<&Cursor>,
+    now_ms: u64,
+) -> Result<Range<u64>, Status> {
+    let from_ms = time_ms("from", request.from.as_deref())?;
+    let to_ms = time_ms("to", request.to.as_deref())?;
+    let default_end = cursor.map_or(now_ms / HOUR_MS + 1, |cursor| cursor.end);
+    let end = to_ms.map_or(default_end, |ms| ms.div_ceil(HOUR_MS));
+    let start = from_ms.map_or(end.saturating_sub(DAY_HOURS), |ms| ms / HOUR_MS);
+    if start > end || from_ms.zip(to_ms).is_some_and(|(from, to)| from > to) {
+        let reason = "must not be after the end of the range, which is now by default";
+        return Err(invalid("from", reason));
+    }
+    if cursor.is_some_and(|it| it.end != end || !(start..end).contains(&it.last.0)) {
+        return Err(invalid_cursor());
+    }
+    Ok(start..end)
+}
+
+impl Cursor {
+    fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.splitn(4, '.');
+        let end = parts.next()?.parse::<u32>().ok()?.into();
+        let start = parts.next()?.parse().ok()?;
+        let tenant = TenantId::parse(parts.next()?).ok()?;
+        let queue = parts.next()?.to_owned();
+        let last = (start, UsageKey { tenant, queue });
+        Some(Self { end, last })
+    }
+
+    fn text(&self) -> String {
+        let (start, UsageKey { tenant, queue }) = &self.last;
+        format!("{}.{start}.{tenant}.{queue}", self.end)
+    }
+}
+
+fn to_json(node: &Node, row: UsageRow, by_queue: bool) -> v1::UsageRecord {
+    let UsageKey { tenant, queue } = row.key;
+    let record = node.catalogue().tenant_or_default(tenant);
+    let [start, end] = [row.hours.start, row.hours.end].map(|it| time::format(it * HOUR_MS));
+    let queue = by_queue.then_some(queue);
+    let suffix = queue.as_ref().map(|queue| format!("/{queue}"));
+    let (requests, quantities) = (row.usage.request_count(), row.usage.quantities);
+    let by_action = row.usage.requests.into_iter();
+    v1::UsageRecord {
+        id: format!("{tenant}/{start}/{end}{}", suffix.unwrap_or_default()),
+        tenant: tenant.to_string(),
+        tenant_name: record.as_ref().map(|it| it.name.clone()),
+        labels: record.map_or_else(Default::default, |it| it.settings.labels.clone()),
+        queue,
+        start,
+        end,
+        complete: row.is_complete,
+        requests,
+        requests_by_action: by_action.map(|(name, n)| (name.into_owned(), n)).collect(),
+        standard_units: quantities.standard_units,
+        fifo_units: quantities.fifo_units,
+        messages_sent: quantities.messages_sent,
+        messages_received: quantities.messages_received,
+        messages_deleted: quantities.messages_deleted,
+        bytes_in: quantities.bytes_in,
+        bytes_out: quantities.bytes_out,
+        estimated_byte_hours: quantities.byte_minutes / 60,
+    }
+}
+
+fn failed(error: UsageError) -> Status {
+    let message = error.to_string();
+    match error {
+        UsageError::Journal(JournalError::NotFinalized) => Status::failed_precondition(message),
+        UsageError::Journal(JournalError::Unavailable) => Status::unavailable(message),
+        UsageError::Decode(_) | UsageError::Missing { .. } => Status::data_loss(message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 1970-01-03T02:30:00Z.
+    const NOW_MS: u64 = 50 * HOUR_MS + HOUR_MS / 2;
+
+    /// The range, or the field that the error names.
+    fn range(from: &str, to: &str, cursor: &str) -> Result<Range<u64>, String> {
+        let time = |it: &str| (!it.is_empty()).then(|| format!("1970-01-{it}:00Z"));
+        let request = v1::ListUsage {
+            from: time(from),
+            to: time(to),
+            ..v1::ListUsage::default()
+        };
+        let range = hours(&request, Cursor::parse(cursor).as_ref(), NOW_MS);
+        range.map_err(|it| it.message().split(':').next().unwrap().to_owned())
+    }
+
+    #[test]
+    fn a_range_is_widened_to_whole_hours() {
+        assert_eq!(range("", "", ""), Ok(27..51));
+        assert_eq!(range("01T01:59", "01T03:01", ""), Ok(1..4));
+        assert_eq!(range("", "01T03:00", ""), Ok(0..3));
+    }
+
+    #[test]
+    fn a_cursor_keeps_the_default_range_of_its_first_page() {
+        assert_eq!(range("", "", "50.26.000000000007."), Ok(26..50));
+    }
+
+    #[test]
+    fn an_error_names_the_field() {
+        for (from, to, cursor, field) in [
+            ("01T01:30", "01T01:10", "", "from"),
+            ("09T00:00", "", "", "from"),
+            ("x", "", "", "from"),
+            ("", "x", "", "to"),
+            ("", "01T03:00", "50.26.000000000007.", "cursor"),
+            ("", "", "50.3.000000000007.", "cursor"),
+        ] {
+            assert_eq!(range(from, to, cursor), Err(field.to_owned()));
+        }
+    }
+
+    #[test]
+    fn a_cursor_is_read_as_it_was_written() {
+        let text = "50.26.000000000007.orders.fifo";
+        assert_eq!(Cursor::parse(text).unwrap().text(), text);
+        for invalid in ["", "1.2", "1.2.3.", "99999999999.1.000000000007."] {
+            assert_eq!(Cursor::parse(invalid), None, "{invalid}");
+        }
+    }
+}

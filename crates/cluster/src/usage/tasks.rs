@@ -1,0 +1,211 @@
+//! Metering on a running node: reporting, sampling of stored bytes, the roll-up, and queries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use hikyaku_metadata::{Feature, TenantId};
+use hikyaku_queue::PartitionId;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+
+use super::counts::{HOUR_MS, Rows, UsageKey};
+use super::query::{UsageQuery, UsageRow};
+use super::reporter::Reporter;
+use super::store::{Journals, UsageError};
+use crate::journal::{JournalEntry, JournalError, JournalId, JournalPosition};
+use crate::node::Node;
+use crate::partition::PartitionHandle;
+
+/// How often counts are reported, and so how much a crash loses.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the metadata leader reads the new reports and stores closed hours.
+const ROLL_UP_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long the last report may delay a graceful shutdown.
+const FINAL_REPORT_LIMIT: Duration = Duration::from_secs(2);
+
+/// The pause between two attempts to append the last report.
+const FINAL_REPORT_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long after its start a process keeps counts that it cannot report yet: a new cluster serves before it is finalized.
+const FINALIZATION_WAIT: Duration = Duration::from_secs(10);
+
+/// The time for which one sample of stored bytes stands. It divides an hour.
+const SAMPLE_MINUTES: u64 = 5;
+
+/// The metering tasks of a process. Dropping it cancels them.
+pub struct Metering {
+    stop: oneshot::Sender<()>,
+    task: JoinSet<()>,
+}
+
+/// Reports the usage that this process observes.
+struct Reporting<'a> {
+    node: &'a Node,
+    reporter: Reporter,
+    started: Instant,
+    /// The last interval that this process sampled.
+    sampled: BTreeMap<PartitionId, u64>,
+}
+
+impl Metering {
+    /// Starts the tasks.
+    pub fn start(node: Arc<Node>) -> Self {
+        let (stop, stopped) = oneshot::channel();
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            let mut reporting = Reporting {
+                node: &node,
+                reporter: Reporter::new(node.entropy().draw_nonzero_u64()),
+                started: Instant::now(),
+                sampled: BTreeMap::new(),
+            };
+            tokio::select! {
+                _ = stopped => {}
+                () = reporting.run() => {}
+                () = roll_up(&node) => {}
+            }
+            let finished = timeout(FINAL_REPORT_LIMIT, reporting.finish()).await;
+            if finished.is_err() {
+                tracing::warn!("failed to store the last usage report before shutdown");
+            }
+        });
+        Self { stop, task }
+    }
+
+    /// Reports the remaining counts and ends the tasks. Call it after the last response, and before the node stops.
+    pub async fn stop(mut self) {
+        drop(self.stop);
+        if let Some(Err(error)) = self.task.join_next().await {
+            tracing::error!(%error, "the metering task failed before shutdown");
+        }
+    }
+}
+
+impl Reporting<'_> {
+    async fn run(&mut self) {
+        let mut ticks = interval(REPORT_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            if let Err(error) = self.report().await {
+                tracing::debug!(%error, "failed to store a usage report; retrying");
+            }
+        }
+    }
+
+    async fn finish(&mut self) {
+        while self.report().await.is_err() {
+            sleep(FINAL_REPORT_PAUSE).await;
+        }
+    }
+
+    async fn report(&mut self) -> Result<(), JournalError> {
+        let (node, clock) = (self.node, self.node.clock());
+        self.reporter.flush(node, clock.elapsed()).await?;
+        if !is_finalized(node) {
+            if self.started.elapsed() > FINALIZATION_WAIT {
+                drop(node.meter().take());
+            }
+            return Ok(());
+        }
+        self.reporter
+            .add(node.meter().take(), None, clock.elapsed());
+        self.sample();
+        self.reporter.flush(node, clock.elapsed()).await
+    }
+
+    /// Samples each partition that this node leads once per interval. It waits for the middle of the interval, so that
+    /// the report is appended in the interval's hour.
+    fn sample(&mut self) {
+        const INTERVAL_MS: u64 = SAMPLE_MINUTES * 60_000;
+        let clock = self.node.clock();
+        let now_ms = clock.wall_ms();
+        if now_ms % INTERVAL_MS < INTERVAL_MS / 2 {
+            return;
+        }
+        let interval = now_ms / INTERVAL_MS;
+        for handle in self.node.partitions() {
+            let partition = handle.partition();
+            let leads = handle.leadership().serving && !handle.is_cut_off();
+            if leads && self.sampled.insert(partition, interval) != Some(interval) {
+                let sample = Some((partition.0.into(), interval));
+                let rows = stored_rows(self.node, &handle);
+                self.reporter.add(rows, sample, clock.elapsed());
+            }
+        }
+    }
+}
+
+/// One interval of storage for each tenant's queue with messages in a partition.
+fn stored_rows(node: &Node, partition: &PartitionHandle) -> Rows {
+    let mut rows = Rows::new();
+    let stored = partition.stored_bytes().into_iter();
+    for (queue, bytes) in stored.filter(|(_, bytes)| *bytes > 0) {
+        let record = node.catalogue().get(queue);
+        if let Some(record) = record.filter(|it| it.tenant != TenantId::SYSTEM) {
+            let (tenant, queue) = (record.tenant, record.name.clone());
+            let row = rows.entry(UsageKey { tenant, queue }).or_default();
+            row.quantities.byte_minutes = bytes.saturating_mul(SAMPLE_MINUTES);
+        }
+    }
+    rows
+}
+
+async fn roll_up(node: &Node) {
+    loop {
+        sleep(ROLL_UP_INTERVAL).await;
+        if node.control().leads().is_none() || !is_finalized(node) {
+            continue;
+        }
+        let mut history = node.usage_history().lock().await;
+        if let Err(error) = history.roll_up(node, current_hour(node)).await {
+            tracing::warn!(%error, "failed to roll up usage; retrying");
+        }
+    }
+}
+
+fn is_finalized(node: &Node) -> bool {
+    node.catalogue().formats().supports(Feature::Journals)
+}
+
+fn current_hour(node: &Node) -> u64 {
+    node.clock().wall_ms() / HOUR_MS
+}
+
+impl Node {
+    /// The first rows that a query selects, including every acknowledged report.
+    pub fn usage(&self, query: UsageQuery) -> BoxFuture<'_, Result<Vec<UsageRow>, UsageError>> {
+        Box::pin(async move {
+            if !self.wait_for_level(Feature::Journals.level()).await {
+                return Err(JournalError::NotFinalized.into());
+            }
+            let current_hour = current_hour(self);
+            let mut history = self.usage_history().lock().await;
+            let close_before = query.hours.end.min(current_hour);
+            let snapshot = history.snapshot(self, close_before).await?;
+            drop(history);
+            query.run(self, &snapshot, current_hour).await
+        })
+    }
+}
+
+impl Journals for Node {
+    async fn append(&self, journal: JournalId, bodies: Vec<Bytes>) -> Result<(), JournalError> {
+        self.journal_append(journal, bodies).await
+    }
+
+    async fn read(
+        &self,
+        journal: JournalId,
+        after: JournalPosition,
+        limit: usize,
+    ) -> Result<Vec<JournalEntry>, JournalError> {
+        self.journal_read(journal, after, limit).await
+    }
+}
