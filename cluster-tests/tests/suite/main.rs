@@ -2,6 +2,7 @@
 //! process, and the clients people use.
 
 mod architecture;
+mod audit;
 mod bench;
 mod chaos;
 mod citations;

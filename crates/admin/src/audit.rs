@@ -1,53 +1,141 @@
-//! The audit event of an admin operation: one log line with what it affected and its outcome.
+//! The audit event of an admin operation: a record in the cluster's audit log, and one line in this node's log.
 
 use std::fmt::{Display, Write as _};
+use std::net::IpAddr;
+use std::sync::Arc;
 
 use hikyaku_admin_api::{Declaration, Role};
+use hikyaku_cluster::{AuditActor, AuditRecord, AuditRule, AuditTrail, Node};
+use tonic::Status;
+
+use crate::caller::{Caller, Credential};
+
+/// The size after which the log line takes no more details, in bytes.
+const LOGGED_BYTES_MAX: usize = 12 << 10;
+
+/// An operation's audit event; empty if the operation is not audited.
+pub(crate) struct AuditEvent(Option<Box<Event>>);
 
 /// Logged when it is dropped, so that an operation whose client disconnected is recorded too.
-pub(crate) struct AuditEvent {
-    /// `None` if the operation is not audited.
-    operation: Option<String>,
+struct Event {
+    operation: String,
     role: Role,
+    actor: String,
+    source: Option<IpAddr>,
     details: String,
     outcome: Option<String>,
+    /// `None` until this node is a cluster member.
+    trail: Option<(Arc<Node>, AuditTrail)>,
 }
 
 impl AuditEvent {
-    pub(crate) fn new(declaration: Declaration<'_>, role: Role) -> Self {
-        Self {
-            operation: declaration
-                .is_audited()
-                .then(|| declaration.name.to_owned()),
-            role,
+    pub(crate) fn new(
+        declaration: Declaration<'_>,
+        caller: &Caller,
+        node: Option<Arc<Node>>,
+    ) -> Self {
+        if !declaration.is_audited() {
+            return Self(None);
+        }
+        let record = AuditRecord::new(actor(caller), declaration.name);
+        let AuditActor { kind, name, .. } = &record.actor;
+        Self(Some(Box::new(Event {
+            operation: record.action.clone(),
+            role: caller.role,
+            actor: name
+                .as_ref()
+                .map_or(kind.clone(), |it| format!("{kind}:{it}")),
+            source: caller.source,
             details: String::new(),
             outcome: None,
+            trail: node.map(|node| {
+                let trail = AuditTrail::new(&node, record);
+                (node, trail)
+            }),
+        })))
+    }
+
+    /// Adds a parameter or a result; `tenant` is the id of the affected tenant. Never pass secrets or message bodies.
+    pub(crate) fn record(&mut self, name: &str, value: impl Display) {
+        let Some(event) = &mut self.0 else {
+            return;
+        };
+        let value = value.to_string();
+        if event.details.len() + name.len() + value.len() <= LOGGED_BYTES_MAX {
+            let written = match value.chars().all(|it| it.is_ascii_alphanumeric()) {
+                true => write!(event.details, " {name}={value}"),
+                false => write!(event.details, " {name}={value:?}"),
+            };
+            written.expect("a String takes every character");
+        }
+        match (&mut event.trail, name) {
+            (Some((_, trail)), "tenant") => trail.record.tenant = Some(value),
+            (Some((_, trail)), _) => trail.record.set_detail(name, value),
+            (None, _) => {}
         }
     }
 
-    /// Adds a parameter or a result. Never pass secrets or message bodies.
-    pub(crate) fn record(&mut self, name: &str, value: impl Display) {
-        let value = value.to_string();
-        let written = match value.chars().all(|it| it.is_ascii_alphanumeric()) {
-            true => write!(self.details, " {name}={value}"),
-            false => write!(self.details, " {name}={value:?}"),
+    /// Stores the intent with the details so far. A handler calls it after its checks and before it has any effect.
+    pub(crate) async fn begin(&mut self, rule: AuditRule) -> Result<(), Status> {
+        let Some((node, trail)) = self.trail() else {
+            return Ok(());
         };
-        written.expect("a String takes every character");
+        let begun = trail.begin(node, rule).await;
+        begun.map_err(|error| Status::unavailable(error.to_string()))
     }
 
-    /// Sets the outcome, unless the handler has already set one.
-    pub(crate) fn finish(&mut self, outcome: impl Display) {
-        self.outcome.get_or_insert_with(|| outcome.to_string());
+    /// Gives the audit log the outcome ahead of the response, for an operation that shuts down the node.
+    pub(crate) fn finish_early(&mut self, outcome: &str) {
+        if let Some((node, trail)) = self.trail() {
+            trail.finish_now(node, outcome);
+        }
+    }
+
+    /// Stores the outcome, unless the handler has already set one.
+    pub(crate) async fn finish(&mut self, outcome: &str) {
+        if let Some(event) = &mut self.0 {
+            event.outcome.get_or_insert_with(|| outcome.to_owned());
+        }
+        if let Some((node, trail)) = self.trail() {
+            trail.finish(node, outcome).await;
+        }
+    }
+
+    fn trail(&mut self) -> Option<&mut (Arc<Node>, AuditTrail)> {
+        self.0.as_mut()?.trail.as_mut()
     }
 }
 
-impl Drop for AuditEvent {
+impl Drop for Event {
     fn drop(&mut self) {
-        if let Some(operation) = &self.operation {
-            let (role, details) = (self.role, self.details.trim_start());
-            // An interrupted change may still take effect.
-            let outcome = self.outcome.as_deref().unwrap_or("Interrupted");
-            tracing::info!(operation, ?role, details, outcome, "admin operation");
+        if let Some((node, trail)) = &mut self.trail {
+            trail.abandon(node);
         }
+        tracing::info!(
+            operation = self.operation,
+            role = ?self.role,
+            actor = self.actor,
+            source = self.source.map(tracing::field::display),
+            details = self.details.trim_start(),
+            // An interrupted change may still take effect.
+            outcome = self.outcome.as_deref().unwrap_or("Interrupted"),
+            "admin operation"
+        );
+    }
+}
+
+/// The caller as the audit log stores it.
+pub(crate) fn actor(caller: &Caller) -> AuditActor {
+    let (kind, name) = match &caller.credential {
+        Credential::Anonymous => ("anonymous", None),
+        Credential::Configured => ("admin_token", None),
+        Credential::Named(name) => ("token", Some(name.clone())),
+    };
+    AuditActor {
+        kind: kind.to_owned(),
+        name,
+        role: Some(caller.role.name().to_owned()),
+        tenant: caller.scope.map(|tenant| tenant.to_string()),
+        source: caller.source,
     }
 }

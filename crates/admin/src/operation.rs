@@ -1,6 +1,7 @@
 //! What an admin operation is, and the path that every one takes: authorise, run, audit.
 
 use hikyaku_admin_api::Declaration;
+use hikyaku_metadata::TenantId;
 use tonic::{Code, Status};
 
 use crate::audit::AuditEvent;
@@ -22,6 +23,12 @@ pub(crate) trait Handler: Operation {
         self,
         call: &mut Call<'_>,
     ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
+
+    /// The tenant that the request names, by id or name, and the other parameters that identify its target. They are
+    /// audited when the caller's role is denied, and the handler therefore does not run.
+    fn target(&self) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
 }
 
 impl AdminService {
@@ -31,18 +38,35 @@ impl AdminService {
         caller: Caller,
         request: O,
     ) -> Result<O::Response, Status> {
-        let (declaration, role) = (request.declaration(), caller.role);
+        let declaration = request.declaration();
         let mut call = Call {
             service: self,
+            audit: AuditEvent::new(declaration, &caller, self.node().ok()),
             caller,
-            audit: AuditEvent::new(declaration, role),
         };
         let result = match self.authorise(&call.caller, declaration) {
             Ok(()) => request.handle(&mut call).await,
-            Err(denied) => Err(denied),
+            Err(denied) => {
+                record_denied(&mut call, request.target());
+                Err(denied)
+            }
         };
         let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
-        call.audit.finish(format_args!("{code:?}"));
+        call.audit.finish(&format!("{code:?}")).await;
         result
+    }
+}
+
+fn record_denied(call: &mut Call<'_>, target: Vec<(&'static str, String)>) {
+    for (name, value) in target {
+        if name != "tenant" {
+            call.audit.record(name, value);
+            continue;
+        }
+        let named = || call.service.node().ok()?.catalogue().tenant_named(&value);
+        match TenantId::parse(&value).ok().or_else(named) {
+            Some(tenant) if call.caller.sees(tenant) => call.audit.record("tenant", tenant),
+            Some(_) | None => call.audit.record("requested_tenant", value),
+        }
     }
 }

@@ -1,14 +1,15 @@
 //! The state of the admin service.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use hikyaku_cluster::{Founding, Node};
+use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditTrail, Founding, Node};
 use hikyaku_metadata::SealingKeys;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 use tonic::Status;
 
-use crate::audit::AuditEvent;
+use crate::audit::{self, AuditEvent};
 use crate::caller::Caller;
 use crate::stop::StopOrder;
 use crate::tenant_actions::TenantActions;
@@ -34,6 +35,8 @@ pub struct AdminService {
     pub(crate) sealing: Option<SealingKeys>,
     /// Runs SQS actions for operators; `None` if the node answers none.
     pub(crate) actions: Option<Arc<dyn TenantActions>>,
+    /// The audit record of a bootstrap, until this node is a cluster member.
+    early_audit: Mutex<JoinSet<()>>,
 }
 
 /// An authorised operation in progress.
@@ -57,6 +60,7 @@ impl AdminService {
             orders,
             sealing: None,
             actions: None,
+            early_audit: Mutex::default(),
         }
     }
 
@@ -85,6 +89,21 @@ impl AdminService {
         Ok(stored
             .map(|(tenant, bytes)| (tenant.to_string(), bytes))
             .collect())
+    }
+
+    /// Records a successful operation as soon as this node is a cluster member.
+    pub(crate) fn audit_once_member(&self, caller: &Caller, action: &str) {
+        let record = AuditRecord::new(audit::actor(caller), action);
+        let mut state = self.startup_state();
+        let mut tasks = self.early_audit.lock().expect("no panic under this lock");
+        tasks.spawn(async move {
+            let state = state
+                .wait_for(|it| matches!(it, StartupState::Member(_)))
+                .await;
+            if let Ok(StartupState::Member(node)) = state.as_deref() {
+                AuditTrail::new(node, record).finish_now(node, AUDIT_OK);
+            }
+        });
     }
 
     /// This node, once it is a cluster member.

@@ -11,6 +11,7 @@
 //! Not here: the SQS protocol (gateway), consensus (raft), files (storage, below raft).
 
 mod api;
+mod audit;
 mod clock;
 mod consumer;
 mod controller;
@@ -36,6 +37,10 @@ pub use api::messages::{
 pub use api::operating::OperateError;
 pub use api::queues::ControlError;
 pub use api::status::ClusterStatus;
+pub use audit::buffer::AuditStats;
+pub use audit::reader::{AuditCursor, AuditPage, AuditQuery, AuditReadError};
+pub use audit::record::{AUDIT_OK, AuditActor, AuditRecord};
+pub use audit::trail::{AuditRule, AuditTrail, AuditUnavailable};
 pub use consumer::Consumer;
 pub use formats::finalize::{Finalization, FinalizeError, MemberSupport};
 pub use founding::{

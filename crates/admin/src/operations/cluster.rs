@@ -1,6 +1,8 @@
 //! Operations on the cluster and its nodes.
 
-use hikyaku_cluster::{ControlUnavailable, FinalizeError, RecoveryError, RecoveryOrder};
+use hikyaku_cluster::{
+    AUDIT_OK, AuditRule, ControlUnavailable, FinalizeError, RecoveryError, RecoveryOrder,
+};
 use hikyaku_metadata::{
     SetNodeState, SetNodeStateError, SetReplication, SetReplicationError, TypedCommand,
 };
@@ -31,6 +33,7 @@ pub(super) async fn set_node_state(
     let state = state.ok_or_else(|| Status::invalid_argument("unknown node state"))?;
     call.audit.record("node", format_args!("{node:016x}"));
     call.audit.record("state", state);
+    call.audit.begin(AuditRule::Always).await?;
     let set = execute(call, SetNodeState { node, state }).await?;
     let now = set.map_err(|error| state_refused(&error))?;
     Ok(wire::SetNodeStateResponse {
@@ -46,6 +49,7 @@ pub(super) async fn set_replication(
     let too_high =
         |_| Status::invalid_argument(format!("replication factor {replication} is too high"));
     let replication = u8::try_from(replication).map_err(too_high)?;
+    call.audit.begin(AuditRule::Always).await?;
     let set = execute(call, SetReplication { replication }).await?;
     set.map_err(|error| replication_refused(&error))?;
     Ok(wire::SetReplicationResponse {})
@@ -56,6 +60,7 @@ pub(super) async fn finalize(
     request: wire::FinalizeRequest,
 ) -> Result<wire::FinalizeResponse, Status> {
     call.audit.record("dry_run", request.dry_run);
+    call.audit.begin(AuditRule::Always).await?;
     let result = call.service.node()?.finalize(request.dry_run).await;
     let result = result.map_err(|error| match error {
         FinalizeError::Unavailable(_) | FinalizeError::Unconfirmed => {
@@ -89,6 +94,7 @@ pub(super) async fn bootstrap(
         cluster = format_args!("{id:032x}"),
         "bootstrapped a new cluster on an operator's request"
     );
+    call.service.audit_once_member(&call.caller, "Bootstrap");
     Ok(wire::FoundResponse {
         cluster_id: id.to_be_bytes().to_vec().into(),
     })
@@ -99,6 +105,9 @@ pub(super) async fn recover(
     request: wire::RecoverRequest,
 ) -> Result<wire::RecoverResponse, Status> {
     call.audit.record("dry_run", request.plan_only);
+    let lost: Vec<String> = request.lost.iter().map(|it| format!("{it:016x}")).collect();
+    call.audit.record("lost", lost.join(","));
+    call.audit.record("start_empty", request.start_empty);
     let node = call.service.node()?;
     let order = RecoveryOrder {
         lost: request.lost.into_iter().collect(),
@@ -108,6 +117,7 @@ pub(super) async fn recover(
     if !order.plan_only {
         tracing::warn!(?order, "starting a forced recovery");
     }
+    call.audit.begin(AuditRule::Always).await?;
     let recovered = node.recover(&order).await;
     let recovered = recovered.map_err(|error| recovery_failed(&error))?;
     Ok(wire::RecoverResponse {
@@ -116,17 +126,19 @@ pub(super) async fn recover(
 }
 
 pub(super) async fn stop(
-    call: &Call<'_>,
+    call: &mut Call<'_>,
     request: wire::StopRequest,
 ) -> Result<wire::StopReport, Status> {
     let (report, reported) = oneshot::channel();
     let order = StopOrder::new(request, report)?;
+    call.audit.begin(AuditRule::Always).await?;
     tracing::info!("graceful shutdown requested on the admin port");
     let stopping = || Status::failed_precondition("this node is already shutting down");
     call.service
         .orders
         .try_send(order)
         .map_err(|_| stopping())?;
+    call.audit.finish_early(AUDIT_OK);
     // The order is dropped if the node was stopped for another reason at the same time.
     let report = reported.await.map_err(|_| stopping())?;
     Ok(report.into())

@@ -1,12 +1,14 @@
 //! The `Sqs` RPC, which carries any action that runs for a tenant.
 
 use hikyaku_admin_api::Declaration;
+use hikyaku_cluster::AuditRule;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use tonic::Status;
 
-use crate::audit::AuditEvent;
 use crate::operation::{Handler, Operation};
 use crate::service::Call;
 use crate::tenant_actions::ActionError;
@@ -21,17 +23,27 @@ impl Operation for wire::SqsRequest {
 
 impl Handler for wire::SqsRequest {
     async fn handle(self, call: &mut Call<'_>) -> Result<wire::SqsResponse, Status> {
-        if self.declaration().is_audited() {
-            record_target(&self.input, &mut call.audit);
+        let is_audited = self.declaration().is_audited();
+        if is_audited {
+            for (name, value) in parameters(&self.input) {
+                call.audit.record(name, value);
+            }
         }
         let node = call.service.node()?;
         let none = || Status::unimplemented("this node does not serve SQS requests");
         let actions = call.service.actions.as_ref().ok_or_else(none)?;
         let tenant = call.tenant(&node, &self.tenant).await?;
+        call.audit.begin(rule(&self.action)).await?;
         let result = match actions.run(tenant, &self.action, &self.input).await {
-            Ok(output) => SqsResult::Output(output.into()),
+            Ok(output) => {
+                let listed = is_audited.then(|| serde_json::from_slice::<Listed>(&output).ok());
+                if let Some(messages) = listed.flatten().and_then(|it| it.messages) {
+                    call.audit.record("affected", messages.len());
+                }
+                SqsResult::Output(output.into())
+            }
             Err(ActionError { code, message }) => {
-                call.audit.finish(&code);
+                call.audit.finish(&code).await;
                 SqsResult::Error(wire::SqsError { code, message })
             }
         };
@@ -39,23 +51,72 @@ impl Handler for wire::SqsRequest {
             result: Some(result),
         })
     }
+
+    fn target(&self) -> Vec<(&'static str, String)> {
+        let mut target = parameters(&self.input);
+        target.push(("tenant", self.tenant.clone()));
+        target
+    }
 }
 
-/// Records the queues and messages that a request names. Invalid JSON is left for the action to reject.
-fn record_target(input: &[u8], audit: &mut AuditEvent) {
+/// The lists of messages in a response, without their contents.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    #[serde(
+        alias = "Removed",
+        alias = "Moved",
+        alias = "Released",
+        alias = "Successful"
+    )]
+    messages: Option<Vec<IgnoredAny>>,
+}
+
+fn rule(action: &str) -> AuditRule {
+    match action {
+        "DeleteQueue"
+        | "PurgeQueue"
+        | "RemoveMessages"
+        | "PauseQueue"
+        | "RemovePermission"
+        | "CancelMessageMoveTask" => AuditRule::Always,
+        _ => AuditRule::Buffered,
+    }
+}
+
+/// The parameters of a request that may be audited. Invalid JSON is left for the action to reject.
+fn parameters(input: &[u8]) -> Vec<(&'static str, String)> {
     let input: Value = serde_json::from_slice(input).unwrap_or_default();
-    for (name, field) in [
-        ("queue", "QueueUrl"),
-        ("queue", "QueueName"),
-        ("queue", "SourceArn"),
-        ("destination", "DestinationQueueUrl"),
-        ("destination", "DestinationArn"),
-    ] {
-        if let Some(value) = input[field].as_str() {
-            audit.record(name, value);
-        }
-    }
-    if let Some(ids) = input["MessageIds"].as_array().filter(|ids| !ids.is_empty()) {
-        audit.record("messages", ids.len());
-    }
+    let text = |value: &Value| value.as_str().map(str::to_owned);
+    let queue = |value: &Value| Some(value.as_str()?.rsplit(['/', ':']).next()?.to_owned());
+    let names = |value: &Value| {
+        let keys = value
+            .as_object()
+            .into_iter()
+            .flat_map(|it| it.keys().cloned());
+        let items = value.as_array().into_iter().flatten().filter_map(text);
+        Some(keys.chain(items).collect::<Vec<_>>().join(",")).filter(|it| !it.is_empty())
+    };
+    let ids = input["MessageIds"].as_array().filter(|ids| !ids.is_empty());
+    let parameters = [
+        ("queue", queue(&input["QueueUrl"])),
+        ("queue", queue(&input["QueueName"])),
+        ("queue", queue(&input["SourceArn"])),
+        ("destination", queue(&input["DestinationQueueUrl"])),
+        ("destination", queue(&input["DestinationArn"])),
+        ("messages", ids.map(|ids| ids.len().to_string())),
+        ("message_group", text(&input["MessageGroupId"])),
+        ("label", text(&input["Label"])),
+        ("accounts", names(&input["AWSAccountIds"])),
+        ("actions", names(&input["Actions"])),
+        ("attributes", names(&input["Attributes"])),
+        ("policy", text(&input["Attributes"]["Policy"])),
+        ("tags", names(&input["Tags"])),
+        ("tags", names(&input["tags"])),
+        ("tags", names(&input["TagKeys"])),
+    ];
+    let given = parameters.into_iter();
+    given
+        .filter_map(|(name, value)| Some((name, value?)))
+        .collect()
 }

@@ -1,7 +1,7 @@
 //! The RPCs for tenants and access keys that earlier releases have. They share the handlers of [`super::v1`].
 
 use hikyaku_admin_api::v1;
-use hikyaku_cluster::Node;
+use hikyaku_cluster::{AuditRule, Node};
 use hikyaku_metadata::{AccessKeyState, TenantId};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::AccessKeyChange;
@@ -134,6 +134,8 @@ pub(super) async fn change_key(
         AccessKeyChange::Delete => None,
     };
     keys::owner(call, node, &request.key).await?;
+    let rule = state.map_or(AuditRule::Always, |it| keys::audit_rule(Some(it)));
+    call.audit.begin(rule).await?;
     keys::change(node, &request.key, state).await?;
     Ok(wire::ChangeAccessKeyResponse {})
 }

@@ -103,6 +103,7 @@ async fn operations_are_authorised_and_audited() {
     assert!(orders.try_recv().is_ok());
     let event = logged();
     assert!(event.contains("operation=\"Stop\""), "{event}");
+    assert!(event.contains("actor=\"admin_token\""), "{event}");
     assert!(event.contains("outcome=\"Interrupted\""), "{event}");
 
     let create = wire::CreateTenantRequest {

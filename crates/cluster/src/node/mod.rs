@@ -31,6 +31,7 @@ use hikyaku_raft::{DiskSpace, RaftNode};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use crate::audit::buffer::AuditBuffer;
 use crate::health::Conditions;
 use crate::limits::body_memory::BodyMemory;
 use crate::limits::memory_budget::MemoryBudget;
@@ -68,6 +69,7 @@ pub struct Node {
     refusals: Arc<Refusals>,
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
+    audit_buffer: Arc<AuditBuffer>,
     time_keeper: Option<Arc<TimeKeeper>>,
     meter: Arc<Meter>,
     usage_history: tokio::sync::Mutex<History>,
@@ -155,6 +157,11 @@ impl Node {
     /// The cluster's usage, as far as this process has read it. The lock lets one reader at a time advance it.
     pub(crate) fn usage_history(&self) -> &tokio::sync::Mutex<History> {
         &self.usage_history
+    }
+
+    /// The audit records that are not stored yet.
+    pub(crate) fn audit_buffer(&self) -> &AuditBuffer {
+        &self.audit_buffer
     }
 
     /// Sends commands to partition leaders.

@@ -25,6 +25,7 @@ use super::snapshot_monitor::monitor_snapshots;
 use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
+use crate::audit::writer::write_audit_log;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::catalogue_check::check_catalogue;
@@ -128,6 +129,7 @@ impl Node {
             key_use: Arc::default(),
             refusals: Arc::default(),
             stored_bytes: StoredBytes::default(),
+            audit_buffer: Arc::default(),
             time_keeper,
             meter: Arc::default(),
             usage_history: tokio::sync::Mutex::default(),
@@ -141,7 +143,14 @@ impl Node {
         tasks.spawn(return_unread(router, unread, node.stop.subscribe()));
         node.spawn_common_tasks(&mut tasks);
         node.tasks = Mutex::new(tasks);
-        Ok(Arc::new(node))
+        let node = Arc::new(node);
+        let writer = write_audit_log(Arc::downgrade(&node), Arc::clone(&node.audit_buffer));
+        let writer = until(node.stop.subscribe(), writer);
+        node.tasks
+            .lock()
+            .expect("no panic under this lock")
+            .spawn(writer);
+        Ok(node)
     }
 
     /// Opens the replicas of a storage node, and spawns the tasks that maintain and monitor them.

@@ -41,7 +41,7 @@ fn numbers(entries: &[JournalEntry]) -> Vec<u8> {
     entries.iter().map(|entry| entry.body[0]).collect()
 }
 
-async fn finalized(node: &Node) {
+pub async fn finalized(node: &Node) {
     let is_finalized = || node.catalogue().formats() == hikyaku_metadata::FormatLevel::LATEST;
     until("the cluster is finalized", is_finalized).await;
 }

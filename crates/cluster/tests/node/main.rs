@@ -1,6 +1,7 @@
 //! Nodes over simulated disks and a paused clock, through the interface that the gateway uses.
 
 mod addresses;
+mod audit;
 mod catalogues;
 mod catch_up;
 mod connectivity;

@@ -16,9 +16,8 @@ use crate::http::client::RequestSource;
 use crate::metering::Tally;
 use crate::operator;
 use crate::pipeline::unknown_target;
-use crate::service::Service;
-use crate::services::sqs::Sqs;
 use crate::services::sqs::call::Call;
+use crate::services::sqs::{self, actions, authorise};
 
 impl Gateway {
     /// Runs an action as the root of a tenant: an SQS action or an admin operation. Input and output
@@ -75,8 +74,9 @@ impl Gateway {
             stop: &stop,
             permits: Mutex::default(),
         };
-        let request = Sqs::parse(Input::Json(json), &call)?;
-        call.granted = Sqs::authorise(&request, &call).await?;
-        Sqs::run(request, &call).await
+        // Not through `Service`, which would audit the request a second time.
+        let request = sqs::parse(Input::Json(json), &call)?;
+        call.granted = authorise::authorise(&request, &call).await?;
+        actions::run(request, &call).await
     }
 }

@@ -140,12 +140,29 @@ impl Metrics {
                 "Sends rejected by this node as leader, by the exhausted resource: disk space or memory." => refused_sends;
         }
         self.messages.write(&mut page, node);
+        write_audit(&mut page, node);
         write_membership(&mut page, node);
         write_partitions(&mut page, node);
         for source in sources {
             source(&mut page);
         }
         page
+    }
+}
+
+fn write_audit(page: &mut String, node: &Node) {
+    let stats = node.audit_stats();
+    let dropped = [
+        ("buffer_full", stats.dropped_buffer_full),
+        ("rate_limit", stats.dropped_rate_limit),
+    ];
+    write_metrics! { page;
+        gauge hikyaku_audit_records_pending "Audit records in this process's memory that are not stored yet." =>
+            stats.pending;
+        counter hikyaku_audit_records_delayed_total "Audited requests that ran before their record was stored." =>
+            stats.delayed;
+        counter hikyaku_audit_records_dropped_total[reason]
+            "Audit records dropped, by reason: a full buffer, or the rate limit for rejected requests." => dropped;
     }
 }
 

@@ -44,6 +44,12 @@ impl Label {
         Ok(Self(label.to_owned()))
     }
 
+    /// Its text.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// The policy without the statements of this label; nothing when none is left.
     pub fn remove_from(&self, policy: Option<&str>) -> Result<Option<String>, SqsError> {
         let policy = policy.ok_or_else(|| self.refusal("can't find label."))?;
@@ -64,6 +70,24 @@ impl Label {
 }
 
 impl Permission {
+    /// The label of its statement.
+    #[must_use]
+    pub fn label(&self) -> &Label {
+        &self.label
+    }
+
+    /// The accounts that it is granted to.
+    #[must_use]
+    pub fn accounts(&self) -> &[AccountId] {
+        &self.accounts
+    }
+
+    /// The actions, as a policy names them.
+    #[must_use]
+    pub fn actions(&self) -> &[String] {
+        &self.actions
+    }
+
     /// A permission for these accounts to do these actions.
     pub fn parse<'a>(
         label: &str,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{ControlError, Node};
+use hikyaku_cluster::{AuditRule, ControlError, Node};
 use hikyaku_metadata::{
     AccessKeyRecord, AccessKeyState, ChangeAccessKey, CreateAccessKey, CreateAccessKeyError,
     CreateRestrictedKey, KeyRestrictions, RestrictAccessKey, RestrictAccessKeyError, SealingKeys,
@@ -55,6 +55,7 @@ pub(crate) async fn create(
     if let Some(at_ms) = restrictions.expires_at_ms {
         call.audit.record("expires_at", time::format(at_ms));
     }
+    call.audit.begin(AuditRule::Stored).await?;
     let create = CreateRestrictedKey {
         create: CreateAccessKey {
             tenant,
@@ -171,14 +172,17 @@ pub(super) async fn update(
         call.audit
             .record("expires_at", at_ms.map(time::format).unwrap_or_default());
     }
+    if let Some(state) = state {
+        call.audit
+            .record("state", format!("{state:?}").to_lowercase());
+    }
+    call.audit.begin(audit_rule(state)).await?;
     if restrict.policy.is_some() || restrict.expires_at_ms.is_some() {
         node.restrict_access_key(restrict)
             .await
             .map_err(not_restricted)?;
     }
     if let Some(state) = state {
-        call.audit
-            .record("state", format!("{state:?}").to_lowercase());
         change(node, &key, Some(state)).await?;
     }
     let owner = node
@@ -191,6 +195,7 @@ pub(super) async fn update(
 pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeleteKey) -> Result<(), Status> {
     let node = &call.service.node()?;
     owner(call, node, &request.key).await?;
+    call.audit.begin(AuditRule::Always).await?;
     change(node, &request.key, None).await
 }
 
@@ -222,6 +227,14 @@ pub(crate) async fn change(
         ControlError::Refused(_) => no_such_key(),
         ControlError::Unavailable(error) => unavailable(error),
     })
+}
+
+/// The rule for an update that sets this state, if any. Only disabling a key is certain to grant nothing.
+pub(crate) fn audit_rule(state: Option<AccessKeyState>) -> AuditRule {
+    match state {
+        Some(AccessKeyState::Disabled) => AuditRule::Always,
+        Some(AccessKeyState::Active) | None => AuditRule::Stored,
+    }
 }
 
 /// Checks that a request with a used idempotency key repeats the one that created `record`.

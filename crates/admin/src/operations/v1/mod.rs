@@ -1,5 +1,6 @@
 //! The handlers of the operations that `hikyaku_admin_api::v1` declares, and the `Call` RPC that carries them.
 
+mod audit;
 mod cluster;
 mod key_policy;
 pub(super) mod keys;
@@ -36,6 +37,10 @@ macro_rules! handlers {
             impl Handler for v1::$name {
                 async fn handle(self, call: &mut Call<'_>) -> Result<<Self as Operation>::Response, Status> {
                     $handler(call, self).await
+                }
+
+                fn target(&self) -> Vec<(&'static str, String)> {
+                    target(&serde_json::to_value(self).unwrap_or_default())
                 }
             }
         )+
@@ -88,6 +93,16 @@ handlers! {
     DeletePlan => plans::delete,
 
     ListUsage => usage::list,
+    ListAudit => audit::list,
+}
+
+/// The fields of a request that name a resource.
+fn target(request: &serde_json::Value) -> Vec<(&'static str, String)> {
+    let field = |name| Some((name, request[name].as_str()?.to_owned()));
+    ["tenant", "key", "name"]
+        .into_iter()
+        .filter_map(field)
+        .collect()
 }
 
 /// Parses JSON. An error names the field.

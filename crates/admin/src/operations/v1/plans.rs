@@ -1,7 +1,7 @@
 //! Operations on plans.
 
 use hikyaku_admin_api::v1;
-use hikyaku_cluster::ControlError;
+use hikyaku_cluster::{AuditRule, ControlError};
 use hikyaku_metadata::{PlanRecord, SetPlan, SetPlanError};
 use tonic::Status;
 
@@ -15,6 +15,7 @@ pub(super) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1:
     for (limit, value) in limits.iter() {
         limits::audit(call, limit, Some(value));
     }
+    call.audit.begin(AuditRule::Buffered).await?;
     let set = SetPlan {
         name: name.clone(),
         limits: Some(limits),
@@ -50,6 +51,7 @@ pub(super) async fn list(
 
 pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeletePlan) -> Result<(), Status> {
     call.audit.record("plan", &request.name);
+    call.audit.begin(AuditRule::Buffered).await?;
     let set = SetPlan {
         name: request.name.clone(),
         limits: None,

@@ -1,7 +1,7 @@
 //! Operations on tenants.
 
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{ControlError, Node};
+use hikyaku_cluster::{AuditRule, ControlError, Node};
 use hikyaku_metadata::{
     CreateTenant, CreateTenantError, ProvisionTenant, SetTenantState, SetTenantStateError,
     SettingsPatch, TenantId, TenantRecord, TenantSettings, TenantState, UpdateTenant,
@@ -33,6 +33,12 @@ pub(crate) async fn create(
     let node = &call.service.node()?;
     let generate = || TenantId::from_random(node.entropy().draw_nonzero_u64());
     let mut tenant = given.unwrap_or_else(generate);
+    let intended = node
+        .catalogue()
+        .tenant_named(&request.name)
+        .unwrap_or(tenant);
+    call.audit.record("tenant", intended);
+    call.audit.begin(AuditRule::Buffered).await?;
     let provision = ProvisionTenant {
         create: CreateTenant {
             tenant,
@@ -49,7 +55,9 @@ pub(crate) async fn create(
         }
         result => result.map_err(rejected)?,
     };
-    call.audit.record("tenant", tenant);
+    if tenant != intended {
+        call.audit.record("tenant", tenant);
+    }
     call.audit.record("existed", existed);
     let record = node.catalogue().tenant_or_default(tenant);
     let record = record
@@ -128,6 +136,12 @@ pub(super) async fn update(
         ));
     }
     if !patch.is_empty() {
+        // The intent has to include the state, which is set after the patch.
+        if let Some(state) = state {
+            call.audit.record("state", state);
+        }
+        let rule = state.map_or(AuditRule::Buffered, rule_of_state);
+        call.audit.begin(rule).await?;
         let updated = node.update_tenant(UpdateTenant { tenant, patch }).await;
         updated.map_err(rejected)?;
     }
@@ -155,6 +169,7 @@ pub(crate) async fn set_state(
     state: TenantState,
 ) -> Result<(), Status> {
     call.audit.record("state", state);
+    call.audit.begin(rule_of_state(state)).await?;
     match node
         .set_tenant_state(SetTenantState { tenant, state })
         .await
@@ -165,6 +180,13 @@ pub(crate) async fn set_state(
             Err(Status::not_found(error.to_string()))
         }
         Err(ControlError::Refused(error)) => Err(Status::failed_precondition(error.to_string())),
+    }
+}
+
+fn rule_of_state(state: TenantState) -> AuditRule {
+    match state {
+        TenantState::Active => AuditRule::Stored,
+        TenantState::Suspended | TenantState::Deleting | TenantState::Deleted => AuditRule::Always,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use hikyaku_admin_api::Role;
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::ControlError;
+use hikyaku_cluster::{AuditRule, ControlError};
 use hikyaku_metadata::{CreateToken, DeleteToken, TokenError, TokenRecord, TokenRole};
 use tonic::Status;
 
@@ -36,6 +36,7 @@ pub(super) async fn create(
     if let Some(at_ms) = expires_at_ms {
         call.audit.record("expires_at", time::format(at_ms));
     }
+    call.audit.begin(AuditRule::Stored).await?;
     let secret = named_token::generate(&name, node.entropy());
     let create = CreateToken {
         name: name.clone(),
@@ -68,6 +69,7 @@ pub(super) async fn list(
 pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeleteToken) -> Result<(), Status> {
     let name = request.name;
     call.audit.record("token", &name);
+    call.audit.begin(AuditRule::Always).await?;
     let delete = DeleteToken { name: name.clone() };
     let deleted = call.service.node()?.delete_token(delete).await;
     deleted.map_err(|error| rejected(&name, error))

@@ -1,11 +1,10 @@
 //! Amazon SQS. Its requests, responses and error codes are in `hikyaku-sqs`.
 
 pub(crate) mod actions;
+mod audit;
 pub(crate) mod authorise;
 pub(crate) mod call;
 pub(crate) mod errors;
-
-use std::future::Future;
 
 use hikyaku_aws::protocol::Input;
 use hikyaku_sqs::action::Action;
@@ -26,23 +25,31 @@ impl Service for Sqs {
     type Error = SqsError;
 
     fn parse<'a>(input: Input<'a>, call: &Call<'a>) -> Result<Request<'a>, SqsError> {
-        let envelope = Envelope {
-            path: call.path,
-            trace_header: call.trace_header,
-            region: call.accepted_regions,
-        };
-        Request::parse(call.action, input, envelope)
+        parse(input, call).inspect_err(|error| {
+            if audit::rule(call.action).is_some() {
+                audit::malformed(call, error);
+            }
+        })
     }
 
-    fn authorise<'a>(
+    async fn authorise<'a>(
         request: &Self::Request<'a>,
         call: &Call<'a>,
-    ) -> impl Future<Output = Result<Option<GrantedQueue>, SqsError>> + Send {
-        authorise::authorise(request, call)
+    ) -> Result<Option<GrantedQueue>, SqsError> {
+        let granted = authorise::authorise(request, call).await;
+        if let Err(error) = &granted
+            && audit::rule(call.action).is_some()
+        {
+            Box::pin(audit::denied(request, call, error)).await;
+        }
+        granted
     }
 
     fn run<'a>(request: Request<'a>, call: &'a Call<'a>) -> Running<'a, SqsError> {
-        actions::run(request, call)
+        match audit::rule(call.action) {
+            Some(rule) => Box::pin(audit::run(request, call, rule)),
+            None => actions::run(request, call),
+        }
     }
 
     /// Status 403 covers failed authentication, denied access, throttling and exceeded limits.
@@ -65,4 +72,14 @@ impl Service for Sqs {
             _ => None,
         }
     }
+}
+
+/// Parses a request without auditing it.
+pub(crate) fn parse<'a>(input: Input<'a>, call: &Call<'a>) -> Result<Request<'a>, SqsError> {
+    let envelope = Envelope {
+        path: call.path,
+        trace_header: call.trace_header,
+        region: call.accepted_regions,
+    };
+    Request::parse(call.action, input, envelope)
 }

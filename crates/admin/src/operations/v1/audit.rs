@@ -1,0 +1,110 @@
+//! Lists the audit log.
+
+use hikyaku_admin_api::v1::{self, time};
+use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
+use tonic::Status;
+
+use crate::operations::request::{invalid, invalid_cursor, page_size, time_ms};
+use crate::service::Call;
+
+/// The length of a range without a start.
+const DEFAULT_RANGE_MS: u64 = 24 * 60 * 60 * 1_000;
+
+pub(super) async fn list(
+    call: &mut Call<'_>,
+    request: v1::ListAudit,
+) -> Result<v1::Page<v1::AuditRecord>, Status> {
+    let limit = page_size(request.limit)?;
+    let cursor = request.cursor.as_deref().map(str::parse).transpose();
+    let cursor = cursor.map_err(|_| invalid_cursor())?;
+    let from_ms = time_ms("from", request.from.as_deref())?;
+    let to_ms = time_ms("to", request.to.as_deref())?;
+    if from_ms.zip(to_ms).is_some_and(|(from, to)| from > to) {
+        return Err(invalid("from", "must not be later than `to`"));
+    }
+    let node = &call.service.node()?;
+    let tenant = call.tenant_filter(node, request.tenant.as_deref()).await?;
+    let tenant = tenant.map(|it| it.to_string());
+    let from_ms = from_ms.unwrap_or_else(|| match (to_ms, cursor) {
+        // The default start moves with the clock, and must not overtake the cursor.
+        (None, Some(_)) => 0,
+        _ => {
+            let end_ms = to_ms.unwrap_or_else(|| node.clock().wall_ms());
+            end_ms.saturating_sub(DEFAULT_RANGE_MS)
+        }
+    });
+    let query = AuditQuery {
+        // Open-ended by default, because the clocks of other nodes may be ahead.
+        range_ms: from_ms..to_ms.unwrap_or(u64::MAX),
+        cursor,
+        limit,
+    };
+    let is_scoped = call.caller.scope.is_some();
+    let is_foreign = |record: &AuditRecord| is_scoped && record.actor.tenant != record.tenant;
+    let is_wanted = |record: &AuditRecord| {
+        (tenant.is_none() || tenant == record.tenant)
+            && request
+                .action
+                .as_ref()
+                .is_none_or(|it| *it == record.action)
+            && (request.actor.is_none()
+                || request.actor == record.actor.name && !is_foreign(record))
+    };
+    let page = node.read_audit_log(&query, is_wanted).await;
+    let page = page.map_err(not_read)?;
+    let records = page
+        .records
+        .into_iter()
+        .map(|record| match is_foreign(&record) {
+            true => to_json(redacted(record)),
+            false => to_json(record),
+        });
+    Ok(v1::Page {
+        items: records.collect(),
+        next_cursor: page.next.map(|it| it.to_string()),
+    })
+}
+
+/// What a tenant may see of a request that an operator or another tenant made.
+fn redacted(mut record: AuditRecord) -> AuditRecord {
+    (record.actor.name, record.actor.source, record.actor.tenant) = (None, None, None);
+    // A request that did not succeed may describe another tenant, such as a new one with the same name.
+    if record.outcome.as_deref() != Some(AUDIT_OK) {
+        record.details.clear();
+    }
+    record
+}
+
+fn to_json(record: AuditRecord) -> v1::AuditRecord {
+    let (actor, mut details) = (record.actor, record.details);
+    if let Some(other) = actor.tenant.filter(|it| Some(it) != record.tenant.as_ref()) {
+        details.insert("actor_tenant".to_owned(), other);
+    }
+    v1::AuditRecord {
+        id: record.id,
+        time: time::format(record.time_ms),
+        actor: v1::AuditActor {
+            kind: actor.kind,
+            name: actor.name,
+            role: actor.role,
+        },
+        source: actor.source.map(|it| it.to_canonical().to_string()),
+        node: format!("{:016x}", record.node),
+        action: record.action,
+        tenant: record.tenant,
+        details,
+        outcome: record.outcome.unwrap_or_else(|| "Unknown".to_owned()),
+    }
+}
+
+fn not_read(error: AuditReadError) -> Status {
+    match error {
+        AuditReadError::Journal(JournalError::Unavailable) => {
+            Status::unavailable(error.to_string())
+        }
+        AuditReadError::Journal(JournalError::NotFinalized) => {
+            Status::failed_precondition(error.to_string())
+        }
+        AuditReadError::Undecodable(_) => Status::internal(error.to_string()),
+    }
+}

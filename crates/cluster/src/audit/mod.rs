@@ -1,0 +1,11 @@
+//! The audit log: who did what to which resource, stored in a journal for 90 days.
+//!
+//! A request's `trail` stores an intent before the request acts, and the full record with its outcome afterwards. Both
+//! wait in the node's `buffer`, from which the `writer` appends them in batches. The `reader` merges them by id.
+
+pub(crate) mod buffer;
+pub(crate) mod reader;
+pub(crate) mod record;
+mod rejections;
+pub(crate) mod trail;
+pub(crate) mod writer;

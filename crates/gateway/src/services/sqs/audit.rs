@@ -1,0 +1,189 @@
+//! Audits the SQS actions that change a queue. Actions on messages, and reads, are never audited here.
+
+use std::future::Future;
+
+use hikyaku_aws::error::ServiceError;
+use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditRule, AuditTrail, Node};
+use hikyaku_sqs::action::Action;
+use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName;
+use hikyaku_sqs::request::{Request, Target};
+
+use super::actions;
+use super::call::Call;
+
+/// The trail of a running request. It is dropped unfinished when the client disconnects.
+struct Running<'a> {
+    node: &'a Node,
+    trail: AuditTrail,
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.trail.abandon(self.node);
+    }
+}
+
+/// The rule of an audited action.
+pub(super) fn rule(action: Action) -> Option<AuditRule> {
+    match action {
+        Action::DeleteQueue
+        | Action::PurgeQueue
+        | Action::RemovePermission
+        | Action::CancelMessageMoveTask => Some(AuditRule::Always),
+        Action::CreateQueue
+        | Action::SetQueueAttributes
+        | Action::AddPermission
+        | Action::TagQueue
+        | Action::UntagQueue
+        | Action::StartMessageMoveTask => Some(AuditRule::Buffered),
+        Action::SendMessage
+        | Action::SendMessageBatch
+        | Action::ReceiveMessage
+        | Action::DeleteMessage
+        | Action::DeleteMessageBatch
+        | Action::ChangeMessageVisibility
+        | Action::ChangeMessageVisibilityBatch
+        | Action::GetQueueAttributes
+        | Action::GetQueueUrl
+        | Action::ListDeadLetterSourceQueues
+        | Action::ListMessageMoveTasks
+        | Action::ListQueueTags
+        | Action::ListQueues => None,
+    }
+}
+
+/// Records a request that could not be parsed.
+pub(super) fn malformed(call: &Call<'_>, error: &SqsError) {
+    trail(call).finish_now(call.node, error.shape().name);
+}
+
+/// Records a request that was not authorised.
+pub(super) fn denied<'a>(
+    request: &Request<'_>,
+    call: &Call<'a>,
+    error: &SqsError,
+) -> impl Future<Output = ()> + Send + use<'a> {
+    let (node, mut trail, code) = (call.node, trail(call), error.shape().name);
+    describe(request, call, &mut trail.record);
+    async move { trail.finish(node, code).await }
+}
+
+/// Runs an authorised request between its intent and its outcome.
+pub(super) async fn run<'a>(
+    request: Request<'a>,
+    call: &'a Call<'a>,
+    rule: AuditRule,
+) -> Result<Vec<u8>, SqsError> {
+    let node = call.node;
+    let trail = &mut Running {
+        node,
+        trail: trail(call),
+    }
+    .trail;
+    describe(&request, call, &mut trail.record);
+    let existing = match &request {
+        Request::CreateQueue(it) => node.catalogue().find(call.tenant.id, it.name.as_str()),
+        _ => None,
+    };
+    // Many clients create their queue at every start, which changes nothing and is not recorded.
+    let result = match existing.is_some() || trail.begin(node, rule).await.is_ok() {
+        true => actions::run(request, call).await,
+        false => Err(SqsError::service_unavailable().because("the audit log is unavailable")),
+    };
+    let still_exists = existing.is_some_and(|it| node.catalogue().get(it.descriptor.id).is_some());
+    match &result {
+        Ok(_) if still_exists => {}
+        Ok(_) => trail.finish(node, AUDIT_OK).await,
+        Err(error) => trail.finish(node, error.shape().name).await,
+    }
+    result
+}
+
+fn trail(call: &Call<'_>) -> AuditTrail {
+    let is_anonymous = call.tenant.principal.is_anonymous();
+    let actor = AuditActor {
+        kind: call
+            .access_key
+            .map_or("anonymous", |_| "access_key")
+            .to_owned(),
+        name: call.access_key.map(str::to_owned),
+        role: None,
+        tenant: (!is_anonymous).then(|| call.tenant.id.to_string()),
+        source: (!call.source.client_unknown).then_some(call.source.address),
+    };
+    AuditTrail::new(call.node, AuditRecord::new(actor, call.action.name()))
+}
+
+/// Adds the queue and the parameters. Invalid parameters are left out.
+fn describe(request: &Request<'_>, call: &Call<'_>, record: &mut AuditRecord) {
+    match request.target() {
+        Target::Queue(queue) | Target::SourceArn(queue) => {
+            record.set_detail("queue", queue.name.as_str());
+            let other = queue
+                .account
+                .as_ref()
+                .filter(|it| **it != call.tenant.account);
+            match (&call.granted, other) {
+                (Some(granted), _) => record.tenant = Some(granted.tenant.to_string()),
+                (None, Some(account)) => record.set_detail("queue_owner", account.as_str()),
+                (None, None) => {}
+            }
+        }
+        Target::Name(name) => record.set_detail("queue", name.as_str()),
+        Target::All => {}
+    }
+    match request {
+        Request::CreateQueue(it) => describe_attributes(&it.asked, record),
+        Request::SetQueueAttributes(it) => {
+            if let Ok(changes) = it.changes() {
+                describe_attributes(&changes, record);
+            }
+        }
+        Request::AddPermission(it) => {
+            if let Ok(permission) = it.check() {
+                record.set_detail("label", permission.label().as_str());
+                let accounts = permission.accounts().iter().map(|it| it.as_str());
+                set_list(record, "accounts", accounts);
+                set_list(
+                    record,
+                    "actions",
+                    permission.actions().iter().map(String::as_str),
+                );
+            }
+        }
+        Request::RemovePermission(it) => {
+            if let Ok(label) = it.check() {
+                record.set_detail("label", label.as_str());
+            }
+        }
+        Request::StartMessageMoveTask(it) => {
+            if let Some(destination) = &it.destination {
+                record.set_detail("destination", destination.name.as_str());
+            }
+        }
+        _ => {}
+    }
+    set_list(
+        record,
+        "tags",
+        request.tags().into_iter().map(|(key, _)| key),
+    );
+}
+
+fn describe_attributes(changes: &AttributeChanges, record: &mut AuditRecord) {
+    let names = QueueAttributeName::ALL.into_iter();
+    let names = names.filter(|name| changes.mentions(*name));
+    set_list(record, "attributes", names.map(QueueAttributeName::as_str));
+    if changes.mentions(QueueAttributeName::Policy) {
+        record.set_detail("policy", changes.values().policy().unwrap_or_default());
+    }
+}
+
+fn set_list<'a>(record: &mut AuditRecord, name: &str, items: impl Iterator<Item = &'a str>) {
+    let items: Vec<&str> = items.collect();
+    if !items.is_empty() {
+        record.set_detail(name, items.join(","));
+    }
+}
