@@ -155,6 +155,8 @@ networkPolicy:
   clients: []
   # Sources allowed to scrape queue metrics on the admin port, as NetworkPolicy `from` entries.
   monitoring: []
+  # Sources allowed to use the HTTP admin API on the admin port, as NetworkPolicy `from` entries.
+  admin: []
   # Egress rules that let nodes and the controller reach the Kubernetes API. If empty, ports 443, 6443, 8443 and 16443 at any address.
   apiServer: []
 

@@ -26,5 +26,9 @@ spec:
     - ports: [{port: 9324}, {port: 9326}]
       from: {{- toYaml . | nindent 8 }}
     {{- end }}
+    {{- with .Values.networkPolicy.admin }}
+    - ports: [{port: 9326}]
+      from: {{- toYaml . | nindent 8 }}
+    {{- end }}
   egress: {{- include "hikyaku.egress" . | nindent 4 }}
 {{- end }}
