@@ -1,5 +1,6 @@
 //! The inputs of routes: how each is parsed, and how the OpenAPI document describes it.
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tonic::Status;
@@ -43,14 +44,24 @@ impl Input for () {
     }
 }
 
-impl<T: DeserializeOwned + ToSchema> Input for Json<T> {
+impl<T: DeserializeOwned + Serialize + ToSchema> Input for Json<T> {
     fn parse(query: &Parameters, body: &[u8]) -> Result<Self, Status> {
         <()>::parse(query, body)?;
-        // serde would also read a struct from an array of its values.
-        if !body.trim_ascii_start().starts_with(b"{") {
+        let Value::Object(given) = parse_json(body)? else {
             return Err(invalid("body", "expected a JSON object"));
+        };
+        let parsed: T = parse_json(body)?;
+        // serde also reads a struct from an array and an enum from an object, which the schemas do not allow.
+        let canonical = json!(parsed);
+        for (name, value) in &given {
+            if value.is_array() != canonical[name].is_array() {
+                return Err(invalid(name, "must not be an array"));
+            }
+            if value.is_object() && canonical[name].is_string() {
+                return Err(invalid(name, "expected a string"));
+            }
         }
-        parse_json(body).map(Self)
+        Ok(Self(parsed))
     }
 
     fn body_schema(schemas: &mut Schemas) -> Option<Value> {

@@ -3,6 +3,7 @@
 //! [`routes`] maps each method and path to a typed operation; the router and the OpenAPI document both follow from that
 //! table. A request is authenticated before anything else of it is read, and passes the same guards as the console's.
 
+mod export;
 mod input;
 mod openapi;
 mod output;

@@ -85,6 +85,9 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     for (status, description) in route.statuses {
         responses[status.as_str()] = response(description, (route.response_schema)(schemas));
     }
+    if let Some(media_type) = route.export_type {
+        responses["200"]["content"][media_type] = json!({});
+    }
     for (status, description) in errors {
         responses[status] = response(description, Some(schemas.reference::<HttpError>()));
     }

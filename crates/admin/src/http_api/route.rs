@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -37,6 +38,8 @@ pub(super) struct Route {
     pub(super) request_schema: fn(&mut Schemas) -> Option<Value>,
     pub(super) response_schema: fn(&mut Schemas) -> Option<Value>,
     pub(super) statuses: &'static [(StatusCode, &'static str)],
+    /// The media type of its line format, if it has one.
+    pub(super) export_type: Option<&'static str>,
     pub(super) handler: RouteHandler,
 }
 
@@ -50,6 +53,8 @@ pub(super) struct RouteRequest {
     /// The decoded parameter of the path; empty if the path has none.
     pub(super) id: String,
     pub(super) query: Parameters,
+    /// The `Accept` header in lower case.
+    pub(super) accept: String,
     pub(super) body: Vec<u8>,
 }
 
@@ -86,6 +91,7 @@ impl Route {
             request_schema: I::body_schema,
             response_schema: <O as Operation>::Response::body_schema,
             statuses: <O as Operation>::Response::STATUSES,
+            export_type: None,
             handler: Box::new(handler),
         }
     }
@@ -118,11 +124,13 @@ impl Route {
             _ => json_body::read(&head, body, BODY_BYTES_MAX).await?,
         };
         let query = head.uri.query().unwrap_or_default().as_bytes();
+        let accept = head.headers.get(ACCEPT).and_then(|it| it.to_str().ok());
         let request = RouteRequest {
             service: Arc::clone(service),
             caller,
             id: id.unwrap_or_default(),
             query: form_urlencoded::parse(query).into_owned().collect(),
+            accept: accept.unwrap_or_default().to_lowercase(),
             body,
         };
         Ok((self.handler)(request).await?)

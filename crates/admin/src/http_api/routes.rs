@@ -5,6 +5,7 @@ use hikyaku_admin_api::v1;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
+use super::export::{Export, json_lines};
 use super::input::{Json, Query};
 use super::route::Route;
 
@@ -19,6 +20,18 @@ struct Paging {
     /// The `next_cursor` of the previous page.
     cursor: Option<String>,
 }
+
+const USAGE_CSV: Export<v1::ListUsage> = Export {
+    format: "csv",
+    media_type: "text/csv",
+    render: |page, is_first| v1::usage_csv(&page.items, is_first),
+};
+
+const AUDIT_LINES: Export<v1::ListAudit> = Export {
+    format: "jsonl",
+    media_type: "application/x-ndjson",
+    render: json_lines,
+};
 
 /// Every route.
 #[rustfmt::skip]
@@ -76,5 +89,9 @@ pub(super) fn all() -> Vec<Route> {
 
         Route::new(Method::GET, "/v1/queues", "List queues with their statistics",
             |_, Query::<v1::ListQueues>(list)| list),
+        USAGE_CSV.of(Route::new(Method::GET, "/v1/usage", "List usage records",
+            |_, Query::<v1::ListUsage>(list)| list)),
+        AUDIT_LINES.of(Route::new(Method::GET, "/v1/audit", "List audit records",
+            |_, Query::<v1::ListAudit>(list)| list)),
     ]
 }
