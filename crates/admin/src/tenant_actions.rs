@@ -1,5 +1,7 @@
 //! Actions that run as the root of a tenant: those of SQS, and the queue operations of `hikyaku-admin-api`.
 
+use std::net::IpAddr;
+
 use futures_util::future::BoxFuture;
 use hikyaku_metadata::TenantId;
 
@@ -8,10 +10,12 @@ pub(crate) const REQUEST_BYTES_MAX: usize = 8 << 20;
 
 /// Runs SQS actions without the keys of the tenant.
 pub trait TenantActions: Send + Sync + 'static {
-    /// Runs an action with its JSON input. Gives the JSON output, empty for an action without one.
+    /// Runs an action with its JSON input. Gives the JSON output, empty for an action without one. Queue
+    /// policies see `source` as the client's address, or loopback if it is `None`.
     fn run<'a>(
         &'a self,
         tenant: TenantId,
+        source: Option<IpAddr>,
         action: &'a str,
         input: &'a [u8],
     ) -> BoxFuture<'a, Result<Vec<u8>, ActionError>>;

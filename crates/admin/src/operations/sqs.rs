@@ -34,7 +34,9 @@ impl Handler for wire::SqsRequest {
         let actions = call.service.actions.as_ref().ok_or_else(none)?;
         let tenant = call.tenant(&node, &self.tenant).await?;
         call.audit.begin(rule(&self.action)).await?;
-        let result = match actions.run(tenant, &self.action, &self.input).await {
+        // A tenant's token must not pass as a local client under another tenant's queue policy.
+        let source = call.caller.scope.and(call.caller.source);
+        let result = match actions.run(tenant, source, &self.action, &self.input).await {
             Ok(output) => {
                 let listed = is_audited.then(|| serde_json::from_slice::<Listed>(&output).ok());
                 if let Some(messages) = listed.flatten().and_then(|it| it.messages) {

@@ -28,6 +28,17 @@ impl Gateway {
         action: &str,
         json: &[u8],
     ) -> Result<Vec<u8>, SqsError> {
+        self.operate_from(None, tenant, action, json).await
+    }
+
+    /// Like [`Gateway::operate`], with the client address that queue policies see; loopback by default.
+    pub async fn operate_from(
+        &self,
+        source: Option<IpAddr>,
+        tenant: TenantId,
+        action: &str,
+        json: &[u8],
+    ) -> Result<Vec<u8>, SqsError> {
         let node = self.node.get().ok_or_else(SqsError::service_unavailable)?;
         let tenant = Tenant::new(tenant);
         if let Some(request) = QueueRequest::parse(action, json) {
@@ -55,7 +66,7 @@ impl Gateway {
             tenant: &tenant,
             granted: None,
             source: RequestSource {
-                address: IpAddr::V4(Ipv4Addr::LOCALHOST),
+                address: source.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)),
                 client_unknown: false,
                 encrypted: true,
             },

@@ -12,7 +12,7 @@ use hikyaku_gateway::{Gateway, bind_tcp};
 use hikyaku_metadata::{SealingKeys, TenantId};
 use rustls::ServerConfig;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -34,6 +34,7 @@ impl TenantActions for GatewayActions {
     fn run<'a>(
         &'a self,
         tenant: TenantId,
+        source: Option<IpAddr>,
         action: &'a str,
         input: &'a [u8],
     ) -> BoxFuture<'a, Result<Vec<u8>, ActionError>> {
@@ -44,7 +45,11 @@ impl TenantActions for GatewayActions {
                 tenant
             };
             let output = match self.gateway.startup_gate().wait().await {
-                Ok(()) => self.gateway.operate(tenant, action, input).await,
+                Ok(()) => {
+                    self.gateway
+                        .operate_from(source, tenant, action, input)
+                        .await
+                }
                 Err(error) => Err(error.into()),
             };
             output.map_err(|error| ActionError {
