@@ -115,7 +115,8 @@ impl Connection {
         ))
     }
 
-    async fn exchange(
+    /// Sends any HTTP request, and returns the head and the body of the response.
+    pub async fn exchange(
         &mut self,
         request: Request<Full<Bytes>>,
     ) -> Result<(http::response::Parts, Bytes), CallError> {

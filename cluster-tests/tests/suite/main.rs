@@ -19,6 +19,7 @@ mod power;
 mod recovery;
 mod released;
 mod resources;
+mod roles;
 mod sdk;
 mod sled;
 mod tenants;
