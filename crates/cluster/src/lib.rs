@@ -52,7 +52,7 @@ pub use journal::{
     InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,
     JournalError, JournalId, JournalPosition,
 };
-pub use limits::body_memory::{BodyMemory, BodyPermit};
+pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 pub use limits::refusals::{Refusals, Shortage};
 pub use metadata::catalogue::Catalogue;
 pub use metadata::catalogue_store::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};

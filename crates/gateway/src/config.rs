@@ -43,7 +43,7 @@ pub struct ShownQueue {
 /// Limits for clients. What exceeds one is refused at once.
 #[derive(Clone, Debug)]
 pub struct GatewayLimits {
-    /// Connections at one time; one more is closed as soon as it is accepted.
+    /// Connections at one time; one more evicts another, or is closed as soon as it is accepted.
     pub connections: usize,
     /// Connections at one time from one address, or from one /64 network of IPv6. High, since a load balancer or a
     /// NAT gateway is one address for many clients.

@@ -14,6 +14,7 @@ use crate::auth::policies::PolicyCache;
 use crate::auth::tenant::Tenant;
 use crate::config::GatewayLimits;
 use crate::http::client::RequestSource;
+use crate::limits::connections::CountedConnection;
 use crate::metering::Tally;
 use crate::metrics::Metrics;
 
@@ -55,7 +56,9 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) metrics: &'a Metrics,
     /// What the request is billed for.
     pub(crate) tally: &'a Tally,
-    /// Becomes true when the server shuts down.
+    /// The connection of the request; an admin operation has none.
+    pub(crate) connection: Option<&'a CountedConnection>,
+    /// Becomes true when the server shuts down or the connection is evicted.
     pub(crate) stop: &'a watch::Receiver<bool>,
     /// The memory for the message bodies in the response, held until the response is sent.
     pub(crate) permits: Mutex<Vec<BodyPermit>>,
@@ -73,7 +76,7 @@ impl<A: ApiAction, G> RequestContext<'_, A, G> {
         self.protocol.answer(self.action, answer)
     }
 
-    /// Waits until the server shuts down.
+    /// Waits until the server shuts down or the connection is evicted.
     pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + use<A, G> {
         let mut stop = self.stop.clone();
         async move {

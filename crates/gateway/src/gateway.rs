@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
 
 use hikyaku_cluster::Node;
+use hikyaku_metadata::{DEFAULT_WEIGHT, TenantId};
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
@@ -94,6 +95,14 @@ impl Gateway {
         Arc::clone(&self.access.read().expect("no panic under this lock"))
     }
 
+    /// A tenant's weight for fair shares.
+    pub(crate) fn weight_of(&self, tenant: TenantId) -> u32 {
+        let node = self.node.get();
+        node.map_or(DEFAULT_WEIGHT, |it| {
+            it.catalogue().limits_of(tenant).weight()
+        })
+    }
+
     /// Adds metrics of another part of the server to `/metrics`.
     pub fn add_metrics(&self, source: MetricsSource) {
         let mut sources = self.sources.write().expect("no panic under this lock");
@@ -137,6 +146,16 @@ impl Gateway {
         self.limiter.connections.count()
     }
 
+    /// The open client connections on which this tenant was the last to authenticate.
+    pub fn connections_of(&self, tenant: TenantId) -> usize {
+        self.limiter.connections.of_tenant(tenant)
+    }
+
+    /// The tenants that have open client connections, with their number.
+    pub fn connections_by_tenant(&self) -> Vec<(TenantId, usize)> {
+        self.limiter.connections.by_tenant()
+    }
+
     /// The number of long polls that were answered early because the server stops.
     pub fn ended_polls(&self) -> u64 {
         self.metrics.ended_polls()
@@ -147,6 +166,8 @@ impl Gateway {
         let is_ready = node.unready_reason().is_none() && !self.draining.load(Ordering::Relaxed);
         let connections = self.limiter.connections.count();
         let sources = self.sources.read().expect("no panic under this lock");
-        self.metrics.page(node, is_ready, connections, &sources)
+        let mut page = self.metrics.page(node, is_ready, connections, &sources);
+        self.limiter.write_metrics(&mut page);
+        page
     }
 }

@@ -4,14 +4,18 @@
 //! 2. **Limit** the tenant's request rate. This follows authentication, so that no client can use up another tenant's
 //!    rate, and precedes parsing, so that malformed requests count too. Actions check the quotas: see [`crate::limits`].
 //! 3. **Select** the service, by `X-Amz-Target` or by the parameters of the form.
-//! 4. **Parse**, **authorise** and **run** the request, through the [`Service`].
+//! 4. **Parse**, **authorise** and **run** the request, through the [`Service`], in its tenant's [`Turn`]. A large request
+//!    takes the turn earlier, before its body is hashed.
 //! 5. **Meter** it: every outcome is counted, timed, logged and added to its span. Those that the service bills
 //!    count towards a tenant's usage: see [`crate::metering`].
 //!
 //! The first stage that fails determines the error, so clients can observe this order.
 
+mod scheduling;
+
 use std::borrow::Cow;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::Mutex;
 
 use bytes::Bytes;
@@ -39,6 +43,9 @@ use crate::http::cors;
 use crate::http::responses::{response_of, success};
 use crate::http::route::Route;
 use crate::ids::draw_uuid;
+use crate::limits::connections::CountedConnection;
+use crate::limits::fair_queue::Turn;
+use crate::limits::scheduler::BYTES_PER_COST;
 use crate::metering::{PendingCharges, Tally};
 use crate::metrics::{SUCCESS, UNKNOWN_ACTION};
 use crate::service::Service;
@@ -52,7 +59,9 @@ pub(crate) struct Pipeline<'a> {
     pub(crate) client: Client<'a>,
     /// Holds the charge for the request until its response is written.
     pub(crate) charges: &'a PendingCharges,
-    /// Becomes true when the server shuts down.
+    pub(crate) connection: &'a CountedConnection,
+    pub(crate) turn: Turn,
+    /// Becomes true when the server shuts down or the connection is evicted.
     pub(crate) stop: &'a watch::Receiver<bool>,
 }
 
@@ -146,6 +155,7 @@ impl Pipeline<'_> {
             let action = outcome.action.map(ActionId::label);
             trace::finish(&span, action, outcome.error, &outcome.response);
         }
+        self.end_turn(outcome.error).await;
         outcome.response
     }
 
@@ -239,13 +249,20 @@ impl Pipeline<'_> {
         if !is_signed && cors::is_from_foreign_page(origins, headers, outer_host) {
             return Err(cross_site_request());
         }
-        let memory = gateway.limiter.reserve_body(body.most_bytes())?;
+        let holder = self.holder_of(&checked);
+        let memory = gateway.limiter.reserve_body(holder, body.most_bytes())?;
         let phase = body.phase();
         let body = body.read().await.map_err(body_error)?;
         let memory = gateway.limiter.shrink_body(memory, body.len());
-        let caller = checked.verify(&body)?;
+        let caller = if body.len() < BYTES_PER_COST {
+            checked.verify(&body)?
+        } else {
+            phase.release_pre_auth_memory();
+            self.verify_in_turn(checked, holder, &body).await?
+        };
         if caller.is_known() {
             phase.authenticated();
+            self.connection.attribute_to(caller.tenant().id);
         }
         Ok((caller, body, memory))
     }
@@ -265,8 +282,18 @@ impl Pipeline<'_> {
             service: target.service,
             index: action.index(),
         });
+        if let Err(error) = self.schedule(request.caller, S::work(action)).await {
+            return self.reject(target, error);
+        }
         let tally = Tally::default();
-        let result = self.execute::<S>(action, request, &tally).await;
+        let result = {
+            let executing = pin!(self.execute::<S>(action, request, &tally));
+            self.turn
+                .run(executing, || !self.connection.is_busy())
+                .await
+        };
+        let response_bytes = result.as_ref().map_or(0, |output| output.body.len());
+        self.turn.end(response_bytes);
         if S::is_billed(result.as_ref().err())
             && let Some(charge) = tally.into_charge(request.caller.tenant().id, action.name())
         {
@@ -328,6 +355,7 @@ impl Pipeline<'_> {
             region: signed_region.unwrap_or(regions.configured),
             metrics: &gateway.metrics,
             tally,
+            connection: Some(self.connection),
             stop: self.stop,
             permits: Mutex::default(),
         };
@@ -347,9 +375,8 @@ impl Pipeline<'_> {
         output: ActionOutput,
     ) -> Outcome {
         let request_id = self.request_id();
-        let memory = &self.gateway.limiter.bodies;
         let response = if target.protocol == Protocol::Json {
-            success(&request_id, output.into_bytes(memory))
+            success(&request_id, output.into_bytes())
         } else {
             let mut reply = S::reply(target.protocol, &request_id, action, output.body);
             let body = std::mem::take(&mut reply.body);
@@ -358,7 +385,7 @@ impl Pipeline<'_> {
                 permits: output.permits,
             };
             let mut response = response_of(reply);
-            *response.body_mut() = Full::new(output.into_bytes(memory));
+            *response.body_mut() = Full::new(output.into_bytes());
             response
         };
         Outcome {

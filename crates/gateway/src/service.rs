@@ -9,6 +9,7 @@ use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::{Input, Protocol, Reply};
 
 use crate::context::RequestContext;
+use crate::limits::scheduler::Work;
 
 /// The context of a request to the service `S`.
 pub(crate) type ContextOf<'a, S> =
@@ -53,6 +54,11 @@ pub(crate) trait Service: Sized + 'static {
         request: Self::Request<'a>,
         context: &'a ContextOf<'a, Self>,
     ) -> Running<'a, Self::Error>;
+
+    /// How an action is scheduled, if not by the size of its request.
+    fn work(_action: Self::Action) -> Option<Work> {
+        None
+    }
 
     /// Wraps the output of a Query request in its response document.
     fn reply(protocol: Protocol, request_id: &str, action: Self::Action, output: Vec<u8>) -> Reply {

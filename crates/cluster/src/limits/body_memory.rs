@@ -5,11 +5,16 @@
 //! refused. A part of the budget is only for small requests and answers, which go on while large ones fill
 //! the rest.
 //!
+//! Once three quarters of a part are in use, only a tenant below its weighted share gets more of it. The shares leave a
+//! reserve for tenants that hold little.
+//!
 //! Invariant: the bytes counted are those of the permits that exist.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use hikyaku_metadata::TenantId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -22,9 +27,30 @@ const SMALL_PART: usize = 8;
 /// The least that an answer from another node may bring, in bytes, while the part for small bodies has room.
 const LEAST_EXPECTED_BYTES: usize = 16 << 10;
 
+/// The reserve of each part: one in so many.
+const RESERVE_PART: usize = 16;
+
+/// The reserve has room for at least so many holders.
+const RESERVE_HOLDERS: usize = 4;
+
 /// The budget of a node. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct BodyMemory(Arc<Budget>);
+pub struct BodyMemory {
+    budget: Arc<Budget>,
+    /// Whose share the permits count towards.
+    holder: Option<BodyHolder>,
+}
+
+/// A tenant as the holder of a share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BodyHolder {
+    /// The tenant.
+    pub tenant: TenantId,
+    /// Its weight, at least 1.
+    pub weight: u32,
+    /// Requests that only claim to be the tenant's have a separate share, so that forged ones cannot use up its own.
+    pub is_verified: bool,
+}
 
 #[derive(Debug)]
 struct Budget {
@@ -39,7 +65,16 @@ struct Budget {
 #[derive(Debug)]
 struct Part {
     limit_bytes: usize,
-    used_bytes: AtomicUsize,
+    usage: Mutex<Usage>,
+}
+
+#[derive(Debug, Default)]
+struct Usage {
+    bytes: usize,
+    /// The bytes and the weight of each holder that has any bytes.
+    by_holder: BTreeMap<(TenantId, bool), (usize, u32)>,
+    /// The sum of those weights.
+    weights: u64,
 }
 
 /// Bytes of the budget. They are free again when the last clone is dropped.
@@ -48,34 +83,86 @@ pub struct BodyPermit(Arc<Counted>);
 
 #[derive(Debug)]
 struct Counted {
-    budget: Arc<Budget>,
+    memory: BodyMemory,
     is_in_small: bool,
     bytes: usize,
 }
 
 /// An answer of another node that is expected.
-pub(crate) struct Expected<'a>(&'a Budget);
+pub(crate) struct Expected<'a>(&'a BodyMemory);
+
+impl BodyHolder {
+    fn key(self) -> (TenantId, bool) {
+        (self.tenant, self.is_verified)
+    }
+}
 
 impl Part {
     fn new(limit_bytes: usize) -> Self {
         Self {
             limit_bytes,
-            used_bytes: AtomicUsize::new(0),
+            usage: Mutex::default(),
         }
     }
 
-    fn used_bytes(&self) -> usize {
-        self.used_bytes.load(Ordering::Relaxed)
+    // Destructors take this lock, so a poisoned one is used as it is.
+    fn usage(&self) -> MutexGuard<'_, Usage> {
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn take(&self, bytes: usize) -> bool {
-        let add = |used: usize| {
-            let sum = used.checked_add(bytes)?;
-            (sum <= self.limit_bytes).then_some(sum)
+    /// The free bytes, and how many more bytes are within the holder's share.
+    fn room(&self, usage: &Usage, holder: Option<BodyHolder>) -> (usize, usize) {
+        let free = self.limit_bytes.saturating_sub(usage.bytes);
+        let Some(holder) = holder else {
+            return (free, usize::MAX);
         };
-        let used = &self.used_bytes;
-        let taken = used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
-        taken.is_ok()
+        let (held, counted_weight) = usage
+            .by_holder
+            .get(&holder.key())
+            .copied()
+            .unwrap_or_default();
+        let weights = usage.weights - u64::from(counted_weight) + u64::from(holder.weight);
+        let reserve = self.limit_bytes / RESERVE_PART;
+        let share = (self.limit_bytes - reserve) / weights as usize * holder.weight as usize;
+        let while_plentiful = free.saturating_sub(self.limit_bytes / 4);
+        let of_share = share.saturating_sub(held).min(free.saturating_sub(reserve));
+        let of_reserve = share.min(reserve / RESERVE_HOLDERS).saturating_sub(held);
+        (free, while_plentiful.max(of_share).max(of_reserve))
+    }
+
+    /// Counts a body if it fits and its holder is below its share, which the body may then exceed.
+    fn take(&self, holder: Option<BodyHolder>, bytes: usize) -> bool {
+        let mut usage = self.usage();
+        let (free, allowed) = self.room(&usage, holder);
+        let has_room = bytes == 0 || (bytes <= free && allowed > 0);
+        if has_room {
+            usage.add(holder, bytes);
+        }
+        has_room
+    }
+}
+
+impl Usage {
+    fn add(&mut self, holder: Option<BodyHolder>, bytes: usize) {
+        self.bytes += bytes;
+        if let Some(holder) = holder.filter(|_| bytes > 0) {
+            let (held, weight) = self.by_holder.entry(holder.key()).or_default();
+            self.weights = self.weights - u64::from(*weight) + u64::from(holder.weight);
+            (*held, *weight) = (*held + bytes, holder.weight);
+        }
+    }
+
+    fn remove(&mut self, holder: Option<BodyHolder>, bytes: usize) {
+        self.bytes -= bytes;
+        if let Some(holder) = holder.filter(|_| bytes > 0) {
+            let counted = self.by_holder.get_mut(&holder.key());
+            let (held, weight) = counted.expect("the holder of a permit is counted");
+            *held -= bytes;
+            if *held == 0 {
+                self.weights -= u64::from(*weight);
+                self.by_holder.remove(&holder.key());
+            }
+        }
     }
 }
 
@@ -85,12 +172,25 @@ impl BodyMemory {
     pub fn new(limit_bytes: usize, largest_bytes: usize) -> Self {
         let small = limit_bytes / SMALL_PART;
         let small = small.min(limit_bytes.saturating_sub(largest_bytes));
-        Self(Arc::new(Budget {
+        let budget = Arc::new(Budget {
             small: Part::new(small),
             large: Part::new(limit_bytes - small),
             expected: AtomicUsize::new(0),
             freed: Notify::new(),
-        }))
+        });
+        Self {
+            budget,
+            holder: None,
+        }
+    }
+
+    /// The same budget, for the bodies of one tenant.
+    #[must_use]
+    pub fn of(&self, holder: BodyHolder) -> Self {
+        Self {
+            budget: Arc::clone(&self.budget),
+            holder: Some(holder),
+        }
     }
 
     /// For a node that serves no clients.
@@ -100,15 +200,16 @@ impl BodyMemory {
 
     /// Bytes of bodies that are here now.
     pub fn used_bytes(&self) -> usize {
-        self.0.small.used_bytes() + self.0.large.used_bytes()
+        let small = self.budget.small.usage().bytes;
+        small + self.budget.large.usage().bytes
     }
 
     /// Counts a body, if there is room for it.
     pub fn take(&self, bytes: usize) -> Option<BodyPermit> {
-        if bytes <= SMALL_BYTES && self.0.small.take(bytes) {
+        if bytes <= SMALL_BYTES && self.budget.small.take(self.holder, bytes) {
             return Some(self.permit(true, bytes));
         }
-        let taken = self.0.large.take(bytes);
+        let taken = self.budget.large.take(self.holder, bytes);
         taken.then(|| self.permit(false, bytes))
     }
 
@@ -117,15 +218,14 @@ impl BodyMemory {
         if let Some(permit) = self.take(bytes) {
             return permit;
         }
-        let used = &self.0.large.used_bytes;
-        used.fetch_add(bytes, Ordering::Relaxed);
+        self.budget.large.usage().add(self.holder, bytes);
         self.permit(false, bytes)
     }
 
     /// Waits for room.
     pub(crate) async fn wait_for(&self, bytes: usize, until: Instant) -> Option<BodyPermit> {
         loop {
-            let freed = self.0.freed.notified();
+            let freed = self.budget.freed.notified();
             if let Some(permit) = self.take(bytes) {
                 return Some(permit);
             }
@@ -135,13 +235,13 @@ impl BodyMemory {
 
     /// Expects an answer of another node, until the value is dropped.
     pub(crate) fn expect_answer(&self) -> Expected<'_> {
-        self.0.expected.fetch_add(1, Ordering::Relaxed);
-        Expected(&self.0)
+        self.budget.expected.fetch_add(1, Ordering::Relaxed);
+        Expected(self)
     }
 
     fn permit(&self, is_in_small: bool, bytes: usize) -> BodyPermit {
         BodyPermit(Arc::new(Counted {
-            budget: Arc::clone(&self.0),
+            memory: self.clone(),
             is_in_small,
             bytes,
         }))
@@ -153,15 +253,26 @@ impl BodyPermit {
     pub fn bytes(&self) -> usize {
         self.0.bytes
     }
+
+    /// The budget that it counts in, for the same holder.
+    pub fn memory(&self) -> BodyMemory {
+        self.0.memory.clone()
+    }
 }
 
 impl Expected<'_> {
     /// How many bytes this answer may bring, so that all expected answers find room.
     pub(crate) fn bytes(&self) -> usize {
-        let free = |part: &Part| part.limit_bytes.saturating_sub(part.used_bytes());
-        let answers = self.0.expected.load(Ordering::Relaxed).max(1);
-        let share = free(&self.0.large) / answers;
-        let least = LEAST_EXPECTED_BYTES.min(free(&self.0.small));
+        let BodyMemory { budget, holder } = self.0;
+        let room = |part: &Part, answers: usize| {
+            let (free, allowed) = part.room(&part.usage(), *holder);
+            (free / answers).min(allowed)
+        };
+        let share = room(
+            &budget.large,
+            budget.expected.load(Ordering::Relaxed).max(1),
+        );
+        let least = LEAST_EXPECTED_BYTES.min(room(&budget.small, 1));
         // Zero would mean that the limit is unknown.
         share.max(least).max(1)
     }
@@ -169,19 +280,20 @@ impl Expected<'_> {
 
 impl Drop for Expected<'_> {
     fn drop(&mut self) {
-        self.0.expected.fetch_sub(1, Ordering::Relaxed);
+        self.0.budget.expected.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 impl Drop for Counted {
     fn drop(&mut self) {
+        let BodyMemory { budget, holder } = &self.memory;
         let part = if self.is_in_small {
-            &self.budget.small
+            &budget.small
         } else {
-            &self.budget.large
+            &budget.large
         };
-        part.used_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
-        self.budget.freed.notify_waiters();
+        part.usage().remove(*holder, self.bytes);
+        budget.freed.notify_waiters();
     }
 }
 
@@ -205,6 +317,45 @@ mod tests {
         assert!(memory.take(SMALL_BYTES).is_some());
         drop((held, more));
         assert_eq!(memory.used_bytes(), 0);
+    }
+
+    fn of(memory: &BodyMemory, number: u8, weight: u32) -> BodyMemory {
+        memory.of(BodyHolder {
+            tenant: TenantId::parse(&format!("{number:012}")).unwrap(),
+            weight,
+            is_verified: true,
+        })
+    }
+
+    fn fill(memory: &BodyMemory) -> Vec<BodyPermit> {
+        std::iter::from_fn(|| memory.take(MEBIBYTE)).collect()
+    }
+
+    #[test]
+    fn a_tenant_alone_gets_all_but_a_reserve_that_no_other_can_use_up() {
+        let memory = BodyMemory::new(256 * MEBIBYTE, 256 * MEBIBYTE);
+        let held = [1, 2, 3].map(|number| fill(&of(&memory, number, 1)));
+        assert_eq!(held.each_ref().map(Vec::len), [240, 4, 4]);
+        assert_eq!(of(&memory, 1, 1).expect_answer().bytes(), 1);
+        drop(held);
+        let usage = memory.budget.large.usage();
+        assert_eq!(
+            (usage.bytes, usage.weights, usage.by_holder.len()),
+            (0, 0, 0)
+        );
+    }
+
+    #[test]
+    fn scarce_memory_goes_to_tenants_by_weight() {
+        let memory = BodyMemory::new(256 * MEBIBYTE, 256 * MEBIBYTE);
+        let (light, heavy) = (of(&memory, 1, 1), of(&memory, 2, 3));
+        let (mut of_light, mut of_heavy) = (fill(&light), fill(&heavy));
+        for _ in 0..500 {
+            of_light.pop();
+            of_light.extend(fill(&light));
+            of_heavy.extend(fill(&heavy));
+        }
+        assert_eq!((of_light.len(), of_heavy.len()), (60, 180));
     }
 
     #[test]

@@ -230,6 +230,15 @@ impl Router {
 
     /// Sends a command until it is answered or its time is over.
     pub async fn call(&self, request: &Request) -> Result<Routed, CallError> {
+        self.call_within(request, self.body_memory()).await
+    }
+
+    /// Like [`Self::call`], with the bodies of received messages counted in `memory`.
+    pub async fn call_within(
+        &self,
+        request: &Request,
+        memory: &BodyMemory,
+    ) -> Result<Routed, CallError> {
         let Some(route) = self.route(request.partition) else {
             tracing::error!(partition = request.partition.0, "no such partition");
             return Err(CallError::Unavailable { no_effect: true });
@@ -272,8 +281,14 @@ impl Router {
                     trace::begin_attempt(traced, request.partition.0, leader, attempts)
                 });
                 let until = (wait_until, deadline);
-                let attempt =
-                    self.attempt(route, command, request, until, &mut guard, span.as_ref());
+                let attempt = self.attempt(
+                    route,
+                    command,
+                    (request, memory),
+                    until,
+                    &mut guard,
+                    span.as_ref(),
+                );
                 match attempt.await {
                     Attempt::Done(result) => {
                         let returned = matches!(result, Err(CallError::NoRoom { .. }));
@@ -310,7 +325,7 @@ impl Router {
         &self,
         route: &PartitionRoute,
         command: &Command,
-        request: &Request,
+        (request, memory): (&Request, &BodyMemory),
         (wait_until, deadline): (Option<Instant>, Instant),
         guard: &mut ReceiveGuard<'_>,
         span: Option<&Context>,
@@ -335,14 +350,14 @@ impl Router {
                     request.forced,
                 );
                 match tokio::time::timeout_at(deadline, submitted).await {
-                    Ok(result) => local_attempt(&handle, result, self.body_memory()).await,
+                    Ok(result) => local_attempt(&handle, result, memory).await,
                     Err(_) => Attempt::Again { no_effect: false },
                 }
             }
             Some(leader) => {
                 guard.attempted();
                 let until = (wait_until, deadline);
-                let attempt = self.attempt_remote(leader, command, request, until, span);
+                let attempt = self.attempt_remote(leader, command, (request, memory), until, span);
                 // The connection to a leader that has died may stay open. So the attempt also ends when
                 // another node leads. It may have had its effect.
                 tokio::select! {
@@ -357,12 +372,11 @@ impl Router {
         &self,
         leader: u64,
         command: &Command,
-        request: &Request,
+        (request, memory): (&Request, &BodyMemory),
         (wait_until, deadline): (Option<Instant>, Instant),
         span: Option<&Context>,
     ) -> Attempt {
         let partition = request.partition;
-        let memory = self.body_memory();
         let expected = is_receive(&command.operation).then(|| memory.expect_answer());
         let room_bytes = expected.as_ref().map_or(0, |expected| {
             let bytes = expected.bytes().max(request.room_bytes);

@@ -320,6 +320,11 @@ pub(crate) struct CheckedHead {
 }
 
 impl CheckedHead {
+    /// The tenant that the request claims to be from.
+    pub(crate) fn claimed_tenant(&self) -> TenantId {
+        self.tenant.id
+    }
+
     /// Whether there is a signature to verify.
     pub(crate) fn is_signed(&self) -> bool {
         self.claim.is_some()

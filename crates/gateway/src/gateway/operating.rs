@@ -59,6 +59,7 @@ impl Gateway {
         // Operators' requests are not billed.
         let tally = Tally::default();
         let mut call = Call {
+            connection: None,
             node,
             access: &access,
             action,

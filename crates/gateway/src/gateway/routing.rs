@@ -13,6 +13,8 @@ use crate::http::connection::{RequestBody, Response};
 use crate::http::cors;
 use crate::http::responses::text;
 use crate::http::route::Route;
+use crate::limits::connections::CountedConnection;
+use crate::limits::fair_queue::Turn;
 use crate::metering::PendingCharges;
 use crate::pipeline::Pipeline;
 
@@ -24,20 +26,24 @@ impl Gateway {
         body: RequestBody,
         direct: RequestSource,
         charges: &PendingCharges,
+        connection: &CountedConnection,
         stop: watch::Receiver<bool>,
     ) -> Response {
+        connection.set_busy(true);
         let origin = cors::allowed_origin(&self.config.cors_origins, &request.headers);
         let mut response = match origin {
             Some(_) if cors::is_preflight(request) => cors::preflight_response(request),
             Some(_) | None => {
                 let client = Client::of(&request.headers, direct, &self.config.trusted_proxies);
-                self.route(request, body, client, charges, &stop).await
+                self.route(request, body, client, charges, connection, &stop)
+                    .await
             }
         };
         if let Some(origin) = origin {
             cors::allow_reading(&mut response, origin.clone());
         }
-        if self.draining.load(Ordering::Relaxed) {
+        connection.set_busy(false);
+        if self.draining.load(Ordering::Relaxed) || connection.is_evicted() {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(CONNECTION, close);
         }
@@ -50,6 +56,7 @@ impl Gateway {
         body: RequestBody,
         client: Client<'_>,
         charges: &PendingCharges,
+        connection: &CountedConnection,
         stop: &watch::Receiver<bool>,
     ) -> Response {
         let pipeline = Pipeline {
@@ -57,16 +64,19 @@ impl Gateway {
             head,
             client,
             charges,
+            connection,
+            turn: Turn::default(),
             stop,
         };
+        let is_stopping = || *stop.borrow() && !connection.is_evicted();
         match Route::of(head) {
             Route::Live => text(200, "alive\n"),
-            Route::Ready => self.readiness(*stop.borrow()),
+            Route::Ready => self.readiness(is_stopping()),
             Route::Metrics => self.metrics_response(),
             Route::Health => {
                 // If the wait fails, the response gives the reason.
                 self.startup_gate.wait().await.ok();
-                self.readiness(*stop.borrow())
+                self.readiness(is_stopping())
             }
             Route::Json(action) => pipeline.handle(Protocol::Json, Some(action), body).await,
             Route::Query(protocol) => pipeline.handle(protocol, None, body).await,

@@ -16,7 +16,7 @@ use crate::http::connection::{self, ConnectionEnd, RequestBody, Response};
 use crate::http::listener::{Listener, TcpPort};
 use crate::http::timeouts::Phase;
 use crate::http::tls;
-use crate::limits::connections::CountedConnection;
+use crate::limits::connections::{ConnectionLimits, CountedConnection};
 use crate::metering::{MeteredStream, PendingCharges};
 use crate::metrics::RefusedConnection;
 
@@ -28,6 +28,12 @@ const HANDSHAKE_BYTES: usize = 8 << 10;
 
 /// How long an unauthenticated connection may be idle while a limit is nearly reached.
 const SHED_AFTER: Duration = Duration::from_secs(1);
+
+/// How long accepting pauses while too many evicted connections have yet to close, in milliseconds.
+const EVICTION_PAUSE_MAX_MS: u32 = 250;
+
+/// How long an evicted connection may take to send the rest of its request.
+const EVICTION_GRACE: Duration = Duration::from_secs(1);
 
 /// A request being answered.
 type PendingAnswer<'a> = BoxFuture<'a, Response>;
@@ -53,6 +59,9 @@ impl Gateway {
         mut stop: watch::Receiver<bool>,
     ) {
         let mut connections = JoinSet::new();
+        let limits = &self.limiter.connections;
+        // Evicted connections that do not close delay only one accept.
+        let mut is_stalled = false;
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
@@ -64,7 +73,7 @@ impl Gateway {
                 }
             };
             let admitted = accepted
-                .map(|(io, address)| (io, address, self.limiter.connections.admit(address)));
+                .map(|(io, address)| (io, address, limits.admit(address, |it| self.weight_of(it))));
             match admitted {
                 Ok((io, address, Ok(admitted))) => {
                     let gateway = Arc::clone(&self);
@@ -74,6 +83,8 @@ impl Gateway {
                         admitted,
                         stop.clone(),
                     ));
+                    is_stalled = limits.has_eviction_backlog()
+                        && (is_stalled || !wait_for_evictions(limits).await);
                 }
                 Ok((_, _, Err(too_many))) => {
                     self.metrics.count_refused_connection(too_many.into());
@@ -105,7 +116,10 @@ impl Gateway {
         let phase = Phase::new(&self.limiter.pre_auth_memory);
         tokio::select! {
             biased;
-            () = self.handshake_and_serve(io, address, &phase, stop) => {}
+            () = until_evicted(&admitted, &phase, stop) => {
+                tracing::debug!("evicted connection closed: its request is incomplete");
+            }
+            () = self.handshake_and_serve(io, address, &phase, &admitted) => {}
             () = self.until_shed(&admitted, &phase) => {
                 tracing::debug!("idle unauthenticated connection closed: a limit is nearly reached");
             }
@@ -132,18 +146,18 @@ impl Gateway {
         io: Io,
         address: IpAddr,
         phase: &Phase,
-        stop: watch::Receiver<bool>,
+        admitted: &CountedConnection,
     ) where
         Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let Some(tls) = &self.tls else {
-            return self.serve_stream(io, address, phase, stop).await;
+            return self.serve_stream(io, address, phase, admitted).await;
         };
         let mut permit = self.limiter.pre_auth_memory.permit();
         if permit.count(HANDSHAKE_BYTES).is_err() {
             return self.count_out_of_pre_auth_memory();
         }
-        let mut stopping = stop.clone();
+        let mut stopping = admitted.closing();
         let handshake = tls::accept(tls, io, self.config.limits.handshake_timeout);
         let shaken = tokio::select! {
             shaken = handshake => shaken,
@@ -153,7 +167,7 @@ impl Gateway {
         drop(permit);
         match shaken {
             // Boxed, so that connections without TLS do not take memory for it.
-            Ok(stream) => Box::pin(self.serve_stream(stream, address, phase, stop)).await,
+            Ok(stream) => Box::pin(self.serve_stream(stream, address, phase, admitted)).await,
             Err(error) => {
                 self.metrics.count_failed_handshake();
                 tracing::debug!(%error, "TLS handshake failed");
@@ -166,13 +180,14 @@ impl Gateway {
         io: Io,
         address: IpAddr,
         phase: &Phase,
-        stop: watch::Receiver<bool>,
+        admitted: &CountedConnection,
     ) where
         Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let charges = &Arc::new(PendingCharges::default());
         let pending = Arc::clone(charges);
         let io = MeteredStream { io, pending };
+        let stop = admitted.closing();
         let handler = |parts: Parts, body: RequestBody| {
             let stop = stop.clone();
             let gateway = self;
@@ -182,8 +197,11 @@ impl Gateway {
                 encrypted: self.tls.is_some(),
             };
             // Boxed, so that an unused connection does not take memory for the future of the largest action.
-            let answer: PendingAnswer<'_> =
-                Box::pin(async move { gateway.respond(&parts, body, direct, charges, stop).await });
+            let answer: PendingAnswer<'_> = Box::pin(async move {
+                gateway
+                    .respond(&parts, body, direct, charges, admitted, stop)
+                    .await
+            });
             answer
         };
         let limits = &self.config.limits;
@@ -199,6 +217,39 @@ impl Gateway {
             .count_refused_connection(RefusedConnection::PreAuthMemory);
         tracing::debug!("connection closed: unauthenticated requests exceed their memory limit");
     }
+}
+
+/// Waits until another connection can be evicted. Returns `false` if that takes too long.
+async fn wait_for_evictions(limits: &ConnectionLimits) -> bool {
+    for _ in 0..EVICTION_PAUSE_MAX_MS {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        if !limits.has_eviction_backlog() {
+            return true;
+        }
+    }
+    false
+}
+
+/// Passes the server's shutdown on to a connection. Completes if the connection is evicted and is slow to send its request.
+async fn until_evicted(
+    admitted: &CountedConnection,
+    phase: &Phase,
+    mut stop: watch::Receiver<bool>,
+) {
+    let mut closing = admitted.closing();
+    tokio::select! {
+        biased;
+        // An error means that the sender is gone, which is taken as a request to stop.
+        _ = stop.wait_for(|stop| *stop) => admitted.close(),
+        _ = closing.wait_for(|closing| *closing) => {}
+    }
+    if admitted.is_evicted() {
+        tokio::time::sleep(EVICTION_GRACE).await;
+        if phase.is_reading_request() {
+            return;
+        }
+    }
+    std::future::pending().await
 }
 
 fn report(ended: Result<(), tokio::task::JoinError>) {

@@ -1,7 +1,7 @@
 //! The output of an action, which counts in the node's memory for message bodies until it is sent.
 
 use bytes::Bytes;
-use hikyaku_cluster::{BodyMemory, BodyPermit};
+use hikyaku_cluster::BodyPermit;
 
 /// The output of an action.
 pub(crate) struct ActionOutput {
@@ -26,11 +26,11 @@ impl AsRef<[u8]> for CountedBytes {
 impl ActionOutput {
     /// The bytes as the body of an HTTP response; dropping the last reference to them frees the memory. They count
     /// by their own length, which is more than that of the messages: an escaped character takes up to six bytes.
-    pub(crate) fn into_bytes(self, memory: &BodyMemory) -> Bytes {
+    pub(crate) fn into_bytes(self) -> Bytes {
         let Self { body, mut permits } = self;
-        if permits.is_empty() {
+        let Some(memory) = permits.first().map(BodyPermit::memory) else {
             return Bytes::from(body);
-        }
+        };
         let messages: usize = permits.iter().map(BodyPermit::bytes).sum();
         permits.push(memory.count(body.len().saturating_sub(messages)));
         Bytes::from_owner(CountedBytes {

@@ -102,6 +102,11 @@ impl Phase {
         pre_auth.permit.release();
     }
 
+    /// The current request is complete and counts in the memory for bodies, so it no longer counts here.
+    pub(crate) fn release_pre_auth_memory(&self) {
+        self.pre_auth().permit.release();
+    }
+
     /// Whether any request of this connection was authenticated.
     pub(crate) fn is_authenticated(&self) -> bool {
         self.pre_auth().authenticated
@@ -110,6 +115,11 @@ impl Phase {
     /// Whether the connection waits for the head of a request.
     pub(crate) fn awaits_request(&self) -> bool {
         matches!(self.now().0, Wait::Head | Wait::Idle)
+    }
+
+    /// Whether the client has yet to send the rest of a request.
+    pub(crate) fn is_reading_request(&self) -> bool {
+        matches!(self.now().0, Wait::Head | Wait::Body)
     }
 
     /// A request is answered before its body was read. The connection closes after the answer.

@@ -2,28 +2,33 @@
 //!
 //! | limit | checked | when exceeded |
 //! |---|---|---|
-//! | [`connections`] | on accept | the connection is closed |
+//! | [`connections`] | on accept | another connection is evicted, or this one is closed |
 //! | [`pre_auth_memory`] | while an unauthenticated request is read | the connection is closed |
 //! | memory for bodies | before the body is read | throttling error |
+//! | [`fair_queue`] | before a large body is hashed, or before parsing | the request waits |
 //! | [`request_rates`] | after authentication, before parsing | throttling error |
 //! | [`quotas`] | by the action, once its values are validated | the service's quota error |
 
 pub(crate) mod connections;
+pub(crate) mod fair_queue;
 pub(crate) mod pre_auth_memory;
 pub(crate) mod quotas;
 mod request_rates;
+pub(crate) mod scheduler;
 
 use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
-use hikyaku_cluster::{BodyMemory, BodyPermit};
+use hikyaku_cluster::{BodyHolder, BodyMemory, BodyPermit};
 use hikyaku_metadata::TenantId;
 use tokio::time::Instant;
 
 use self::connections::ConnectionLimits;
+use self::fair_queue::FairQueue;
 use self::pre_auth_memory::PreAuthMemory;
 use self::request_rates::{RequestRates, TooManyRequests};
 use crate::config::GatewayLimits;
+use crate::write_metrics;
 
 /// The current use of each limit that this node tracks itself.
 pub(crate) struct Limiter {
@@ -32,6 +37,7 @@ pub(crate) struct Limiter {
     pub(crate) pre_auth_memory: PreAuthMemory,
     /// Memory for the bodies of requests and responses in progress.
     pub(crate) bodies: BodyMemory,
+    pub(crate) fair_queue: Arc<FairQueue>,
     request_rates: RequestRates,
 }
 
@@ -41,19 +47,40 @@ impl Limiter {
             connections: Arc::new(ConnectionLimits::new(limits)),
             pre_auth_memory: PreAuthMemory::new(limits.unproved_bytes),
             bodies: BodyMemory::new(limits.bodies_bytes, limits.wire_bytes()),
+            fair_queue: Arc::new(FairQueue::new()),
             request_rates: RequestRates::new(limits.tenant_requests_per_second),
         }
     }
 
+    /// Adds the metrics of fair shares to a page.
+    pub(crate) fn write_metrics(&self, page: &mut String) {
+        let (waiting, waited) = self.fair_queue.waits();
+        write_metrics! { page;
+            gauge hikyaku_fair_queue_requests "Requests that wait for their tenant's turn." => waiting;
+            counter hikyaku_fair_queue_wait_seconds_total "Time that requests have waited for their tenant's turn." =>
+                waited.as_secs_f64();
+            counter hikyaku_connections_evicted_total
+                "Connections of tenants over their fair share that were closed to make room for new ones." =>
+                self.connections.evictions();
+        }
+    }
+
     /// Reserves memory for a request body of up to this size.
-    pub(crate) fn reserve_body(&self, bytes: usize) -> Result<BodyPermit, AwsError> {
-        self.bodies.take(bytes).ok_or_else(AwsError::throttled)
+    pub(crate) fn reserve_body(
+        &self,
+        holder: BodyHolder,
+        bytes: usize,
+    ) -> Result<BodyPermit, AwsError> {
+        self.bodies
+            .of(holder)
+            .take(bytes)
+            .ok_or_else(AwsError::throttled)
     }
 
     /// Reduces a reservation to the size of the body. One without a `Content-Length` reserved the maximum.
     pub(crate) fn shrink_body(&self, reserved: BodyPermit, bytes: usize) -> BodyPermit {
         if bytes < reserved.bytes() {
-            self.bodies.count(bytes)
+            reserved.memory().count(bytes)
         } else {
             reserved
         }

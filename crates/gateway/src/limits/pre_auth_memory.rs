@@ -2,7 +2,8 @@
 //!
 //! The bytes of a request are counted as they are read, over all connections together, until its signature
 //! is verified or it is answered. A connection that would exceed the limit is closed, so that clients without
-//! credentials take a fixed amount of memory, however many they are.
+//! credentials take a fixed amount of memory, however many they are. The last eighth is reserved for small
+//! requests, so that a flood of large ones does not close the connections of other clients.
 
 use std::sync::Arc;
 
@@ -13,6 +14,12 @@ const UNIT_BYTES: usize = 1 << 10;
 
 /// The least that a request counts for: the buffer that HTTP is read into.
 const FIRST_BYTES: usize = 8 << 10;
+
+/// The largest request that may use the reserve, in bytes.
+const SMALL_BYTES: usize = 64 << 10;
+
+/// The reserve leaves at least this much for large requests, in bytes: the largest one with the default limits.
+const UNRESERVED_BYTES_MIN: usize = 8 << 20;
 
 /// The memory for all connections together.
 #[derive(Clone)]
@@ -49,6 +56,11 @@ impl PreAuthMemory {
         self.free.available_permits() < self.units / 4
     }
 
+    fn reserved_units(&self) -> usize {
+        let spare = self.units.saturating_sub(UNRESERVED_BYTES_MIN / UNIT_BYTES);
+        spare.min(self.units / 8)
+    }
+
     /// A permit that holds nothing yet.
     pub(crate) fn permit(&self) -> MemoryPermit {
         MemoryPermit {
@@ -67,6 +79,11 @@ impl MemoryPermit {
         let needed = self.counted.max(FIRST_BYTES).div_ceil(UNIT_BYTES);
         if needed <= held {
             return Ok(());
+        }
+        if self.counted > SMALL_BYTES
+            && self.of.free.available_permits() < needed - held + self.of.reserved_units()
+        {
+            return Err(OutOfPreAuthMemory);
         }
         let more = u32::try_from(needed - held).map_err(|_| OutOfPreAuthMemory)?;
         let more = Arc::clone(&self.of.free).try_acquire_many_owned(more);
@@ -101,6 +118,15 @@ mod tests {
         assert_eq!(other.count(24 << 10), Err(OutOfPreAuthMemory));
         drop(one);
         assert_eq!(other.count(1), Ok(()));
+    }
+
+    #[test]
+    fn large_requests_leave_room_for_small_ones() {
+        let pre_auth_memory = PreAuthMemory::new(64 << 20);
+        let mut large = pre_auth_memory.permit();
+        large.count(56 << 20).unwrap();
+        assert_eq!(large.count(1), Err(OutOfPreAuthMemory));
+        assert_eq!(pre_auth_memory.permit().count(64 << 10), Ok(()));
     }
 
     #[test]

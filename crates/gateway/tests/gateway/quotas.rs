@@ -4,9 +4,10 @@ use std::num::{NonZeroU32, NonZeroU64};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use hikyaku_gateway::{Access, GatewayConfig, GatewayLimits};
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::harness::{Answer, Client, Setup, TestServer};
 use crate::signers::{ALICE, BOB, FixedClock, Signer, ask, code, form_request, now, send};
@@ -29,7 +30,8 @@ async fn server_with(limits: GatewayLimits) -> TestServer {
 async fn asked(server: &TestServer, signer: Signer, requests: u32) -> (u32, u32) {
     let mut client = server.client().await;
     let (mut answered, mut throttled) = (0, 0);
-    for _ in 0..requests {
+    let begun = Instant::now();
+    for sent in 1..=requests {
         let answer = ask(&mut client, signer, "ListQueues", json!({})).await;
         match answer.status {
             200 => answered += 1,
@@ -38,7 +40,7 @@ async fn asked(server: &TestServer, signer: Signer, requests: u32) -> (u32, u32)
                 throttled += 1;
             }
         }
-        sleep(Duration::from_secs(10) / requests).await;
+        sleep_until(begun + Duration::from_secs(10) / requests * sent).await;
     }
     (answered, throttled)
 }
@@ -51,9 +53,12 @@ async fn a_tenant_at_ten_times_its_rate_is_throttled_alone() {
         ..GatewayLimits::default()
     })
     .await;
-    let alice = asked(&server, ALICE, 2_000);
+    // Throttling errors are delayed, so this rate takes several connections.
+    let alice = join_all((0..20).map(|_| asked(&server, ALICE, 100)));
     let bob = asked(&server, BOB, 150);
-    let ((answered, throttled), bobs) = tokio::join!(alice, bob);
+    let (alices, bobs) = tokio::join!(alice, bob);
+    let answered: u32 = alices.iter().map(|(answered, _)| answered).sum();
+    let throttled: u32 = alices.iter().map(|(_, throttled)| throttled).sum();
     assert_eq!(bobs, (150, 0));
     // Ten seconds of twenty requests, and the burst of one second.
     assert!((190..=230).contains(&answered), "{answered}");

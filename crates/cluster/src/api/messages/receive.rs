@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::pending_receive::{Batch, PartitionAnswer, PendingReceive};
 use super::{ReceiveError, ReceiveRequest, Received, Redriven, UNFOUNDED, unexpected};
-use crate::limits::body_memory::BodyPermit;
+use crate::limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 use crate::node::Node;
 use crate::partition::Delivered;
 use crate::router::{CallError, IN_FLIGHT_MAX_AGE, Request};
@@ -86,6 +86,11 @@ impl Node {
         request: &ReceiveRequest,
     ) -> Result<Vec<Delivered>, ReceiveError> {
         let until = Instant::now() + request.wait;
+        let memory = self.router().body_memory().of(BodyHolder {
+            tenant: queue.tenant,
+            weight: self.catalogue().limits_of(queue.tenant).weight(),
+            is_verified: true,
+        });
         let mut newer: Option<Arc<QueueRecord>> = None;
         loop {
             let descriptor = &newer.as_deref().unwrap_or(queue).descriptor;
@@ -94,6 +99,7 @@ impl Node {
                 queue: descriptor,
                 request,
                 until,
+                memory: &memory,
             };
             tokio::select! {
                 // Messages that were handed out are returned even if the partitions change at that moment.
@@ -111,6 +117,8 @@ pub(super) struct Receive<'a> {
     queue: &'a Descriptor,
     pub(super) request: &'a ReceiveRequest,
     pub(super) until: Instant,
+    /// The share of the queue's owner.
+    memory: &'a BodyMemory,
 }
 
 impl Receive<'_> {
@@ -296,7 +304,7 @@ impl Receive<'_> {
             // The memory may be short on the leader's node. Each attempt costs a log entry there, and another
             // one to return the messages.
             tokio::time::sleep(MEMORY_PAUSE).await;
-            let found = router.body_memory().wait_for(bytes, until).await;
+            let found = self.memory.wait_for(bytes, until).await;
             let Some(found) = found.filter(|_| Instant::now() < until) else {
                 return answer;
             };
@@ -328,7 +336,11 @@ impl Receive<'_> {
             consumer: self.request.consumer.clone(),
             forced: false,
         };
-        let routed = self.node.router().call(&request).await?;
+        let routed = self
+            .node
+            .router()
+            .call_within(&request, self.memory)
+            .await?;
         match routed.reply {
             Reply::Received(_) if routed.delivered.is_empty() => Ok(PartitionAnswer::Empty),
             Reply::Received(_) => Ok(PartitionAnswer::Messages(Batch {

@@ -13,6 +13,7 @@ use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::request::{Envelope, Request};
 
 use self::call::{Call, GrantedQueue};
+use crate::limits::scheduler::Work;
 use crate::service::{Running, Service};
 
 /// The queue service.
@@ -55,6 +56,23 @@ impl Service for Sqs {
     /// Status 403 covers failed authentication, denied access, throttling and exceeded limits.
     fn is_billed(error: Option<&SqsError>) -> bool {
         error.is_none_or(|error| !matches!(error.code.shape().status, 403 | 500..))
+    }
+
+    fn work(action: Action) -> Option<Work> {
+        match action {
+            Action::ReceiveMessage => Some(Work::Receive),
+            Action::AddPermission
+            | Action::CancelMessageMoveTask
+            | Action::CreateQueue
+            | Action::DeleteQueue
+            | Action::PurgeQueue
+            | Action::RemovePermission
+            | Action::SetQueueAttributes
+            | Action::StartMessageMoveTask
+            | Action::TagQueue
+            | Action::UntagQueue => Some(Work::MetadataWrite),
+            _ => None,
+        }
     }
 
     fn destination<'r>(request: &'r Request<'_>) -> Option<&'r str> {

@@ -1,6 +1,6 @@
 //! `ReceiveMessage`: receives up to ten messages, and may wait for the first.
 //!
-//! When the server stops, waiting polls are answered at once without messages, and the client can poll another node.
+//! When the server stops or the connection is evicted, a waiting poll returns at once without messages.
 //! Messages that the cluster hands to such a poll at that moment return to their queue without a higher receive count,
 //! because the future that receives them is dropped.
 
@@ -70,15 +70,20 @@ async fn take(
     let taken = if wait_seconds == 0 {
         taking.await
     } else {
-        tokio::select! {
-            // Messages that have arrived are delivered even while the server stops.
-            biased;
-            taken = taking => taken,
-            () = call.stopping() => {
-                call.metrics.count_ended_poll();
-                Ok(Vec::new())
-            }
+        if let Some(connection) = call.connection {
+            connection.set_busy(false);
         }
+        tokio::select! {
+                    // Messages that have arrived are delivered even while the server stops.
+                    biased;
+                    taken = taking => taken,
+                    () = call.stopping() => {
+                        if !call.connection.is_some_and(|it| it.is_evicted()) {
+         call.metrics.count_ended_poll();
+        }
+                        Ok(Vec::new())
+                    }
+                }
     };
     match taken {
         Ok(received) => Ok(received),

@@ -1,0 +1,343 @@
+//! The admission queue: while several tenants are active, a request waits for its turn from the [`Scheduler`].
+//!
+//! A turn is never held while the gateway waits for the client, so a slow client delays no one. It lapses if the request
+//! takes long, so that a long poll, an election or a slow partition does not keep other requests waiting.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hikyaku_aws::error::AwsError;
+use hikyaku_metadata::TenantId;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::scheduler::{Grant, Scheduler, Work};
+
+/// How long a tenant counts as active after a request.
+const ACTIVE_FOR: Duration = Duration::from_secs(10);
+
+/// How long a request waits for a turn before it is throttled: well below the read timeouts of the AWS SDKs.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// How long a turn lasts, apart from the time for its cost: longer than a commit on a busy cluster.
+const TURN: Duration = Duration::from_millis(20);
+
+/// The same for a long poll, which is probably parked by then.
+const POLL_TURN: Duration = Duration::from_millis(2);
+
+/// A turn lasts a millisecond longer for each unit of its cost, up to this.
+const TURN_EXTENSION_MAX: Duration = Duration::from_millis(250);
+
+/// The delay of a throttling error. It slows a client that retries at once, since each rejection costs a signature check.
+const THROTTLING_DELAY: Duration = Duration::from_millis(50);
+
+/// The admission queue of a gateway.
+pub(crate) struct FairQueue(Mutex<State>);
+
+struct State {
+    scheduler: Scheduler<oneshot::Sender<Grant>>,
+    /// The tenant of the latest request, and its time.
+    latest: Option<(TenantId, Instant)>,
+    /// Until when a tenant other than that one counts as active.
+    contended_until: Option<Instant>,
+    waiting: usize,
+    waited: Duration,
+}
+
+/// The turn of one request. It is empty until it is taken, and stays empty while only one tenant is active.
+#[derive(Default)]
+pub(crate) struct Turn(Mutex<Option<Taken>>);
+
+struct Taken {
+    queue: Arc<FairQueue>,
+    tenant: TenantId,
+    work: Work,
+    /// `None` once the turn has lapsed.
+    grant: Option<Grant>,
+    response_bytes: usize,
+}
+
+/// A request in the queue. Dropping it removes the request, or releases a grant that it has not seen.
+struct Waiting<'a> {
+    queue: &'a FairQueue,
+    tenant: TenantId,
+    ticket: u64,
+    since: Instant,
+    granted: oneshot::Receiver<Grant>,
+}
+
+enum Arrival<'a> {
+    Uncontended,
+    Started(Grant),
+    Waiting(Waiting<'a>),
+}
+
+impl State {
+    fn note_activity(&mut self, tenant: TenantId, now: Instant) {
+        if let Some((_, at)) = self.latest.filter(|(latest, _)| *latest != tenant) {
+            self.contended_until = Some(at + ACTIVE_FOR);
+        }
+        self.latest = Some((tenant, now));
+    }
+
+    fn is_contended(&self, now: Instant) -> bool {
+        self.contended_until.is_some_and(|until| now < until)
+    }
+
+    /// Starts as many waiting requests as there is room for.
+    fn dispatch(&mut self) {
+        while let Some((waiter, grant)) = self.scheduler.start_next() {
+            if let Err(grant) = waiter.send(grant) {
+                self.scheduler.release(grant);
+            }
+        }
+    }
+}
+
+impl FairQueue {
+    /// An empty queue, sized for the current runtime.
+    pub(crate) fn new() -> Self {
+        let threads = Handle::try_current().map_or(1, |it| it.metrics().num_workers());
+        Self(Mutex::new(State {
+            scheduler: Scheduler::new(threads),
+            latest: None,
+            contended_until: None,
+            waiting: 0,
+            waited: Duration::ZERO,
+        }))
+    }
+
+    /// The number of waiting requests, and the time that all earlier ones have waited.
+    pub(crate) fn waits(&self) -> (usize, Duration) {
+        let state = self.state();
+        (state.waiting, state.waited)
+    }
+
+    /// Counts a tenant as active.
+    pub(crate) fn note_activity(&self, tenant: TenantId) {
+        self.state().note_activity(tenant, Instant::now());
+    }
+
+    /// Delays a throttling error while several tenants are active.
+    pub(crate) async fn delay_throttled(&self) {
+        if self.state().is_contended(Instant::now()) {
+            Box::pin(sleep(THROTTLING_DELAY)).await;
+        }
+    }
+
+    fn arrive(&self, tenant: TenantId, weight: impl FnOnce() -> u32, work: Work) -> Arrival<'_> {
+        let now = Instant::now();
+        let mut state = self.state();
+        // An unverified request may be from the only active tenant.
+        if tenant != TenantId::NONE {
+            state.note_activity(tenant, now);
+        }
+        if !state.is_contended(now) {
+            return Arrival::Uncontended;
+        }
+        if let Some(grant) = state.scheduler.try_start(tenant, weight(), work) {
+            return Arrival::Started(grant);
+        }
+        let (waiter, granted) = oneshot::channel();
+        let ticket = state.scheduler.enqueue(tenant, work, waiter);
+        state.waiting += 1;
+        state.dispatch();
+        Arrival::Waiting(Waiting {
+            queue: self,
+            tenant,
+            ticket,
+            since: now,
+            granted,
+        })
+    }
+
+    // Destructors take this lock, so a poisoned one is used as it is.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Turn {
+    /// Ends an earlier turn and waits for a new one. Returns the throttling error if that takes too long.
+    /// [`TenantId::NONE`] stands for all requests whose tenant is not known.
+    pub(crate) async fn take(
+        &self,
+        queue: &Arc<FairQueue>,
+        tenant: TenantId,
+        weight: impl FnOnce() -> u32,
+        work: Work,
+    ) -> Result<(), AwsError> {
+        self.end(0);
+        let grant = match queue.arrive(tenant, weight, work) {
+            Arrival::Uncontended => return Ok(()),
+            Arrival::Started(grant) => grant,
+            Arrival::Waiting(mut waiting) => {
+                // Boxed, so that the futures of other requests do not grow by a timer.
+                let granted = Box::pin(timeout(WAIT_MAX, &mut waiting.granted)).await;
+                let grant = granted.ok().and_then(Result::ok);
+                grant.ok_or_else(AwsError::throttled)?
+            }
+        };
+        *self.taken() = Some(Taken {
+            queue: Arc::clone(queue),
+            tenant,
+            work,
+            grant: Some(grant),
+            response_bytes: 0,
+        });
+        Ok(())
+    }
+
+    /// Whether a turn was taken and has not ended.
+    pub(crate) fn is_taken(&self) -> bool {
+        self.taken().is_some()
+    }
+
+    /// Runs a request, and lets its turn lapse if it takes long.
+    pub(crate) async fn run<F: Future>(
+        &self,
+        mut request: Pin<&mut F>,
+        is_long_poll: impl FnOnce() -> bool,
+    ) -> F::Output {
+        if let Some(cost) = self.cost() {
+            let lapsed = Box::pin(async {
+                sleep(POLL_TURN + Duration::from_millis(cost).min(TURN_EXTENSION_MAX)).await;
+                if !is_long_poll() {
+                    sleep(TURN - POLL_TURN).await;
+                }
+            });
+            tokio::select! {
+                biased;
+                output = request.as_mut() => return output,
+                () = lapsed => self.lapse(),
+            }
+        }
+        request.await
+    }
+
+    /// Ends the turn, and charges its tenant for a response of this size.
+    pub(crate) fn end(&self, response_bytes: usize) {
+        if let Some(mut taken) = self.taken().take() {
+            taken.response_bytes = response_bytes;
+            drop(taken);
+        }
+    }
+
+    fn cost(&self) -> Option<u64> {
+        Some(self.taken().as_ref()?.grant.as_ref()?.cost)
+    }
+
+    fn lapse(&self) {
+        if let Some(taken) = self.taken().as_mut() {
+            taken.release();
+        }
+    }
+
+    // Locked by the request's own task alone, so never contended.
+    fn taken(&self) -> MutexGuard<'_, Option<Taken>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Taken {
+    fn release(&mut self) {
+        let mut state = self.queue.state();
+        if let Some(grant) = self.grant.take() {
+            state.scheduler.release(grant);
+        }
+        let scheduler = &mut state.scheduler;
+        scheduler.charge_response(self.tenant, self.work, self.response_bytes);
+        state.dispatch();
+    }
+}
+
+impl Drop for Taken {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let mut state = self.queue.state();
+        state.scheduler.cancel(self.tenant, self.ticket);
+        if let Ok(grant) = self.granted.try_recv() {
+            state.scheduler.release(grant);
+        }
+        state.waiting -= 1;
+        state.waited += self.since.elapsed();
+        state.dispatch();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    const LARGE: Work = Work::Other { bytes: 1 << 20 };
+
+    /// A queue at which another tenant is active.
+    fn contended() -> Arc<FairQueue> {
+        let queue = Arc::new(FairQueue::new());
+        queue.note_activity(TenantId::SYSTEM);
+        queue
+    }
+
+    async fn take(queue: &Arc<FairQueue>, work: Work) -> Result<Turn, AwsError> {
+        let turn = Turn::default();
+        turn.take(queue, TenantId::DEFAULT, || 1, work).await?;
+        Ok(turn)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_tenant_that_is_alone_again_takes_no_turns() {
+        let queue = contended();
+        assert!(take(&queue, LARGE).await.unwrap().is_taken());
+        sleep(ACTIVE_FOR).await;
+        assert!(!take(&queue, LARGE).await.unwrap().is_taken());
+        assert!(queue.delay_throttled().now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_gets_no_turn_is_throttled() {
+        let queue = contended();
+        let _held = take(&queue, LARGE).await.unwrap();
+        let error = take(&queue, LARGE).await.err().unwrap();
+        assert_eq!(error.code, AwsError::throttled().code);
+        assert_eq!(queue.waits(), (0, WAIT_MAX));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_that_is_dropped_before_it_sees_its_turn_releases_it() {
+        let queue = contended();
+        let held = take(&queue, LARGE).await.unwrap();
+        let mut waiting = Box::pin(take(&queue, LARGE));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        drop(held);
+        drop(waiting);
+        assert!(take(&queue, LARGE).now_or_never().is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_turn_of_a_slow_request_lapses() {
+        for (is_long_poll, lasts) in [(false, TURN), (true, POLL_TURN)] {
+            let queue = contended();
+            let slow = take(&queue, LARGE).await.unwrap();
+            let expected = lasts + Duration::from_millis(slow.cost().unwrap());
+            let never = pin!(pending::<()>());
+            tokio::select! {
+                () = slow.run(never, || is_long_poll) => unreachable!(),
+                next = take(&queue, LARGE) => assert!(next.is_ok()),
+            }
+            assert_eq!(queue.waits(), (0, expected));
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! Weighted fair scheduling of requests among tenants, by start-time fair queuing. It has no clock and does no I/O.
+//!
+//! A request in progress occupies slots of a fixed window, which keeps the queues behind the gateway short. It also
+//! advances its tenant's virtual time by its cost divided by the tenant's weight. The waiting tenant with the earliest
+//! virtual time goes next; a tenant's own requests start in the order of their arrival.
+//!
+//! Invariants: the used slots are those of the grants that were not released, and at most twice the window. A tenant
+//! is in `ready` exactly if its first waiting request lacks nothing but slots.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hikyaku_metadata::TenantId;
+
+/// The bytes of a request or response that take about as much CPU time as a small request, whose cost is 1.
+pub(crate) const BYTES_PER_COST: usize = 8 << 10;
+
+/// The cost of a metadata write, which every node and router applies.
+const METADATA_WRITE_COST: u64 = 32;
+
+/// The slots of a metadata write, which mostly waits.
+const METADATA_WRITE_SLOTS: u64 = 2;
+
+/// The most slots that one request occupies. The smallest window holds one such request, and small ones beside it.
+const REQUEST_SLOTS_MAX: u64 = 16;
+
+/// The window for each runtime thread, in slots: a few milliseconds of work.
+const SLOTS_PER_THREAD: u64 = 12;
+
+/// A tenant within its share may occupy this many slots even if the window is full.
+const QUIET_SLOTS: u64 = 4;
+
+/// The unused share that a tenant keeps, as a cost. It covers the time between a response and the next request.
+const CREDIT_MAX: u64 = 64;
+
+/// The virtual time of a cost of 1 at a weight of 1; large enough to divide by any weight.
+const TIME_PER_COST: u128 = 1 << 20;
+
+/// The number of tenants below which idle ones are not removed.
+const SWEEP_MIN: usize = 1_024;
+
+/// The kinds of request that are scheduled differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Work {
+    /// Its response may be large; the tenant's recent ones serve as an estimate.
+    Receive,
+    /// It changes the metadata. A tenant has one in progress at a time.
+    MetadataWrite,
+    /// Any other request, with the size of its body.
+    Other { bytes: usize },
+}
+
+/// The slots of a request in progress, to be passed to [`Scheduler::release`].
+#[derive(Debug)]
+pub(crate) struct Grant {
+    pub(crate) tenant: TenantId,
+    pub(crate) work: Work,
+    /// The expected cost, including that of the response.
+    pub(crate) cost: u64,
+    slots: u64,
+}
+
+/// The requests that wait or are in progress. `W` identifies a waiting request to the caller.
+pub(crate) struct Scheduler<W> {
+    window: u64,
+    used_slots: u64,
+    /// The latest virtual time at which a request started.
+    now: u128,
+    flows: BTreeMap<TenantId, Flow<W>>,
+    /// By virtual time.
+    ready: BTreeSet<(u128, TenantId)>,
+    next_ticket: u64,
+    sweep_at: usize,
+}
+
+/// The requests of one tenant.
+struct Flow<W> {
+    weight: u32,
+    /// The virtual time at which its next request starts.
+    time: u128,
+    used_slots: u64,
+    is_writing_metadata: bool,
+    /// The expected cost of the response to a receive.
+    response_cost: u64,
+    /// By ticket.
+    waiting: BTreeMap<u64, (Work, W)>,
+}
+
+fn cost_of_bytes(bytes: usize) -> u64 {
+    (bytes / BYTES_PER_COST) as u64
+}
+
+impl<W> Flow<W> {
+    fn time_of(&self, cost: u64) -> u128 {
+        u128::from(cost) * TIME_PER_COST / u128::from(self.weight)
+    }
+
+    fn may_start(&self, work: Work) -> bool {
+        !(self.is_writing_metadata && work == Work::MetadataWrite)
+    }
+
+    fn next_work(&self) -> Option<Work> {
+        let (_, (work, _)) = self.waiting.first_key_value()?;
+        Some(*work).filter(|work| self.may_start(*work))
+    }
+
+    fn expected_cost(&self, work: Work) -> u64 {
+        match work {
+            Work::Receive => 1 + self.response_cost,
+            Work::MetadataWrite => METADATA_WRITE_COST,
+            Work::Other { bytes } => 1 + cost_of_bytes(bytes),
+        }
+    }
+
+    fn slots(&self, work: Work) -> u64 {
+        match work {
+            Work::MetadataWrite => METADATA_WRITE_SLOTS,
+            Work::Receive | Work::Other { .. } => self.expected_cost(work).min(REQUEST_SLOTS_MAX),
+        }
+    }
+}
+
+impl<W> Scheduler<W> {
+    /// A scheduler for a process with this many runtime threads.
+    pub(crate) fn new(threads: usize) -> Self {
+        Self {
+            window: SLOTS_PER_THREAD * threads.max(2) as u64,
+            used_slots: 0,
+            now: u128::from(CREDIT_MAX) * TIME_PER_COST,
+            flows: BTreeMap::new(),
+            ready: BTreeSet::new(),
+            next_ticket: 0,
+            sweep_at: SWEEP_MIN,
+        }
+    }
+
+    /// Starts a request that need not wait. Otherwise the caller passes it to [`Self::enqueue`].
+    pub(crate) fn try_start(&mut self, tenant: TenantId, weight: u32, work: Work) -> Option<Grant> {
+        self.sweep();
+        let flow = self.flows.entry(tenant).or_insert_with(|| Flow {
+            weight,
+            time: 0,
+            used_slots: 0,
+            is_writing_metadata: false,
+            response_cost: 0,
+            waiting: BTreeMap::new(),
+        });
+        flow.weight = weight;
+        if !flow.waiting.is_empty() {
+            return None;
+        }
+        flow.time = flow.time.max(self.now - flow.time_of(CREDIT_MAX));
+        let slots = flow.slots(work);
+        let is_quiet = flow.time <= self.now && flow.used_slots + slots <= QUIET_SLOTS;
+        let has_room = if is_quiet {
+            self.used_slots + slots <= 2 * self.window
+        } else {
+            self.ready.is_empty() && self.used_slots + slots <= self.window
+        };
+        (has_room && flow.may_start(work)).then(|| self.start(tenant, work))
+    }
+
+    /// Adds a request that [`Self::try_start`] has just declined. Returns a ticket for [`Self::cancel`].
+    pub(crate) fn enqueue(&mut self, tenant: TenantId, work: Work, waiter: W) -> u64 {
+        self.next_ticket += 1;
+        let ticket = self.next_ticket;
+        self.update(tenant, |flow| flow.waiting.insert(ticket, (work, waiter)));
+        ticket
+    }
+
+    /// Removes a request, if it still waits.
+    pub(crate) fn cancel(&mut self, tenant: TenantId, ticket: u64) {
+        self.update(tenant, |flow| flow.waiting.remove(&ticket));
+    }
+
+    /// Starts the next waiting request, if there is room for it. Smaller ones do not overtake it, or it could starve.
+    pub(crate) fn start_next(&mut self) -> Option<(W, Grant)> {
+        let (_, tenant) = *self.ready.first()?;
+        let flow = &self.flows[&tenant];
+        if self.used_slots + flow.slots(flow.next_work()?) > self.window {
+            return None;
+        }
+        let (_, (work, waiter)) = self.update(tenant, |flow| flow.waiting.pop_first())??;
+        Some((waiter, self.start(tenant, work)))
+    }
+
+    /// Frees the slots of a request.
+    pub(crate) fn release(&mut self, grant: Grant) {
+        self.used_slots -= grant.slots;
+        self.update(grant.tenant, |flow| {
+            flow.used_slots -= grant.slots;
+            match grant.work {
+                Work::MetadataWrite => flow.is_writing_metadata = false,
+                Work::Receive => flow.response_cost /= 2,
+                Work::Other { .. } => {}
+            }
+        });
+    }
+
+    /// Charges a tenant for a response, after its request was released.
+    pub(crate) fn charge_response(&mut self, tenant: TenantId, work: Work, bytes: usize) {
+        let cost = cost_of_bytes(bytes);
+        if cost == 0 {
+            return;
+        }
+        self.update(tenant, |flow| {
+            flow.time += flow.time_of(cost);
+            if work == Work::Receive {
+                flow.response_cost = flow.response_cost.max(cost);
+            }
+        });
+    }
+
+    fn start(&mut self, tenant: TenantId, work: Work) -> Grant {
+        let started = self.update(tenant, |flow| {
+            let (time, cost, slots) = (flow.time, flow.expected_cost(work), flow.slots(work));
+            // A response is charged when its size is known.
+            flow.time += flow.time_of(if work == Work::Receive { 1 } else { cost });
+            flow.used_slots += slots;
+            flow.is_writing_metadata |= work == Work::MetadataWrite;
+            (time, cost, slots)
+        });
+        let (time, cost, slots) = started.expect("a tenant with a request has a flow");
+        self.now = self.now.max(time);
+        self.used_slots += slots;
+        Grant {
+            tenant,
+            work,
+            cost,
+            slots,
+        }
+    }
+
+    /// Changes a flow, and its place in `ready` with it.
+    fn update<T>(&mut self, tenant: TenantId, change: impl FnOnce(&mut Flow<W>) -> T) -> Option<T> {
+        let flow = self.flows.get_mut(&tenant)?;
+        self.ready.remove(&(flow.time, tenant));
+        let changed = change(flow);
+        if flow.next_work().is_some() {
+            self.ready.insert((flow.time, tenant));
+        }
+        Some(changed)
+    }
+
+    /// Removes idle tenants whenever the number of tenants has doubled.
+    fn sweep(&mut self) {
+        if self.flows.len() >= self.sweep_at {
+            let is_active = |flow: &Flow<W>| flow.used_slots > 0 || !flow.waiting.is_empty();
+            self.flows.retain(|_, flow| is_active(flow));
+            self.sweep_at = SWEEP_MIN.max(2 * self.flows.len());
+        }
+    }
+}

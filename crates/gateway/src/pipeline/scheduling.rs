@@ -1,0 +1,83 @@
+//! Whose fair share a request counts towards, and when it waits for its turn.
+
+use hikyaku_aws::error::AwsError;
+use hikyaku_cluster::BodyHolder;
+use hikyaku_metadata::TenantId;
+
+use super::Pipeline;
+use crate::auth::authenticate::{Caller, CheckedHead};
+use crate::limits::scheduler::Work;
+
+/// The names of the throttling error in all services.
+const THROTTLING_ERRORS: [&str; 2] = ["RequestThrottled", "ThrottlingException"];
+
+impl Pipeline<'_> {
+    /// The share of memory for a body whose signature is not verified yet.
+    pub(super) fn holder_of(&self, checked: &CheckedHead) -> BodyHolder {
+        let tenant = checked.claimed_tenant();
+        BodyHolder {
+            tenant,
+            weight: self.gateway.weight_of(tenant),
+            // Anyone can claim a key id, so the claim counts only where the tenant has authenticated before.
+            is_verified: self.connection.tenant() == tenant,
+        }
+    }
+
+    /// Hashes a large body in a turn: that of its tenant, or one that all unverified requests share. The request goes on
+    /// in its tenant's turn.
+    pub(super) async fn verify_in_turn(
+        &self,
+        checked: CheckedHead,
+        holder: BodyHolder,
+        body: &[u8],
+    ) -> Result<Caller, AwsError> {
+        let work = Work::Other { bytes: body.len() };
+        let payer = if holder.is_verified {
+            holder.tenant
+        } else {
+            TenantId::NONE
+        };
+        self.take_turn(payer, work).await?;
+        let queue = &self.gateway.limiter.fair_queue;
+        let verified = checked.verify(body);
+        let caller = verified.inspect_err(|_| queue.note_activity(TenantId::NONE))?;
+        if payer != holder.tenant {
+            self.take_turn(holder.tenant, work).await?;
+        }
+        Ok(caller)
+    }
+
+    async fn take_turn(&self, tenant: TenantId, work: Work) -> Result<(), AwsError> {
+        let (queue, weight) = (&self.gateway.limiter.fair_queue, || {
+            self.gateway.weight_of(tenant)
+        });
+        self.turn.take(queue, tenant, weight, work).await
+    }
+
+    /// Waits for the turn to run an action, unless the request has it already.
+    pub(super) async fn schedule(
+        &self,
+        caller: &Caller,
+        work: Option<Work>,
+    ) -> Result<(), AwsError> {
+        if !caller.is_known() {
+            self.gateway
+                .limiter
+                .fair_queue
+                .note_activity(TenantId::NONE);
+        }
+        if work.is_none() && self.turn.is_taken() {
+            return Ok(());
+        }
+        let work = work.unwrap_or(Work::Other { bytes: 0 });
+        self.take_turn(caller.tenant().id, work).await
+    }
+
+    /// Ends the turn of a request that has its response, and delays a throttling error.
+    pub(super) async fn end_turn(&self, error: Option<&'static str>) {
+        self.turn.end(0);
+        if error.is_some_and(|name| THROTTLING_ERRORS.contains(&name)) {
+            self.gateway.limiter.fair_queue.delay_throttled().await;
+        }
+    }
+}
