@@ -294,3 +294,26 @@ tests:
     alert_rule_test:
       - {alertname: HikyakuDiskFillsUp, eval_time: 40m, exp_alerts: []}
       - {alertname: HikyakuLeadersChange, eval_time: 20m, exp_alerts: []}
+
+  - name: one tenant is near a limit across a failover, and another is throttled
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_tenant_limit{namespace="n", release="q", pod="q-0", tenant="1", limit="queues"}', values: 100x10 stale}
+      - {series: 'hikyaku_tenant_limit_usage{namespace="n", release="q", pod="q-0", tenant="1", limit="queues"}', values: 95x10 stale}
+      - {series: 'hikyaku_tenant_limit{namespace="n", release="q", pod="q-1", tenant="1", limit="queues"}', values: _x11 100x20}
+      - {series: 'hikyaku_tenant_limit_usage{namespace="n", release="q", pod="q-1", tenant="1", limit="queues"}', values: _x11 95x20}
+      - {series: 'hikyaku_tenant_limit{namespace="n", release="q", pod="q-1", tenant="2", limit="queues"}', values: 100x30}
+      - {series: 'hikyaku_tenant_limit_usage{namespace="n", release="q", pod="q-1", tenant="2", limit="queues"}', values: 89x30}
+      - {series: 'hikyaku_tenant_limit_rejections_total{namespace="n", release="q", pod="q-0", tenant="1", limit="queues"}', values: 7x30}
+      - {series: 'hikyaku_tenant_limit_rejections_total{namespace="n", release="q", pod="q-0", tenant="2", limit="connections"}', values: 1+60x30}
+    alert_rule_test:
+      - alertname: HikyakuTenantNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q, tenant: "1", limit: queues}
+            exp_annotations: {summary: Tenant 1 uses 95% of its queues limit}
+      - alertname: HikyakuTenantThrottled
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q, tenant: "2", limit: connections}
+            exp_annotations: {summary: Requests of tenant 2 are being rejected by its connections limit}

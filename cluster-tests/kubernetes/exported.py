@@ -44,7 +44,7 @@ def metrics(binary: Path) -> set[str]:
         for page in pages:
             with urllib.request.urlopen(page, timeout=10, context=context) as answer:
                 text += answer.read().decode()
-        return set(re.findall(r"^(hikyaku_[a-z_]+)", text, re.MULTILINE))
+        return set(re.findall(r"^(?:# TYPE )?(hikyaku_[a-z_]+)", text, re.MULTILINE))
 
 
 @contextlib.contextmanager

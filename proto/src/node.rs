@@ -331,6 +331,88 @@ pub struct TenantBytes {
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
 }
+/// What active tenants did on a node since its last report of each; sent to the metadata leader.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DemandRequest {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub tenants: ::prost::alloc::vec::Vec<TenantDemand>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenantDemand {
+    /// twelve digits
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// the time since the last report
+    #[prost(uint64, tag = "2")]
+    pub window_us: u64,
+    #[prost(uint64, tag = "3")]
+    pub connections: u64,
+    /// send, receive, delete and other requests, then sent bytes
+    #[prost(message, repeated, tag = "4")]
+    pub rates: ::prost::alloc::vec::Vec<RateDemand>,
+}
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct RateDemand {
+    /// the rate limit that the node applied; 0: none
+    #[prost(uint64, tag = "1")]
+    pub limit: u64,
+    /// within the window
+    #[prost(uint64, tag = "2")]
+    pub admitted: u64,
+    /// admitted or rejected
+    #[prost(double, tag = "3")]
+    pub offered_per_second: f64,
+    #[prost(double, tag = "4")]
+    pub admitted_per_second: f64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DemandResponse {
+    /// in the order of the request; empty: the node is not the leader
+    #[prost(message, repeated, tag = "1")]
+    pub tenants: ::prost::alloc::vec::Vec<TenantShares>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenantShares {
+    #[prost(uint64, tag = "1")]
+    pub connections_elsewhere: u64,
+    /// in the order of the demand
+    #[prost(message, repeated, tag = "2")]
+    pub rates: ::prost::alloc::vec::Vec<RateShare>,
+}
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct RateShare {
+    /// the rate limit that is shared; 0: no share
+    #[prost(uint64, tag = "1")]
+    pub limit: u64,
+    #[prost(double, tag = "2")]
+    pub per_second: f64,
+    /// negative: debt
+    #[prost(double, tag = "3")]
+    pub tokens: f64,
+    /// the demand of all nodes exceeds the limit
+    #[prost(bool, tag = "4")]
+    pub contended: bool,
+}
+/// A tenant's totals from the reports of all nodes; asked of the metadata leader.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantLoadRequest {
+    /// twelve digits
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct TenantLoadResponse {
+    #[prost(bool, tag = "1")]
+    pub is_leader: bool,
+    #[prost(double, tag = "2")]
+    pub requests_per_second: f64,
+    #[prost(double, tag = "3")]
+    pub bytes_per_second: f64,
+    #[prost(uint64, tag = "4")]
+    pub connections: u64,
+}
 /// A control-plane command for the metadata leader. `command` is the machine's own versioned encoding.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ControlRequest {
@@ -1085,6 +1167,51 @@ pub mod node_client {
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "StoredBytes"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn report_demand(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::DemandResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/ReportDemand",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "ReportDemand"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn tenant_load(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TenantLoadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenantLoadResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/TenantLoad",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "TenantLoad"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn control(
             &mut self,
             request: impl tonic::IntoRequest<super::ControlRequest>,
@@ -1357,6 +1484,17 @@ pub mod node_server {
             request: tonic::Request<super::StoredBytesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::StoredBytesResponse>,
+            tonic::Status,
+        >;
+        async fn report_demand(
+            &self,
+            request: tonic::Request<super::DemandRequest>,
+        ) -> std::result::Result<tonic::Response<super::DemandResponse>, tonic::Status>;
+        async fn tenant_load(
+            &self,
+            request: tonic::Request<super::TenantLoadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenantLoadResponse>,
             tonic::Status,
         >;
         async fn control(
@@ -1654,6 +1792,92 @@ pub mod node_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = StoredBytesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/ReportDemand" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportDemandSvc<T: Node>(pub Arc<T>);
+                    impl<T: Node> tonic::server::UnaryService<super::DemandRequest>
+                    for ReportDemandSvc<T> {
+                        type Response = super::DemandResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DemandRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::report_demand(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportDemandSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/TenantLoad" => {
+                    #[allow(non_camel_case_types)]
+                    struct TenantLoadSvc<T: Node>(pub Arc<T>);
+                    impl<T: Node> tonic::server::UnaryService<super::TenantLoadRequest>
+                    for TenantLoadSvc<T> {
+                        type Response = super::TenantLoadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TenantLoadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::tenant_load(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TenantLoadSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

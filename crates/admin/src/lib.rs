@@ -24,6 +24,7 @@ mod console;
 mod http_api;
 mod http_error;
 mod json_body;
+mod limit_metrics;
 mod metrics_endpoint;
 mod metrics_pages;
 mod named_token;

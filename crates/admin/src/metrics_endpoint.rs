@@ -1,10 +1,10 @@
 //! The HTTP endpoint of the operators' port: `/metrics`, `/metrics/queues` and `/metrics/tenants`.
 
 use std::convert::Infallible;
-use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use futures_util::future::BoxFuture;
 use hikyaku_admin_api::Permission;
 use hikyaku_cluster::Node;
 use tokio::sync::watch;
@@ -17,6 +17,7 @@ use tonic::service::Routes;
 
 use crate::authentication::{AuthenticationError, Authenticator};
 use crate::console::guards::check_host;
+use crate::limit_metrics;
 use crate::metrics_pages::{self, Filter};
 use crate::service::StartupState;
 
@@ -44,13 +45,13 @@ impl MetricsEndpoint {
         routes
     }
 
-    fn answer(&self, head: &Parts) -> (StatusCode, String) {
+    async fn answer(&self, head: &Parts) -> (StatusCode, String) {
         let has_token = self.authenticator.has_token();
         if let Err(refused) = check_host(head, has_token) {
             return (StatusCode::MISDIRECTED_REQUEST, format!("{refused}\n"));
         }
         let process = |node: &Node, _: &Filter| (self.process_metrics)(node);
-        let page: &dyn Fn(&Node, &Filter) -> String = match head.uri.path() {
+        let page: &(dyn Fn(&Node, &Filter) -> String + Sync) = match head.uri.path() {
             "/metrics" => &process,
             "/metrics/queues" => &metrics_pages::queues,
             "/metrics/tenants" => &metrics_pages::tenants,
@@ -87,29 +88,36 @@ impl MetricsEndpoint {
                 return (StatusCode::SERVICE_UNAVAILABLE, text);
             }
         };
-        (StatusCode::OK, page(&node, &filter))
+        let mut text = page(&node, &filter);
+        if head.uri.path() == "/metrics/tenants" {
+            text += &limit_metrics::page(&node, filter.tenant, filter.top).await;
+        }
+        (StatusCode::OK, text)
     }
 }
 
 impl<B> Service<Request<B>> for MetricsEndpoint {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Ready<Result<Self::Response, Infallible>>;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let (status, text) = self.answer(&request.into_parts().0);
-        let mut response = Response::new(Body::new(text));
-        *response.status_mut() = status;
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(PLAIN));
-        if status == StatusCode::UNAUTHORIZED {
-            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-        }
-        ready(Ok(response))
+        let (endpoint, head) = (self.clone(), request.into_parts().0);
+        Box::pin(async move {
+            let (status, text) = endpoint.answer(&head).await;
+            let mut response = Response::new(Body::new(text));
+            *response.status_mut() = status;
+            let headers = response.headers_mut();
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static(PLAIN));
+            if status == StatusCode::UNAUTHORIZED {
+                headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+            }
+            Ok(response)
+        })
     }
 }
 
@@ -118,24 +126,27 @@ mod tests {
     use super::*;
 
     /// A web page whose host name was made to lead to 127.0.0.1 must not read the names of queues.
-    #[test]
-    fn without_a_token_only_names_of_this_machine_are_answered() {
+    #[tokio::test]
+    async fn without_a_token_only_names_of_this_machine_are_answered() {
         let (_starting, startup_state) = watch::channel(StartupState::Starting);
         let endpoint = MetricsEndpoint {
             process_metrics: Arc::new(|_| String::new()),
             startup_state,
             authenticator: Authenticator::new(None),
         };
-        let status = |host: &str| {
+        let status = async |host: &str| {
             let request = Request::builder()
                 .uri("/metrics/queues")
                 .header("host", host);
             let (head, ()) = request.body(()).expect("valid").into_parts();
-            endpoint.answer(&head).0
+            endpoint.answer(&head).await.0
         };
-        assert_eq!(status("localhost:9326"), StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(
-            status("rebound.example:9326"),
+            status("localhost:9326").await,
+            StatusCode::SERVICE_UNAVAILABLE
+        );
+        assert_eq!(
+            status("rebound.example:9326").await,
             StatusCode::MISDIRECTED_REQUEST
         );
     }

@@ -29,11 +29,11 @@ const OTHER: &str = "_other";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Filter {
     /// Only queues of this tenant.
-    tenant: Option<TenantId>,
+    pub(crate) tenant: Option<TenantId>,
     /// Only queues whose names begin with this.
     prefix: String,
     /// The number of queues or tenants with series of their own: those with the most messages.
-    top: usize,
+    pub(crate) top: usize,
 }
 
 impl Filter {

@@ -37,6 +37,7 @@ pub use api::messages::{
 pub use api::operating::OperateError;
 pub use api::queues::ControlError;
 pub use api::status::ClusterStatus;
+pub use api::tenant_limits::LimitUsage;
 pub use audit::buffer::AuditStats;
 pub use audit::reader::{AuditCursor, AuditPage, AuditQuery, AuditReadError};
 pub use audit::record::{AUDIT_OK, AuditActor, AuditRecord};
@@ -54,6 +55,8 @@ pub use journal::{
 };
 pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 pub use limits::refusals::{Refusals, Shortage};
+pub use limits::rejections::LimitRejections;
+pub use limits::tenants::rates::{LimitExceeded, RequestClass, TenantLoad};
 pub use metadata::catalogue::Catalogue;
 pub use metadata::catalogue_store::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};
 pub use metadata::control_plane::{ControlPlane, ControlUnavailable};

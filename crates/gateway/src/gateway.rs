@@ -81,6 +81,8 @@ impl Gateway {
     /// When there is a node already.
     pub fn set_node(&self, node: Arc<Node>) {
         node.share_body_memory(self.limiter.bodies.clone());
+        let connections = Arc::clone(&self.limiter.connections);
+        node.count_connections_with(move |tenant| connections.of_tenant(tenant));
         let first = self.node.set(node).is_ok();
         assert!(first, "an endpoint has one node");
     }

@@ -2,7 +2,8 @@
 //!
 //! 1. **Authenticate.** The body is read only if the head has valid credentials.
 //! 2. **Limit** the tenant's request rate. This follows authentication, so that no client can use up another tenant's
-//!    rate, and precedes parsing, so that malformed requests count too. Actions check the quotas: see [`crate::limits`].
+//!    rate, and precedes parsing, so that malformed requests count too. Cluster-wide rate limits are charged to
+//!    the resource's owner after authorisation, and actions check the quotas: see [`crate::limits`].
 //! 3. **Select** the service, by `X-Amz-Target` or by the parameters of the form.
 //! 4. **Parse**, **authorise** and **run** the request, through the [`Service`], in its tenant's [`Turn`]. A large request
 //!    takes the turn earlier, before its body is hashed.
@@ -46,6 +47,7 @@ use crate::ids::draw_uuid;
 use crate::limits::connections::CountedConnection;
 use crate::limits::fair_queue::Turn;
 use crate::limits::scheduler::BYTES_PER_COST;
+use crate::limits::tenant_limits::{admit_connection, admit_request, charge_failure};
 use crate::metering::{PendingCharges, Tally};
 use crate::metrics::{SUCCESS, UNKNOWN_ACTION};
 use crate::service::Service;
@@ -80,6 +82,8 @@ struct Admitted<'a> {
     node: &'a Node,
     caller: &'a Caller,
     input: Input<'a>,
+    /// The size of its body and query string.
+    bytes: u64,
 }
 
 /// The response to a request, and what is recorded about it.
@@ -163,10 +167,11 @@ impl Pipeline<'_> {
     pub(crate) async fn reject_target(&self, name: &str, body: RequestBody) -> Response {
         let begun = Instant::now();
         let authenticated = self.authenticate(body).await;
-        let error = match authenticated.and_then(|(caller, ..)| self.limit(&caller)) {
-            Ok(()) => unknown_target(name),
-            Err(error) => error,
-        };
+        let error =
+            match authenticated.and_then(|(caller, ..)| self.limit(&caller).map(|()| caller)) {
+                Ok(caller) => self.charge_failure(&caller, unknown_target(name)),
+                Err(error) => error,
+            };
         let outcome = self.reject(Target::new(Protocol::Json, None), error);
         self.meter(&outcome, begun);
         outcome.response
@@ -204,11 +209,13 @@ impl Pipeline<'_> {
         {
             *target = Target::new(query, None);
         }
+        let query = self.head.uri.query().unwrap_or_default();
         let form;
         let input = if target.action.is_some() {
             Input::Json(&body)
         } else {
-            form = Form::parse(self.head.uri.query().unwrap_or_default(), &body)?;
+            form =
+                Form::parse(query, &body).map_err(|error| self.charge_failure(&caller, error))?;
             target.service = ServiceId::of_form(&form);
             Input::Query(&form)
         };
@@ -217,6 +224,7 @@ impl Pipeline<'_> {
             node,
             caller: &caller,
             input,
+            bytes: (query.len() + body.len()) as u64,
         };
         let serve = Serve {
             pipeline: self,
@@ -262,7 +270,8 @@ impl Pipeline<'_> {
         };
         if caller.is_known() {
             phase.authenticated();
-            self.connection.attribute_to(caller.tenant().id);
+            let node = gateway.node.get().map(|node| &**node);
+            admit_connection(node, self.connection, caller.tenant().id)?;
         }
         Ok((caller, body, memory))
     }
@@ -271,12 +280,20 @@ impl Pipeline<'_> {
         self.gateway.limiter.admit_request(caller.tenant().id)
     }
 
+    /// Counts an invalid or unauthorised request towards its caller's rate limit, and returns the error to respond with.
+    fn charge_failure<E: From<AwsError>>(&self, caller: &Caller, error: E) -> E {
+        match self.gateway.node.get() {
+            Some(node) => charge_failure(node, caller.tenant().id, error),
+            None => error,
+        }
+    }
+
     /// Runs a request of the service `S`, and writes its response.
     async fn serve<S: Service>(&self, request: &Admitted<'_>) -> Outcome {
         let mut target = request.target;
         let action = match self.action::<S>(request) {
             Ok(action) => action,
-            Err(error) => return self.reject(target, error),
+            Err(error) => return self.reject(target, self.charge_failure(request.caller, error)),
         };
         target.action = S::LABELS_ACTIONS.then(|| ActionId {
             service: target.service,
@@ -359,9 +376,12 @@ impl Pipeline<'_> {
             stop: self.stop,
             permits: Mutex::default(),
         };
-        let parsed = S::parse(request.input, &context)?;
+        let failed = |error| self.charge_failure(caller, error);
+        let parsed = S::parse(request.input, &context).map_err(failed)?;
         trace::describe(context.tenant, S::destination(&parsed));
-        context.granted = S::authorise(&parsed, &context).await?;
+        context.granted = S::authorise(&parsed, &context).await.map_err(failed)?;
+        let (owner, class) = (S::owner(&context), S::request_class(action));
+        admit_request(request.node, owner, class, request.bytes)?;
         let body = S::run(parsed, &context).await?;
         let permits = context.permits.into_inner();
         let permits = permits.expect("no panic under this lock");

@@ -7,6 +7,8 @@ use hikyaku_aws::action::{ActionTable, ApiAction};
 use hikyaku_aws::error::ServiceError;
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::{Input, Protocol, Reply};
+use hikyaku_cluster::RequestClass;
+use hikyaku_metadata::TenantId;
 
 use crate::context::RequestContext;
 use crate::limits::scheduler::Work;
@@ -48,6 +50,16 @@ pub(crate) trait Service: Sized + 'static {
         request: &Self::Request<'a>,
         context: &ContextOf<'a, Self>,
     ) -> impl Future<Output = Result<Option<Self::Grant>, Self::Error>> + Send;
+
+    /// The tenant whose rate limits an authorised request counts towards: the owner of its resource.
+    fn owner(context: &ContextOf<'_, Self>) -> TenantId {
+        context.tenant.id
+    }
+
+    /// The token bucket that an action takes from.
+    fn request_class(_action: Self::Action) -> RequestClass {
+        RequestClass::Other
+    }
 
     /// Runs an authorised request.
     fn run<'a>(

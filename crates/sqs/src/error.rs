@@ -252,14 +252,14 @@ refusals! {
         "Too many tags added for queue {queue_name}.";
 
     /// The account has as many queues as it may have. AWS knows no such limit, but the code for it.
-    too_many_queues(most: usize) => OverLimit
-        "The account has reached its quota of {most} queues.";
+    too_many_queues(limit: &str, most: u64) => OverLimit
+        "The account has reached its quota of {most} queues ({limit} = {most}).";
 
     /// The owner of the queue would have stored more than it may. AWS knows no such limit, but the code
     /// for it.
-    too_many_stored_bytes(most: u64) => OverLimit
-        "The message would exceed the queue owner's storage quota of {most} bytes. Receive and delete \
-         messages.";
+    too_many_stored_bytes(limit: &str, most: u64) => OverLimit
+        "The message would exceed the queue owner's storage quota of {most} bytes ({limit} = {most}). \
+         Receive and delete messages.";
 
     /// A FIFO queue without content-based deduplication got a message without a deduplication id.
     missing_deduplication_id() => InvalidParameterValue

@@ -154,6 +154,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} is rejecting connections: limits.{{ $labels.limit }} is reached"
+      # Only the metadata leader has these series; `max` keeps the alert pending across a failover.
+      - alert: HikyakuTenantNearLimit
+        expr: max by (namespace, release, tenant, limit) (hikyaku_tenant_limit_usage / hikyaku_tenant_limit) >= 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its {{ $labels.limit }} limit"
+      - alert: HikyakuTenantThrottled
+        expr: sum by (namespace, release, tenant, limit) (rate(hikyaku_tenant_limit_rejections_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Requests of tenant {{ $labels.tenant }} are being rejected by its {{ $labels.limit }} limit"
       - alert: HikyakuOldMessages
         expr: max by (namespace, release, tenant, queue) (hikyaku_oldest_message_age_seconds) > 86400
         for: 10m

@@ -12,7 +12,7 @@ pub const UNLIMITED: i64 = -1;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Limits {
-    /// The sustained request rate.
+    /// The sustained request rate, separately for sends, receives, deletes and other actions.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = -1, maximum = 9007199254740991_i64)]
     pub requests_per_second: Option<i64>,

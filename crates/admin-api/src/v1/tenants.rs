@@ -182,7 +182,7 @@ pub struct TenantLimits {
 /// A tenant's current use across the cluster. A value is null while it is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LimitUsage {
-    /// The request rate over the last few seconds.
+    /// The request rate over the last few seconds, in the busiest class: sends, receives, deletes or other actions.
     pub requests_per_second: Option<f64>,
     /// The rate of sent bytes over the last few seconds.
     pub bytes_per_second: Option<f64>,

@@ -7,4 +7,5 @@ pub mod operating;
 pub mod queues;
 pub mod status;
 pub mod storage_quota;
+pub mod tenant_limits;
 pub mod tenants;

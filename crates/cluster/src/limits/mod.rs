@@ -3,3 +3,5 @@
 pub mod body_memory;
 pub mod memory_budget;
 pub mod refusals;
+pub mod rejections;
+pub mod tenants;

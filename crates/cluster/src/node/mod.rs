@@ -36,6 +36,8 @@ use crate::health::Conditions;
 use crate::limits::body_memory::BodyMemory;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
+use crate::limits::rejections::LimitRejections;
+use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::catalogue_check::TRUSTED_FOR;
 use crate::metadata::cluster_view::ClusterView;
@@ -70,6 +72,8 @@ pub struct Node {
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
     audit_buffer: Arc<AuditBuffer>,
+    demand: Arc<DemandReports>,
+    limit_rejections: LimitRejections,
     time_keeper: Option<Arc<TimeKeeper>>,
     meter: Arc<Meter>,
     usage_history: tokio::sync::Mutex<History>,
@@ -162,6 +166,16 @@ impl Node {
     /// The audit records that are not stored yet.
     pub(crate) fn audit_buffer(&self) -> &AuditBuffer {
         &self.audit_buffer
+    }
+
+    /// The state of the limits on tenants' rates and connections.
+    pub(crate) fn demand(&self) -> &DemandReports {
+        &self.demand
+    }
+
+    /// Counts what this node rejected because of a tenant's limits.
+    pub fn limit_rejections(&self) -> &LimitRejections {
+        &self.limit_rejections
     }
 
     /// Sends commands to partition leaders.

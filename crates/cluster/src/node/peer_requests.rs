@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::consumer::Consumer;
 use crate::formats::older_peers::{reject_join, router_supports_queue};
 use crate::limits::body_memory::BodyPermit;
+use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::{ControlUnavailable, NotHere};
 use crate::metadata::dissemination::Dissemination;
@@ -47,6 +48,8 @@ pub struct PeerRequestHandler {
     pub view: Arc<ClusterView>,
     /// What this node tells the others.
     pub dissemination: Arc<Dissemination>,
+    /// Takes the other nodes' demand for the limits of tenants.
+    pub demand: Arc<DemandReports>,
 }
 
 impl PeerRequestHandler {
@@ -296,6 +299,17 @@ impl NodeCalls for PeerRequestHandler {
         let bytes = self.view.router.stored_bytes_here(&self.view.catalogue);
         let page = stored_bytes_to_wire(bytes, request.from, self.view.peers.message_bytes_max());
         Box::pin(std::future::ready(page))
+    }
+
+    fn report_demand(&self, request: wire::DemandRequest) -> BoxFuture<'_, wire::DemandResponse> {
+        Box::pin(std::future::ready(self.demand.respond(&request)))
+    }
+
+    fn tenant_load(
+        &self,
+        request: wire::TenantLoadRequest,
+    ) -> BoxFuture<'_, wire::TenantLoadResponse> {
+        Box::pin(std::future::ready(self.demand.respond_with_load(&request)))
     }
 
     fn control(

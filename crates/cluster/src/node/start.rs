@@ -27,6 +27,8 @@ use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
 use crate::audit::writer::write_audit_log;
 use crate::limits::memory_budget::MemoryBudget;
+use crate::limits::rejections::LimitRejections;
+use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::catalogue_check::check_catalogue;
 use crate::metadata::cluster_view::ClusterView;
@@ -122,6 +124,8 @@ impl Node {
             local_replicas: None,
             refusal: watch::Sender::new(None),
             catching_up: watch::Sender::new(None),
+            demand: Arc::new(DemandReports::new(Arc::clone(&view))),
+            limit_rejections: LimitRejections::default(),
             view,
             dissemination,
             clock: parts.clock,
@@ -175,6 +179,7 @@ impl Node {
             open: tokio::sync::Mutex::default(),
         });
         raft.answer(Arc::new(PeerRequestHandler {
+            demand: Arc::clone(&self.demand),
             view: Arc::clone(view),
             dissemination: Arc::clone(dissemination),
         }));
@@ -232,6 +237,7 @@ impl Node {
         tasks.spawn(Arc::clone(dissemination).run(stop.subscribe()));
         let key_use = Arc::clone(&self.key_use).run(Arc::clone(&view.control));
         tasks.spawn(until(stop.subscribe(), key_use));
+        tasks.spawn(until(stop.subscribe(), Arc::clone(&self.demand).run()));
         let connectivity = maintain_connectivity(Arc::clone(view));
         tasks.spawn(until(stop.subscribe(), connectivity));
         let search = AddressSearch {

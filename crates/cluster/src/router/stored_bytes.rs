@@ -115,7 +115,8 @@ impl Router {
         let mut bytes = TenantBytes::new();
         let handles = self.routes().iter().filter_map(|route| route.replica());
         for handle in handles.filter(|handle| handle.leadership().serving) {
-            for (queue, stored) in handle.stored_bytes() {
+            // Most queues of a large cluster are empty, and need no lookup.
+            for (queue, stored) in handle.stored_bytes().into_iter().filter(|it| it.1 > 0) {
                 // The queue was deleted, and its messages are removed soon.
                 if let Some(record) = catalogue.get(queue)
                     && record.tenant != TenantId::SYSTEM

@@ -25,6 +25,7 @@ mod slow_disks;
 mod spread;
 mod stale_volumes;
 mod storage_quota;
+mod tenant_limits;
 mod three_nodes;
 mod time;
 mod two_voters;

@@ -43,7 +43,7 @@ impl Gateway {
             cors::allow_reading(&mut response, origin.clone());
         }
         connection.set_busy(false);
-        if self.draining.load(Ordering::Relaxed) || connection.is_evicted() {
+        if self.draining.load(Ordering::Relaxed) || *stop.borrow() {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(CONNECTION, close);
         }

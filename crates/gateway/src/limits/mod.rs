@@ -7,6 +7,7 @@
 //! | memory for bodies | before the body is read | throttling error |
 //! | [`fair_queue`] | before a large body is hashed, or before parsing | the request waits |
 //! | [`request_rates`] | after authentication, before parsing | throttling error |
+//! | [`tenant_limits`] | connections after authentication, rates after authorisation | throttling error |
 //! | [`quotas`] | by the action, once its values are validated | the service's quota error |
 
 pub(crate) mod connections;
@@ -15,10 +16,11 @@ pub(crate) mod pre_auth_memory;
 pub(crate) mod quotas;
 mod request_rates;
 pub(crate) mod scheduler;
+pub(crate) mod tenant_limits;
 
 use std::sync::Arc;
 
-use hikyaku_aws::error::AwsError;
+use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_cluster::{BodyHolder, BodyMemory, BodyPermit};
 use hikyaku_metadata::TenantId;
 use tokio::time::Instant;
@@ -89,6 +91,10 @@ impl Limiter {
     /// Counts a request towards its tenant's rate limit.
     pub(crate) fn admit_request(&self, tenant: TenantId) -> Result<(), AwsError> {
         let counted = self.request_rates.count(tenant, Instant::now());
-        counted.map_err(|TooManyRequests| AwsError::throttled())
+        counted.map_err(|TooManyRequests { per_second }| {
+            let limit = format!("limits.tenant_requests_per_second = {per_second}");
+            let message = format!("The request exceeds the tenant's limit ({limit}).");
+            AwsError::new(CommonCode::Throttling, message)
+        })
     }
 }

@@ -1,32 +1,53 @@
-//! Quotas on what a tenant stores. A tenant at its quota can still receive, delete, purge and move messages.
+//! Quotas on what a tenant stores: the lower of its own limit and that of the configuration. A tenant at its quota can
+//! still receive, delete, purge and move messages.
 
-use hikyaku_metadata::TenantId;
+use std::num::NonZeroU64;
+
+use hikyaku_metadata::{Limit, TenantId};
 
 use crate::context::RequestContext;
 
-/// The quota that a request would exceed, with its value. Each service converts it to its own error.
+/// The quota that a request would exceed. Each service converts it to its own error.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum QuotaExceeded {
-    Queues(usize),
-    StoredBytes(u64),
+    Queues(Quota),
+    StoredBytes(Quota),
 }
 
-/// Checks that the caller may create another queue, by this node's copy of the metadata. Concurrent requests may
-/// exceed the quota.
+/// A limit of the tenant, or a configuration key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Quota {
+    pub(crate) name: &'static str,
+    pub(crate) value: u64,
+}
+
+const QUEUES_KEY: &str = "limits.tenant_queues";
+const STORED_BYTES_KEY: &str = "limits.tenant_stored_bytes";
+
+/// Checks that the caller may create another queue, by this node's copy of the metadata. The metadata leader checks it
+/// again, exactly.
 pub(crate) fn admit_queue<A, G>(context: &RequestContext<'_, A, G>) -> Result<(), QuotaExceeded> {
-    let Some(limit) = context.limits.tenant_queues else {
-        return Ok(());
-    };
-    let limit = usize::try_from(limit.get()).unwrap_or(usize::MAX);
-    let queues = context
-        .node
-        .catalogue()
-        .list(context.tenant.id, "", None, limit);
-    if queues.len() < limit {
-        Ok(())
-    } else {
-        Err(QuotaExceeded::Queues(limit))
+    let (catalogue, tenant) = (context.node.catalogue(), context.tenant.id);
+    match context.limits.tenant_queues.map(|it| it.get().into()) {
+        Some(limit) if catalogue.queue_count_of(tenant) as u64 >= limit => {
+            Err(too_many_queues(context, limit))
+        }
+        Some(_) | None => Ok(()),
     }
+}
+
+/// Counts the rejection of a queue by a limit of this value, and returns its error.
+pub(crate) fn too_many_queues<A, G>(
+    context: &RequestContext<'_, A, G>,
+    value: u64,
+) -> QuotaExceeded {
+    let rejections = context.node.limit_rejections();
+    rejections.count(context.tenant.id, Limit::Queues);
+    let name = match context.limits.tenant_queues {
+        Some(configured) if u64::from(configured.get()) == value => QUEUES_KEY,
+        Some(_) | None => Limit::Queues.name(),
+    };
+    QuotaExceeded::Queues(Quota { name, value })
 }
 
 /// Checks that `owner` may store messages of these sizes in bytes, whoever sends them. Returns one result per message.
@@ -35,12 +56,21 @@ pub(crate) async fn admit_messages<A, G>(
     owner: TenantId,
     sizes: impl ExactSizeIterator<Item = u64>,
 ) -> Vec<Result<(), QuotaExceeded>> {
-    let Some(limit) = context.limits.tenant_stored_bytes else {
+    let (node, limit) = (context.node, Limit::StoredBytes);
+    let own = node.catalogue().limits_of(owner).get(limit);
+    let configured = context.limits.tenant_stored_bytes.map(NonZeroU64::get);
+    let Some(value) = own.into_iter().chain(configured).min() else {
         return vec![Ok(()); sizes.len()];
     };
-    let admitted = context.node.admit_bytes(owner, sizes, limit.get()).await;
-    admitted
-        .into_iter()
-        .map(|result| result.map_err(|full| QuotaExceeded::StoredBytes(full.limit)))
-        .collect()
+    let name = if own == Some(value) {
+        limit.name()
+    } else {
+        STORED_BYTES_KEY
+    };
+    let reject = |_| {
+        node.limit_rejections().count(owner, limit);
+        QuotaExceeded::StoredBytes(Quota { name, value })
+    };
+    let admitted = node.admit_bytes(owner, sizes, value).await;
+    admitted.into_iter().map(|it| it.map_err(reject)).collect()
 }

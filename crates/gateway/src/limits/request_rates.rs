@@ -1,4 +1,4 @@
-//! A limit on each tenant's requests to this node, so that none slows another.
+//! `limits.tenant_requests_per_second`: a limit on each tenant's requests to this node.
 //!
 //! It is a token bucket for one second of requests, kept as one time for each tenant (the generic cell rate
 //! algorithm): every request moves this time on by the interval between two requests, and one that would move it
@@ -17,36 +17,38 @@ const BURST: Duration = Duration::from_secs(1);
 
 /// The rates of all tenants. It has at most one entry for each tenant with an access key.
 pub(crate) struct RequestRates {
-    /// The interval between two requests at the highest rate; `None` without a limit.
-    spacing: Option<Duration>,
+    /// `None` without a limit.
+    per_second: Option<NonZeroU32>,
     /// When the requests so far would end at the highest rate.
     in_time: Mutex<HashMap<TenantId, Instant>>,
 }
 
 /// A tenant makes more requests than it may.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TooManyRequests;
+pub(crate) struct TooManyRequests {
+    pub(crate) per_second: u32,
+}
 
 impl RequestRates {
     /// A limit of requests per second for each tenant; `None` for no limit.
     pub(crate) fn new(per_second: Option<NonZeroU32>) -> Self {
-        let spacing = per_second.map(|number| Duration::from_secs(1) / number.get());
         Self {
-            spacing,
+            per_second,
             in_time: Mutex::default(),
         }
     }
 
     /// Counts a request of a tenant. One that exceeds the rate is refused and not counted.
     pub(crate) fn count(&self, tenant: TenantId, now: Instant) -> Result<(), TooManyRequests> {
-        let Some(spacing) = self.spacing else {
+        let Some(per_second) = self.per_second.map(NonZeroU32::get) else {
             return Ok(());
         };
+        let spacing = Duration::from_secs(1) / per_second;
         let mut all = self.in_time.lock().unwrap_or_else(PoisonError::into_inner);
         let in_time = all.entry(tenant).or_insert(now);
         let next = (*in_time).max(now) + spacing;
         if next > now + BURST {
-            return Err(TooManyRequests);
+            return Err(TooManyRequests { per_second });
         }
         *in_time = next;
         Ok(())
@@ -65,14 +67,15 @@ mod tests {
     fn a_second_is_ahead_and_then_one_by_one() {
         let request_rates = RequestRates::new(NonZeroU32::new(10));
         let start = Instant::now();
+        let too_many = Err(TooManyRequests { per_second: 10 });
         for _ in 0..10 {
             assert_eq!(request_rates.count(tenant(1), start), Ok(()));
         }
-        assert_eq!(request_rates.count(tenant(1), start), Err(TooManyRequests));
+        assert_eq!(request_rates.count(tenant(1), start), too_many);
         assert_eq!(request_rates.count(tenant(2), start), Ok(()));
         let later = start + Duration::from_millis(100);
         assert_eq!(request_rates.count(tenant(1), later), Ok(()));
-        assert_eq!(request_rates.count(tenant(1), later), Err(TooManyRequests));
+        assert_eq!(request_rates.count(tenant(1), later), too_many);
     }
 
     #[test]

@@ -23,6 +23,7 @@ mod serving;
 mod signers;
 mod slow_consumers;
 mod tenant_isolation;
+mod tenant_limits;
 mod tenants;
 mod terraform;
 mod tls;

@@ -105,6 +105,12 @@ node_requests! {
     /// Says how many bytes each tenant has stored in the partitions that this node leads.
     stored_bytes(StoredBytesRequest) -> StoredBytesResponse;
 
+    /// Takes a node's demand for the limits of tenants, and returns its shares; this node should lead the metadata.
+    report_demand(DemandRequest) -> DemandResponse;
+
+    /// Returns a tenant's rates and connections across the cluster; this node should lead the metadata.
+    tenant_load(TenantLoadRequest) -> TenantLoadResponse;
+
     /// Confirms what of the metadata is committed; this node should lead it.
     barrier(BarrierRequest) -> BarrierResponse;
 

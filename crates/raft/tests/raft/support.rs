@@ -157,6 +157,12 @@ impl NodeCalls for NoCalls {
     ) -> BoxFuture<'_, wire::StoredBytesResponse> {
         Box::pin(async { wire::StoredBytesResponse::default() })
     }
+    fn report_demand(&self, _: wire::DemandRequest) -> BoxFuture<'_, wire::DemandResponse> {
+        Box::pin(async { wire::DemandResponse::default() })
+    }
+    fn tenant_load(&self, _: wire::TenantLoadRequest) -> BoxFuture<'_, wire::TenantLoadResponse> {
+        Box::pin(async { wire::TenantLoadResponse::default() })
+    }
     fn control(&self, _: u64, _: wire::ControlRequest) -> BoxFuture<'_, wire::ControlResponse> {
         Box::pin(async { wire::ControlResponse::default() })
     }

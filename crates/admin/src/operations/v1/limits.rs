@@ -19,6 +19,7 @@ pub(super) async fn get(
     let record = node.catalogue().tenant_or_default(tenant);
     let record = record.ok_or_else(|| no_such_tenant(&request.tenant))?;
     let stored = node.stored_bytes_by_tenant().await;
+    let load = node.tenant_load(tenant).await;
     Ok(v1::TenantLimits {
         tenant: tenant.to_string(),
         plan: record.settings.plan.clone(),
@@ -27,9 +28,16 @@ pub(super) async fn get(
         usage: v1::LimitUsage {
             stored_bytes: Some(stored.get(&tenant).copied().unwrap_or(0)),
             queues: node.catalogue().queue_count_of(tenant) as u64,
-            ..v1::LimitUsage::default()
+            requests_per_second: load.map(|it| rounded(it.requests_per_second)),
+            bytes_per_second: load.map(|it| rounded(it.bytes_per_second)),
+            connections: load.map(|it| it.connections),
         },
     })
+}
+
+/// Two decimals are as precise as a moving average is.
+fn rounded(rate: f64) -> f64 {
+    (rate * 100.0).round() / 100.0
 }
 
 pub(super) fn to_json(limits: Limits) -> v1::Limits {

@@ -1,6 +1,6 @@
 //! Reads tenants, plans and tokens from the catalogue.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -43,6 +43,13 @@ impl Catalogue {
         );
         let wanted = default.iter().chain(others).filter(|it| is_wanted(it));
         wanted.take(limit).cloned().collect()
+    }
+
+    /// The default tenant, and all others that have a name or queues. Those of the configuration have no record.
+    pub fn tenant_ids(&self) -> BTreeSet<TenantId> {
+        let state = self.read();
+        let ids = state.tenant_names.values().chain(state.names.keys());
+        ids.copied().chain([TenantId::DEFAULT]).collect()
     }
 
     /// The limits in effect for a tenant: its own, and otherwise its plan's.

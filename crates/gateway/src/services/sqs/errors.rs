@@ -17,8 +17,10 @@ use crate::limits::quotas::QuotaExceeded;
 impl From<QuotaExceeded> for SqsError {
     fn from(exceeded: QuotaExceeded) -> Self {
         match exceeded {
-            QuotaExceeded::Queues(limit) => Self::too_many_queues(limit),
-            QuotaExceeded::StoredBytes(limit) => Self::too_many_stored_bytes(limit),
+            QuotaExceeded::Queues(quota) => Self::too_many_queues(quota.name, quota.value),
+            QuotaExceeded::StoredBytes(quota) => {
+                Self::too_many_stored_bytes(quota.name, quota.value)
+            }
         }
     }
 }

@@ -7,6 +7,8 @@ pub(crate) mod call;
 pub(crate) mod errors;
 
 use hikyaku_aws::protocol::Input;
+use hikyaku_cluster::RequestClass;
+use hikyaku_metadata::TenantId;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_name::QueueName;
@@ -44,6 +46,22 @@ impl Service for Sqs {
             Box::pin(audit::denied(request, call, error)).await;
         }
         granted
+    }
+
+    fn owner(call: &Call<'_>) -> TenantId {
+        call.granted.as_ref().map_or(call.tenant.id, |it| it.tenant)
+    }
+
+    fn request_class(action: Action) -> RequestClass {
+        match action {
+            Action::SendMessage | Action::SendMessageBatch => RequestClass::Send,
+            Action::ReceiveMessage => RequestClass::Receive,
+            Action::DeleteMessage
+            | Action::DeleteMessageBatch
+            | Action::ChangeMessageVisibility
+            | Action::ChangeMessageVisibilityBatch => RequestClass::Settle,
+            _ => RequestClass::Other,
+        }
     }
 
     fn run<'a>(request: Request<'a>, call: &'a Call<'a>) -> Running<'a, SqsError> {

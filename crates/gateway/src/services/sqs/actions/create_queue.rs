@@ -11,7 +11,7 @@ use hikyaku_metadata::{self as metadata, CreateQueueError, QueueRecord};
 use hikyaku_sqs::actions::create_queue::{CreateQueue, CreateQueueResponse};
 use hikyaku_sqs::error::SqsError;
 
-use crate::limits::quotas::{self, QuotaExceeded};
+use crate::limits::quotas;
 use crate::services::sqs::actions::{attributes, dead_letter_target, queue_policy};
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
@@ -76,7 +76,7 @@ async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> 
             CreateQueueError::Attributes(error) => Err(attributes::refusal(error)),
             CreateQueueError::NotFounded => Err(SqsError::service_unavailable()),
             CreateQueueError::TooManyQueues { limit } => {
-                Err(QuotaExceeded::Queues(limit.try_into().unwrap_or(usize::MAX)).into())
+                Err(quotas::too_many_queues(call, limit).into())
             }
             // This node will soon refuse the tenant's keys as well.
             CreateQueueError::TenantNotActive => Err(Refusal::InactiveAccessKey.to_error().into()),

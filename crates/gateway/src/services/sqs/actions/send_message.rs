@@ -1,6 +1,7 @@
 //! `SendMessage`: sends a message to a queue.
 
 use hikyaku_cluster::{Outgoing, SendFailure};
+use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{self as queue, SendError};
 use hikyaku_sqs::actions::send_message::{SendMessage, SendMessageResponse};
 use hikyaku_sqs::error::SqsError;
@@ -20,7 +21,7 @@ pub(super) async fn run(request: SendMessage<'_>, call: &Call<'_>) -> Result<Vec
         room?;
     }
     let id = draw_uuid(call.node.entropy());
-    let messages = vec![outgoing(&message, id, call)];
+    let messages = vec![outgoing(&message, id, &queue, call)];
     let mut sent = call.node.send(&queue, messages).await;
     match sent.pop().expect("one result per message") {
         Ok(sent) => {
@@ -39,14 +40,20 @@ pub(super) async fn run(request: SendMessage<'_>, call: &Call<'_>) -> Result<Vec
 }
 
 /// The message in the cluster's form.
-pub(super) fn outgoing(message: &CheckedMessage<'_>, id: [u8; 16], call: &Call<'_>) -> Outgoing {
+pub(super) fn outgoing(
+    message: &CheckedMessage<'_>,
+    id: [u8; 16],
+    queue: &QueueRecord,
+    call: &Call<'_>,
+) -> Outgoing {
+    let stored_bytes = storage_quota::stored_bytes(call, queue, message);
     let sender_id = call.tenant.principal.id();
     let message_group = message.message_group.as_ref();
     let deduplication_id = message.deduplication_id.as_ref();
     Outgoing {
         id: queue::MessageId(id),
         body: message.to_stored(MessageId(id), sender_id).encode().into(),
-        size_bytes: u32::try_from(size_bytes(message)).expect("a message is at most a few MiB"),
+        size_bytes: u32::try_from(stored_bytes).expect("a message is at most a few MiB"),
         delay_ms: message.delay.map(|delay| to_ms(delay.seconds())),
         message_group: message_group.map(|group| group.as_str().to_owned()),
         deduplication_id: deduplication_id.map(|id| id.as_str().to_owned()),

@@ -30,7 +30,7 @@ pub(super) async fn run(
     let valid = valid(&entries).into_iter();
     let messages = valid
         .zip(draw_uuids(call.node.entropy(), entries.len()))
-        .map(|(message, id)| outgoing(message, id, call))
+        .map(|(message, id)| outgoing(message, id, &queue, call))
         .collect();
     let results = call.node.send(&queue, messages).await;
     if let Some(whole) = errors::of_sends(&results) {

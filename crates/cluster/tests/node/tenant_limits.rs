@@ -1,0 +1,64 @@
+//! A tenant's rate limit and load across nodes and a router.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::{Node, RequestClass};
+use hikyaku_metadata::{DEFAULT_PLAN_NAME, Limit, SetPlan, TenantId};
+use tokio::time::sleep;
+
+use super::network::Wires;
+use super::routers::router;
+use super::three_nodes::{cluster, disks};
+use super::waits::within_deadline;
+
+const TENANT: TenantId = TenantId::DEFAULT;
+
+/// Offers the nodes 100, 200, 300 and 400 sends per second, and counts those that they admit.
+async fn flood(nodes: &[Arc<Node>], seconds: u32) -> usize {
+    let mut admitted = 0;
+    for _ in 0..seconds * 100 {
+        for (node, count) in nodes.iter().zip(1..) {
+            let sends = (0..count).map(|_| node.admit_request(TENANT, RequestClass::Send, 10));
+            admitted += sends.filter(Result::is_ok).count();
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+    admitted
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_and_a_router_share_a_rate_limit_and_know_the_load() {
+    let wires = Wires::default();
+    let mut nodes = cluster(&wires, &disks()).await;
+    within_deadline("the cluster is finalized", async {
+        while nodes[0].finalize(false).await.is_err() {
+            sleep(Duration::from_millis(100)).await;
+        }
+    })
+    .await;
+    nodes.push(router(&wires).await);
+    for node in &nodes {
+        node.count_connections_with(|_| 2);
+    }
+    let plan = SetPlan {
+        name: DEFAULT_PLAN_NAME.to_owned(),
+        limits: Some([(Limit::RequestsPerSecond, 100)].into_iter().collect()),
+    };
+    flood(&nodes, 1).await;
+    nodes[0].set_plan(plan).await.expect("the plan is valid");
+    flood(&nodes, 2).await;
+    let admitted = flood(&nodes, 8).await;
+    assert!((720..=880).contains(&admitted), "{admitted}");
+    for node in &nodes {
+        let load = node.tenant_load(TENANT).await.expect("there is a leader");
+        assert!(
+            (90.0..110.0).contains(&load.requests_per_second),
+            "{load:?}"
+        );
+        assert_eq!(load.connections, 8);
+    }
+    for node in nodes {
+        node.stop().await;
+    }
+}

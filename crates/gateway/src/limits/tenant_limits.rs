@@ -1,0 +1,49 @@
+//! The cluster-wide limits on a tenant's rates and connections, as throttling errors that SDKs retry.
+
+use hikyaku_aws::error::{AwsError, CommonCode};
+use hikyaku_cluster::{LimitExceeded, Node, RequestClass};
+use hikyaku_metadata::TenantId;
+
+use super::connections::CountedConnection;
+
+/// Charges an authorised request of `bytes` bytes to the owner of its resource.
+pub(crate) fn admit_request(
+    node: &Node,
+    owner: TenantId,
+    class: RequestClass,
+    bytes: u64,
+) -> Result<(), AwsError> {
+    node.admit_request(owner, class, bytes).map_err(throttled)
+}
+
+/// Charges an invalid or unauthorised request to its caller, so that nobody can use up another tenant's rate. Returns
+/// the error to respond with.
+pub(crate) fn charge_failure<E: From<AwsError>>(node: &Node, caller: TenantId, error: E) -> E {
+    if caller == TenantId::NONE {
+        return error;
+    }
+    admit_request(node, caller, RequestClass::Other, 0).map_or_else(E::from, |()| error)
+}
+
+/// Counts a connection for the tenant that has authenticated on it, or closes it if the tenant has too many.
+pub(crate) fn admit_connection(
+    node: Option<&Node>,
+    connection: &CountedConnection,
+    tenant: TenantId,
+) -> Result<(), AwsError> {
+    if connection.tenant() == tenant {
+        return Ok(());
+    }
+    connection.attribute_to(tenant);
+    let admitted = node.map_or(Ok(()), |node| node.admit_connection(tenant));
+    if admitted.is_err() {
+        connection.attribute_to(TenantId::NONE);
+        connection.close();
+    }
+    admitted.map_err(throttled)
+}
+
+fn throttled(LimitExceeded { limit, value }: LimitExceeded) -> AwsError {
+    let message = format!("The request exceeds the tenant's limit ({limit} = {value}).");
+    AwsError::new(CommonCode::Throttling, message)
+}
