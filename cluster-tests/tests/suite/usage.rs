@@ -243,7 +243,7 @@ async fn the_owner_of_a_queue_pays_and_keeps_its_records_after_deletion() -> any
         &file,
         (0..64).map(|it| format!("{it:02x}")).collect::<String>(),
     )?;
-    let mut server = Server::alone(&[])?;
+    let mut server = Server::cluster(1)?.remove(0);
     server.require_keys(&file)?;
     server.restart().await?;
     usage_when(&server, Counts::is_empty).await?;
