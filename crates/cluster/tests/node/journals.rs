@@ -4,19 +4,33 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_cluster::{JournalEntry, JournalError, JournalId, JournalPosition, Node};
+use hikyaku_cluster::{Clock, JournalEntry, JournalError, JournalId, JournalPosition, Node};
 use hikyaku_metadata::TenantId;
 use hikyaku_storage::SimDisk;
+use tokio::time::Instant;
 
 use super::network::Wires;
 use super::three_nodes::cluster;
 use super::waits::until;
-use super::{message, queue, send, start};
+use super::{message, queue, send, start, start_at};
 
 const JOURNAL: JournalId = JournalId {
     name: "test",
     retention: Duration::from_secs(600),
 };
+
+/// Its wall clock follows the paused time. The real one falls behind, and the cluster would step back to it.
+struct PausedClock(Instant);
+
+impl Clock for PausedClock {
+    fn elapsed(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        1_800_000_000_000 + self.elapsed().as_millis() as u64
+    }
+}
 
 async fn append(node: &Node, numbers: &[u8]) {
     let bodies = numbers.iter().map(|it| Bytes::from(vec![*it]));
@@ -76,13 +90,15 @@ async fn every_node_reads_every_acknowledged_append_in_order() {
 
 #[tokio::test(start_paused = true)]
 async fn a_seek_finds_the_first_entry_of_a_time_until_it_expires() {
-    let node = start(&Arc::new(SimDisk::new(1))).await;
+    let clock = Arc::new(PausedClock(Instant::now()));
+    let node = start_at(&Arc::new(SimDisk::new(1)), None, clock, None).await;
     finalized(&node).await;
     for number in 0..20 {
         append(&node, &[number, number]).await;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let all = read(&node, JournalPosition::default()).await;
+    assert!(all.is_sorted_by_key(|it| it.at_ms));
     for at_ms in all.iter().flat_map(|it| [0, it.at_ms, it.at_ms + 1]) {
         let position = node.journal_seek(JOURNAL, at_ms).await.expect("found");
         let expected = all.iter().find(|it| it.at_ms >= at_ms);
