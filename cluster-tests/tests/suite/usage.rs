@@ -13,6 +13,7 @@ use hikyaku_cluster_tests::client::{CallError, Connection};
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::{Server, connect};
 use serde_json::{Value, json};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -293,29 +294,29 @@ async fn the_owner_of_a_queue_pays_and_keeps_its_records_after_deletion() -> any
     Ok(())
 }
 
+/// Makes requests until the server stops.
+async fn load(server: &Server, mut round: usize) -> anyhow::Result<JoinHandle<CountingClient>> {
+    let mut client = CountingClient::open(server.address()).await?;
+    client.create_queues().await?;
+    Ok(tokio::spawn(async move {
+        while client.round(round).await.is_ok() {
+            round += 1;
+            sleep(Duration::from_millis(100)).await;
+        }
+        client
+    }))
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes two minutes"]
 async fn kills_lose_only_unreported_usage_and_add_none() -> anyhow::Result<()> {
     const KILLS: usize = 20;
     /// The report interval, and a second for the append.
     const UNREPORTED: Duration = Duration::from_secs(2);
-    let load = |address, first_round: usize| {
-        tokio::spawn(async move {
-            let mut client = CountingClient::open(address).await?;
-            client.create_queues().await?;
-            let mut round = first_round;
-            // Ends when the server stops.
-            while client.round(round).await.is_ok() {
-                round += 1;
-                sleep(Duration::from_millis(100)).await;
-            }
-            anyhow::Ok(client)
-        })
-    };
     let mut servers = cluster().await?;
     let mut clients = Vec::new();
     for (index, server) in servers.iter().enumerate() {
-        clients.push(load(server.address(), index << 20));
+        clients.push(load(server, index << 20).await?);
     }
     let (mut lowest, mut highest) = (Counts::new(), Counts::new());
 
@@ -327,16 +328,16 @@ async fn kills_lose_only_unreported_usage_and_add_none() -> anyhow::Result<()> {
         sleep(UNREPORTED + Duration::from_millis(50) * kill as u32).await;
         let killed_at = Instant::now();
         servers[victim].kill()?;
-        let client = (&mut clients[victim]).await??;
+        let client = (&mut clients[victim]).await?;
         client.add_to(&mut lowest, killed_at - UNREPORTED);
         client.add_to(&mut highest, Instant::now());
         servers[victim].restart().await?;
-        clients[victim] = load(servers[victim].address(), (kill + servers.len()) << 20);
+        clients[victim] = load(&servers[victim], (kill + servers.len()) << 20).await?;
     }
     // A rolling restart ends the load and loses nothing.
     for (server, client) in servers.iter_mut().zip(clients).rev() {
         server.terminate().await?;
-        let client = client.await??;
+        let client = client.await?;
         client.add_to(&mut lowest, Instant::now());
         client.add_to(&mut highest, Instant::now());
         server.restart().await?;
