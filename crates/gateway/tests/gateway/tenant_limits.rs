@@ -140,13 +140,13 @@ async fn empty_receives_and_invalid_requests_are_limited_too() {
 #[tokio::test(start_paused = true)]
 async fn a_message_larger_than_the_burst_is_sent_and_then_repaid() {
     let server = server().await;
-    set_limits(&server, &[(Limit::BytesPerSecond, 1_000)]).await;
+    set_limits(&server, &[(Limit::BytesPerSecond, 100)]).await;
     let mut client = server.client().await;
-    let large = message(&create(&mut client, ALICE, "q").await, 20_000);
+    let large = message(&create(&mut client, ALICE, "q").await, 2_000);
     act(&mut client, ALICE, "SendMessage", large.clone()).await;
     sleep(Duration::from_secs(17)).await;
     let answer = ask(&mut client, ALICE, "SendMessage", large.clone()).await;
-    assert_rejected(&answer, THROTTLED, "bytes_per_second = 1000");
+    assert_rejected(&answer, THROTTLED, "bytes_per_second = 100");
     sleep(Duration::from_secs(3)).await;
     act(&mut client, ALICE, "SendMessage", large).await;
 }

@@ -62,16 +62,20 @@ impl SharedBucket {
         let limit = self.limit.per_second as f64;
         let per_second = max_min_share(limit, own, demands);
         let is_contended = demands.iter().sum::<f64>() > limit;
-        // Below the limit any node may use all tokens, so that load can move between nodes without rejections.
-        let part = if is_contended {
-            per_second / limit
-        } else {
+        let tokens = self.tokens.min(self.limit.burst as f64);
+        // Below the limit any node may use all tokens, so that load can move between nodes without rejections. Load that
+        // has just moved is in two reports and looks like contention, but leaves the bucket mostly full.
+        let part = if !is_contended {
             1.0
+        } else if tokens >= self.limit.burst as f64 / 2.0 {
+            (per_second / limit).max(0.5)
+        } else {
+            per_second / limit
         };
         Share {
             limit: self.limit.per_second,
             per_second,
-            tokens: self.tokens.min(self.limit.burst as f64) * part,
+            tokens: tokens * part,
             is_contended,
         }
     }
