@@ -168,8 +168,11 @@ impl Gateway {
         let is_ready = node.unready_reason().is_none() && !self.draining.load(Ordering::Relaxed);
         let connections = self.limiter.connections.count();
         let sources = self.sources.read().expect("no panic under this lock");
-        let mut page = self.metrics.page(node, is_ready, connections, &sources);
+        let mut page = self.metrics.page(node, is_ready, connections);
         self.limiter.write_metrics(&mut page);
+        for source in sources.iter() {
+            source(&mut page);
+        }
         page
     }
 }

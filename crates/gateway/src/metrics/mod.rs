@@ -104,13 +104,7 @@ impl Metrics {
     }
 
     /// Writes the page.
-    pub(crate) fn page(
-        &self,
-        node: &Node,
-        is_ready: bool,
-        connections: usize,
-        sources: &[MetricsSource],
-    ) -> String {
+    pub(crate) fn page(&self, node: &Node, is_ready: bool, connections: usize) -> String {
         let mut page = String::with_capacity(16 << 10);
         self.requests.write(&mut page);
         let refused = RefusedConnection::ALL.map(|by| {
@@ -143,9 +137,6 @@ impl Metrics {
         write_audit(&mut page, node);
         write_membership(&mut page, node);
         write_partitions(&mut page, node);
-        for source in sources {
-            source(&mut page);
-        }
         page
     }
 }
