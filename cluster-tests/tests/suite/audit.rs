@@ -148,7 +148,7 @@ async fn changes_on_both_ports_are_recorded_without_bodies_or_secrets() -> anyho
         "CreateTenant Ok",
         "CreateKey Ok",
         "CreateQueue Ok",
-        "CreateQueue InvalidParameterValue",
+        "CreateQueue InvalidParameterValueException",
         "SetQueueAttributes Ok",
         "PeekMessages Ok",
         "SendMessage Ok",
