@@ -178,6 +178,7 @@ async fn changes_on_both_ports_are_recorded_without_bodies_or_secrets() -> anyho
         assert!(rejected.message().starts_with(field), "{rejected}");
     }
 
+    servers.iter_mut().try_for_each(Server::kill)?;
     Server::restart_all(&mut servers).await?;
     let mut router = Admin::connect(&servers[1], None).await?;
     assert_eq!(
