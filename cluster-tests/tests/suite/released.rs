@@ -15,6 +15,7 @@ use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use sha2::{Digest, Sha256};
 
+mod tenancy;
 mod upgrade;
 mod waiting;
 /// Makes the fixture of a release.
@@ -225,6 +226,14 @@ async fn a_cluster_of_format_level_4_opens_whole() -> anyhow::Result<()> {
 async fn a_cluster_of_format_level_5_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-5-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 5).await?;
+    check_paused(&servers).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_6_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-6-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 6).await?;
+    tenancy::check(&servers[1]).await?;
     check_paused(&servers).await
 }
 

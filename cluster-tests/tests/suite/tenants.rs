@@ -112,6 +112,55 @@ async fn answered(client: &Client) -> Option<String> {
     Some(refused.code().unwrap_or("no code").to_owned())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restrictions_of_a_key_change_at_run_time() -> anyhow::Result<()> {
+    let cluster = Cluster::start().await?;
+    cluster
+        .operate(&["tenant", "create", "acme"])
+        .await?
+        .well()?;
+    let create = [
+        "key",
+        "create",
+        "acme",
+        "--send",
+        "*",
+        "--idempotency-key",
+        "first",
+    ];
+    let created = cluster.operate(&create).await?.well()?;
+    ensure!(cluster.operate(&create).await?.well()?["secret"] == created["secret"]);
+    let other = cluster
+        .operate(&["key", "create", "acme", "--idempotency-key", "first"])
+        .await?;
+    ensure!(other.said.contains("other parameters"), "{other:?}");
+
+    let text = |name: &str| {
+        created[name]
+            .as_str()
+            .map(str::to_owned)
+            .context("a key has it")
+    };
+    let key = Key {
+        id: text("access_key_id")?,
+        secret: text("secret")?,
+    };
+    cluster.until_all(&key, Some("AccessDenied")).await?;
+    let update = async |change: &[&str], code| {
+        cluster
+            .changed(&[&["key", "update", &key.id], change].concat(), &key, code)
+            .await
+    };
+    update(&["--no-policy"], None).await?;
+    update(&["--expires", "10s"], REFUSED).await?;
+    let shown = cluster.operate(&["key", "show", &key.id]).await?.well()?;
+    ensure!(
+        shown["state"] == "expired" && shown["last_used_at_ms"].is_u64(),
+        "{shown}"
+    );
+    update(&["--no-expiry"], None).await
+}
+
 fn files_in(folder: &Path, found: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();

@@ -1,0 +1,63 @@
+//! What format level 6 adds to a fixture: a plan, a tenant with settings, a restricted key, a token, usage and audit records.
+
+use anyhow::ensure;
+use hikyaku_cluster_tests::operator::operate;
+use hikyaku_cluster_tests::process::Server;
+use serde_json::{Value, json};
+
+/// Before any fixture was written.
+const SINCE: &str = "2026-01-01";
+
+async fn run(server: &Server, command: &str) -> anyhow::Result<Value> {
+    let arguments: Vec<&str> = command.split(' ').collect();
+    operate(&[server.admin()], &arguments).await?.well()
+}
+
+pub async fn fill(server: &Server) -> anyhow::Result<()> {
+    for command in [
+        "plan set pro --queues 100 --weight 4",
+        "tenant create acme --plan pro --label customer=cus_Nx12 --stored-bytes 1000000",
+        "key create acme --send orders* --expires 2100-01-01",
+        "token create invoices --role billing",
+    ] {
+        run(server, command).await?;
+    }
+    Ok(())
+}
+
+pub async fn check(server: &Server) -> anyhow::Result<()> {
+    let tenant = run(server, "tenant show acme").await?;
+    let limits = json!({ "queues": 100, "stored_bytes": 1_000_000, "weight": 4 });
+    ensure!(tenant["effective_limits"] == limits, "{tenant}");
+    ensure!(tenant["labels"]["customer"] == "cus_Nx12", "{tenant}");
+
+    let keys = run(server, "key list --tenant acme").await?;
+    ensure!(keys[0]["policy"].to_string().contains(":orders*"), "{keys}");
+    ensure!(keys[0]["expires_at_ms"] == 4_102_444_800_000_u64, "{keys}");
+
+    let tokens = run(server, "token list").await?;
+    ensure!(
+        tokens[0]["name"] == "invoices" && tokens[0]["role"] == "billing",
+        "{tokens}"
+    );
+
+    let audit = run(
+        server,
+        &format!("audit --from {SINCE} --action CreateTenant"),
+    )
+    .await?;
+    ensure!(
+        audit[0]["details"]["name"] == "acme" && audit[0]["outcome"] == "Ok",
+        "{audit}"
+    );
+
+    let usage = run(
+        server,
+        &format!("usage --from {SINCE} --granularity total --by-queue"),
+    )
+    .await?;
+    let mut records = usage.as_array().into_iter().flatten();
+    let fair = records.find(|it| it["queue"] == "old-fair");
+    ensure!(fair.is_some_and(|it| it["messages_sent"] == 60), "{usage}");
+    Ok(())
+}
