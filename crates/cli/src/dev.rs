@@ -33,7 +33,7 @@ pub struct Dev {
     #[arg(long, value_name = "ID", value_parser = TenantId::parse_unreserved)]
     account_id: Option<TenantId>,
 
-    /// Require access keys, so that tenants, their keys and their limits take effect.
+    /// Require access keys, to try tenants and their limits.
     ///
     /// Create keys with `hikyaku key create`. Unless `auth.sealing_key_file` is set, a sealing key is generated in the
     /// data directory.
