@@ -1,5 +1,8 @@
 //! Work that keeps the processor busy for long.
 
+use std::future::poll_fn;
+use std::pin::Pin;
+
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
@@ -9,12 +12,19 @@ const QUICK_BYTES: usize = 256 << 10;
 /// Runs a job that processes so many bytes of messages. For a large amount tokio moves the other tasks of this thread
 /// to another one first, so that a few large answers do not delay small ones.
 pub(crate) fn run<T>(bytes: usize, job: impl FnOnce() -> T) -> T {
-    let has_threads = Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
-    if bytes > QUICK_BYTES && has_threads {
+    if bytes > QUICK_BYTES && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
         block_in_place(job)
     } else {
         job()
     }
+}
+
+/// Like [`run`], for every step of a future.
+pub(crate) fn drive<F: Future>(
+    bytes: usize,
+    mut job: Pin<&mut F>,
+) -> impl Future<Output = F::Output> {
+    poll_fn(move |context| run(bytes, || job.as_mut().poll(context)))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ mod action_label;
 mod auth;
 mod config;
 mod context;
+mod cpu_bound;
 mod gateway;
 mod http;
 mod ids;

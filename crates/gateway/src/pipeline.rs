@@ -36,6 +36,7 @@ use tokio::time::Instant;
 
 use crate::auth::authenticate::Caller;
 use crate::context::RequestContext;
+use crate::cpu_bound;
 use crate::gateway::{Gateway, NO_HOST};
 use crate::http::action_output::ActionOutput;
 use crate::http::client::Client;
@@ -305,6 +306,7 @@ impl Pipeline<'_> {
         let tally = Tally::default();
         let result = {
             let executing = pin!(self.execute::<S>(action, request, &tally));
+            let executing = pin!(cpu_bound::drive(request.bytes as usize, executing));
             self.turn
                 .run(executing, || !self.connection.is_busy())
                 .await

@@ -20,6 +20,9 @@ const IPV6_NETWORK_BITS: u32 = 64;
 /// Evicted connections that may still be open, in addition to the limits. Each takes a file descriptor.
 const CLOSING_MAX: usize = 64;
 
+/// The part of a limit that the tenant with the most connections cannot fill with long polls: one in so many.
+const RESERVE_PART: usize = 16;
+
 /// How many of a tenant's oldest connections are searched for one that can close at once.
 const CANDIDATES_MAX: usize = 256;
 
@@ -244,6 +247,21 @@ impl CountedConnection {
         let of_client = open.by_client.get(&self.connection.client);
         is_near(&open.all, self.limits.total_max)
             || of_client.is_some_and(|group| is_near(group, self.limits.per_address_max))
+    }
+
+    /// Whether the reserve of a limit is in use, and this connection's tenant has the most for its weight.
+    pub(crate) fn is_in_reserve(&self, weight_of: impl Fn(TenantId) -> u32) -> bool {
+        let (tenant, limits) = (self.tenant(), &self.limits);
+        let open = limits.open();
+        let is_largest = |group: &Group, max: usize| {
+            group.count > max - max / RESERVE_PART
+                && group
+                    .choose_eviction(&weight_of)
+                    .is_some_and(|(it, _)| it == tenant)
+        };
+        let of_client = open.by_client.get(&self.connection.client);
+        is_largest(&open.all, limits.total_max)
+            || of_client.is_some_and(|group| is_largest(group, limits.per_address_max))
     }
 
     /// The tenant that last authenticated on this connection, or [`TenantId::NONE`].

@@ -43,6 +43,18 @@ pub(crate) fn admit_connection(
     admitted.map_err(throttled)
 }
 
+/// Lets a long poll occupy its connection, or rejects it and closes the connection. If it evicted another poll instead,
+/// that one's client would reconnect at once and evict the next; SDKs back off after a throttling error.
+pub(crate) fn admit_long_poll(node: &Node, connection: &CountedConnection) -> Result<(), AwsError> {
+    if connection.is_in_reserve(|tenant| node.catalogue().limits_of(tenant).weight()) {
+        connection.close();
+        let message = "The tenant's long polls exceed its share of this server's connections.";
+        return Err(AwsError::new(CommonCode::Throttling, message));
+    }
+    connection.set_busy(false);
+    Ok(())
+}
+
 fn throttled(LimitExceeded { limit, value }: LimitExceeded) -> AwsError {
     let message = format!("The request exceeds the tenant's limit ({limit} = {value}).");
     AwsError::new(CommonCode::Throttling, message)

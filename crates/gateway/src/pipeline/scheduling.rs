@@ -6,6 +6,7 @@ use hikyaku_metadata::TenantId;
 
 use super::Pipeline;
 use crate::auth::authenticate::{Caller, CheckedHead};
+use crate::cpu_bound;
 use crate::limits::scheduler::Work;
 
 /// The names of the throttling error in all services.
@@ -39,7 +40,7 @@ impl Pipeline<'_> {
         };
         self.take_turn(payer, work).await?;
         let queue = &self.gateway.limiter.fair_queue;
-        let verified = checked.verify(body);
+        let verified = cpu_bound::run(body.len(), || checked.verify(body));
         let caller = verified.inspect_err(|_| queue.note_activity(TenantId::NONE))?;
         if payer != holder.tenant {
             self.take_turn(holder.tenant, work).await?;
@@ -73,10 +74,11 @@ impl Pipeline<'_> {
         self.take_turn(caller.tenant().id, work).await
     }
 
-    /// Ends the turn of a request that has its response, and delays a throttling error.
+    /// Ends the turn of a request that has its response, and delays a throttling error unless that would keep a
+    /// connection from closing.
     pub(super) async fn end_turn(&self, error: Option<&'static str>) {
         self.turn.end(0);
-        if error.is_some_and(|name| THROTTLING_ERRORS.contains(&name)) {
+        if error.is_some_and(|name| THROTTLING_ERRORS.contains(&name)) && !*self.stop.borrow() {
             self.gateway.limiter.fair_queue.delay_throttled().await;
         }
     }

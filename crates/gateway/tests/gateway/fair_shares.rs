@@ -141,6 +141,28 @@ async fn a_long_poll_ends_early_to_make_room_for_another_tenant() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn excess_long_polls_are_throttled_and_evict_none() {
+    let server = server_with(GatewayLimits {
+        connections: 16,
+        ..GatewayLimits::default()
+    })
+    .await;
+    let mut polls = Vec::new();
+    for _ in 0..20 {
+        polls.push(write(&server, ALICE, "ReceiveMessage", &poll(20), 0).await);
+    }
+    for excess in &mut polls[15..] {
+        let mut response = String::new();
+        excess.read_to_string(&mut response).await.unwrap();
+        assert!(response.contains("RequestThrottled"), "{response}");
+    }
+    let mut bob = server.client().await;
+    act(&mut bob, BOB, "ReceiveMessage", poll(1)).await;
+    let evicted = metric(&mut bob, "hikyaku_connections_evicted_total").await;
+    assert_eq!(evicted, 0.0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_connection_is_closed_to_make_room_for_another_tenant() {
     let server = server_with(GatewayLimits {
         connections: 2,

@@ -4,7 +4,6 @@
 //! its effect.
 
 pub(crate) mod attributes;
-mod cpu_bound;
 mod dead_letter_target;
 mod queue_policy;
 mod storage_quota;

@@ -16,8 +16,9 @@ use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_name::QueueName;
 
+use crate::cpu_bound;
+use crate::limits::tenant_limits::admit_long_poll;
 use crate::services::sqs::actions::attributes::{facts_of, to_ms};
-use crate::services::sqs::actions::cpu_bound;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
 use crate::trace;
@@ -71,19 +72,19 @@ async fn take(
         taking.await
     } else {
         if let Some(connection) = call.connection {
-            connection.set_busy(false);
+            admit_long_poll(call.node, connection)?;
         }
         tokio::select! {
-                    // Messages that have arrived are delivered even while the server stops.
-                    biased;
-                    taken = taking => taken,
-                    () = call.stopping() => {
-                        if !call.connection.is_some_and(|it| it.is_evicted()) {
-         call.metrics.count_ended_poll();
-        }
-                        Ok(Vec::new())
-                    }
+            // Messages that have arrived are delivered even while the server stops.
+            biased;
+            taken = taking => taken,
+            () = call.stopping() => {
+                if !call.connection.is_some_and(|it| it.is_evicted()) {
+                    call.metrics.count_ended_poll();
                 }
+                Ok(Vec::new())
+            }
+        }
     };
     match taken {
         Ok(received) => Ok(received),
