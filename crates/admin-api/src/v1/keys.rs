@@ -73,7 +73,7 @@ pub struct CreateKey {
 }
 
 /// A new access key. `policy` cannot be combined with `send` or `consume`; without any of them, the key has all
-/// permissions of its tenant.
+/// permissions of its tenant. None of them may be null, so that an unset variable does not create such a key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewKey {
@@ -81,13 +81,28 @@ pub struct NewKey {
     #[serde(default)]
     pub description: String,
     /// An IAM identity policy.
-    #[schema(value_type = Option<Object>)]
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Option<Object>, nullable = false)]
     pub policy: Option<Map<String, Value>>,
     /// Allows sending to the queues whose names match this pattern, in which `*` and `?` are wildcards.
-    #[schema(pattern = "^[A-Za-z0-9_.*?-]{1,80}$")]
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(nullable = false, pattern = "^[A-Za-z0-9_.*?-]{1,80}$")]
     pub send: Option<String>,
     /// Allows receiving from, and deleting in, the queues whose names match this pattern.
-    #[schema(pattern = "^[A-Za-z0-9_.*?-]{1,80}$")]
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(nullable = false, pattern = "^[A-Za-z0-9_.*?-]{1,80}$")]
     pub consume: Option<String>,
     /// When it expires.
     #[schema(format = DateTime)]

@@ -43,6 +43,11 @@ macro_rules! operations {
             }
         )+
 
+        #[test]
+        fn the_audit_log_can_be_filtered_by_every_operation() {
+            $(assert!(v1::audit::is_action(stringify!($name)), stringify!($name));)+
+        }
+
         #[tonic::async_trait]
         impl Admin for AdminService {
             $(async fn $rpc(

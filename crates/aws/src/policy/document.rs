@@ -148,6 +148,29 @@ impl IdentityPolicy {
         Ok(Self(statements))
     }
 
+    /// Like [`IdentityPolicy::parse`], and also rejects actions and resources that nothing can match. Such a mistake
+    /// would silently disable a `Deny`.
+    pub fn submitted(text: &str, is_valid_action: fn(&str) -> bool) -> Result<Self, PolicyFault> {
+        let document = read(text)?;
+        if let Some(name) = invalid_action(&document, is_valid_action) {
+            return Err(PolicyFault::Action(name));
+        }
+        let statements = document.statement.iter();
+        for resources in statements
+            .flat_map(|it| [&it.resource, &it.not_resource])
+            .flatten()
+        {
+            let mut names = texts("Resource", resources)?.into_iter();
+            if let Some(name) = names.find(|it| it != "*" && !it.starts_with("arn:")) {
+                return Err(PolicyFault::value(
+                    "Resource",
+                    format!("{name} is not an ARN"),
+                ));
+            }
+        }
+        Self::parse(text)
+    }
+
     /// See [`ResourcePolicy::undecidable`].
     #[must_use]
     pub fn undecidable(&self, organisation: bool) -> BTreeSet<&str> {

@@ -1,7 +1,9 @@
 //! Lists the audit log.
 
+use hikyaku_admin_api::operations::QueueRequest;
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
+use hikyaku_sqs::action::Action;
 use tonic::Status;
 
 use crate::operations::request::{invalid, invalid_cursor, page_size, time_ms};
@@ -10,11 +12,39 @@ use crate::service::Call;
 /// The length of a range without a start.
 const DEFAULT_RANGE_MS: u64 = 24 * 60 * 60 * 1_000;
 
+/// The operations that have an RPC of their own and no declaration in `hikyaku-admin-api`.
+const RPC_OPERATIONS: [&str; 11] = [
+    "ClusterStatus",
+    "SetNodeState",
+    "SetReplication",
+    "Finalize",
+    "Bootstrap",
+    "Recover",
+    "Stop",
+    "SetTenantState",
+    "CreateAccessKey",
+    "ListAccessKeys",
+    "ChangeAccessKey",
+];
+
+/// Whether an admin operation or SQS action has this name.
+pub(crate) fn is_action(name: &str) -> bool {
+    let mut declared = v1::DECLARATIONS.iter().chain(QueueRequest::DECLARATIONS);
+    declared.any(|it| it.name == name)
+        || RPC_OPERATIONS.contains(&name)
+        || Action::ALL.iter().any(|it| it.name() == name)
+}
+
 pub(super) async fn list(
     call: &mut Call<'_>,
     request: v1::ListAudit,
 ) -> Result<v1::Page<v1::AuditRecord>, Status> {
     let limit = page_size(request.limit)?;
+    if let Some(name) = request.action.as_deref().filter(|it| !is_action(it)) {
+        let reason =
+            format!("{name:?} is not an admin operation or SQS action; names are case-sensitive");
+        return Err(invalid("action", reason));
+    }
     let cursor = request.cursor.as_deref().map(str::parse).transpose();
     let cursor = cursor.map_err(|_| invalid_cursor())?;
     let from_ms = time_ms("from", request.from.as_deref())?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hikyaku_admin_api::v1::{CONSUME_ACTIONS, NewKey, SEND_ACTIONS};
 use hikyaku_aws::policy::IdentityPolicy;
 use hikyaku_metadata::{CreateAccessKeyError, KEY_POLICY_BYTES_MAX, TenantId};
+use hikyaku_sqs::action::Action;
 use serde_json::{Map, Value, json};
 use tonic::Status;
 
@@ -45,8 +46,21 @@ pub(super) fn checked(document: &Map<String, Value>) -> Result<Arc<str>, Status>
     if text.len() > KEY_POLICY_BYTES_MAX {
         return Err(invalid("policy", CreateAccessKeyError::PolicyTooLong));
     }
-    IdentityPolicy::parse(&text).map_err(|fault| invalid("policy", fault))?;
+    IdentityPolicy::submitted(&text, is_valid_action).map_err(|fault| invalid("policy", fault))?;
     Ok(text.into())
+}
+
+/// Patterns and the actions of other services are accepted, so that a policy from AWS works unchanged.
+fn is_valid_action(text: &str) -> bool {
+    let lower = text.to_ascii_lowercase();
+    let name = lower
+        .strip_prefix("sqs:")
+        .filter(|it| !it.contains(['*', '?']));
+    name.is_none_or(|name| {
+        Action::ALL
+            .iter()
+            .any(|it| it.name().eq_ignore_ascii_case(name))
+    })
 }
 
 #[cfg(test)]
@@ -65,6 +79,40 @@ mod tests {
         assert!(IdentityPolicy::parse(&text).is_ok());
         assert!(text.contains("arn:aws:sqs:*:000000000000:out-*"));
         assert_eq!(policy(json!({})).unwrap(), None);
+    }
+
+    #[test]
+    fn a_deny_that_cannot_match_is_rejected() {
+        let deny = |action: &str, resource: &str| {
+            policy(
+                json!({ "policy": { "Statement": { "Effect": "Deny", "Action": action, "Resource": resource } } }),
+            )
+        };
+        assert!(
+            deny("sqs:PurgeQeue", "*")
+                .unwrap_err()
+                .message()
+                .contains("PurgeQeue")
+        );
+        assert!(
+            deny("sqs:PurgeQueue", "orders")
+                .unwrap_err()
+                .message()
+                .contains("not an ARN")
+        );
+        for action in ["SQS:purgequeue", "sqs:Purge*", "kms:Decrypt", "*"] {
+            assert!(deny(action, "arn:aws:sqs:*:*:orders").is_ok(), "{action}");
+        }
+    }
+
+    #[test]
+    fn a_null_restriction_does_not_make_a_root_key() {
+        for field in ["policy", "send", "consume"] {
+            assert!(
+                serde_json::from_value::<NewKey>(json!({ field: null })).is_err(),
+                "{field}"
+            );
+        }
     }
 
     #[test]

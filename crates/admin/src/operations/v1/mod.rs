@@ -1,6 +1,6 @@
 //! The handlers of the operations that `hikyaku_admin_api::v1` declares, and the `Call` RPC that carries them.
 
-mod audit;
+pub(super) mod audit;
 mod cluster;
 mod key_policy;
 pub(super) mod keys;
