@@ -1,12 +1,17 @@
 //! What format level 6 adds to a fixture: a plan, a tenant with settings, a restricted key, a token, usage and audit records.
 
-use anyhow::ensure;
+use std::time::{Duration, UNIX_EPOCH};
+
+use anyhow::{Context, ensure};
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};
 
 /// Before any fixture was written.
 const SINCE: &str = "2026-01-01";
+
+/// Usage is listed for 90 days by the wall clock, so an older fixture has none to show.
+const USAGE_LISTED_FOR: Duration = Duration::from_hours(89 * 24);
 
 async fn run(server: &Server, command: &str) -> anyhow::Result<Value> {
     let arguments: Vec<&str> = command.split(' ').collect();
@@ -51,6 +56,11 @@ pub async fn check(server: &Server) -> anyhow::Result<()> {
         "{audit}"
     );
 
+    let written_ms = keys[0]["created_at_ms"]
+        .as_u64()
+        .context("a key has a creation time")?;
+    let age = (UNIX_EPOCH + Duration::from_millis(written_ms)).elapsed();
+    let is_listed = age.is_ok_and(|age| age < USAGE_LISTED_FOR);
     let usage = run(
         server,
         &format!("usage --from {SINCE} --granularity total --by-queue"),
@@ -58,6 +68,9 @@ pub async fn check(server: &Server) -> anyhow::Result<()> {
     .await?;
     let mut records = usage.as_array().into_iter().flatten();
     let fair = records.find(|it| it["queue"] == "old-fair");
-    ensure!(fair.is_some_and(|it| it["messages_sent"] == 60), "{usage}");
+    ensure!(
+        fair.map_or(!is_listed, |it| it["messages_sent"] == 60),
+        "{usage}"
+    );
     Ok(())
 }
