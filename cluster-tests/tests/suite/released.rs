@@ -237,6 +237,38 @@ async fn a_cluster_of_format_level_6_opens_whole() -> anyhow::Result<()> {
     check_paused(&servers).await
 }
 
+/// A key's state and its restrictions are two commands. Before finalization the second one fails, as it may at any time.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_is_disabled_before_its_policy_is_removed() -> anyhow::Result<()> {
+    let mut servers = cluster_of("level-5-cluster.tar.gz")?;
+    Server::restart_all(&mut servers).await?;
+    waiting::healthy_at(&servers[0], 5).await?;
+    let key = fs::read_to_string(servers[0].folder().join("cluster/key"))?;
+    let (key, admin) = (key.trim(), servers[0].admin());
+    let mut curl = Command::new("curl");
+    curl.args([
+        "-sS",
+        "-m",
+        "120",
+        "--noproxy",
+        "*",
+        "-X",
+        "PATCH",
+        "-H",
+        "Content-Type: application/json",
+    ]);
+    curl.args([
+        "-d",
+        r#"{"state":"disabled","policy":null}"#,
+        &format!("http://{admin}/v1/keys/{key}"),
+    ]);
+    let response = String::from_utf8(curl.output()?.stdout)?;
+    ensure!(response.contains("cluster finalize"), "{response}");
+    let shown = operate(&[admin], &["key", "show", key]).await?.well()?;
+    ensure!(shown["state"] == "disabled", "{shown}");
+    Ok(())
+}
+
 /// Checks the paused queue that fixtures have from level 4 on.
 async fn check_paused(servers: &[Server]) -> anyhow::Result<()> {
     let mut connection = servers[0].connect().await?;

@@ -177,13 +177,17 @@ pub(super) async fn update(
             .record("state", format!("{state:?}").to_lowercase());
     }
     call.audit.begin(audit_rule(state)).await?;
+    // The request may end between its commands, so a key is disabled first and enabled last.
+    if state == Some(AccessKeyState::Disabled) {
+        change(node, &key, state).await?;
+    }
     if restrict.policy.is_some() || restrict.expires_at_ms.is_some() {
         node.restrict_access_key(restrict)
             .await
             .map_err(not_restricted)?;
     }
-    if let Some(state) = state {
-        change(node, &key, Some(state)).await?;
+    if state == Some(AccessKeyState::Active) {
+        change(node, &key, state).await?;
     }
     let owner = node
         .catalogue()
