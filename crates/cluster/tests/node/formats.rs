@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{ControlError, Node};
+use hikyaku_cluster::{ControlError, JournalError, Node, UsageQuery};
 use hikyaku_metadata::{self as metadata, Envelope, JoinNode, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Command, ExtensionTag, Feature, FormatLevel, Operation, QueueId, RequestId};
@@ -85,6 +85,36 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     }
     sleep(SETTLE).await;
     assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
+}
+
+#[tokio::test(start_paused = true)]
+async fn usage_blames_the_level_only_if_the_node_can_confirm_it() {
+    let (wires, disks) = (Wires::default(), disks());
+    let start = |node: u64| {
+        let start = Start {
+            announces: None,
+            founds_groups: true,
+        };
+        start.node(&wires, node, &disks[node as usize - 1])
+    };
+    let query = UsageQuery {
+        tenant: None,
+        hours: 0..1,
+        period_hours: None,
+        by_queue: false,
+        after: None,
+        limit: 1,
+    };
+    let first = start(1).await;
+    let without_quorum = first.usage(query.clone()).await;
+    assert_eq!(without_quorum, Err(JournalError::Unavailable.into()));
+
+    let _second = start(2).await;
+    sleep(SETTLE).await;
+    assert_eq!(
+        first.usage(query).await,
+        Err(JournalError::NotFinalized.into())
+    );
 }
 
 #[tokio::test(start_paused = true)]
