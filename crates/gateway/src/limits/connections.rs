@@ -217,13 +217,29 @@ impl Group {
         tenants.map(|(tenant, connections)| (*tenant, connections))
     }
 
-    /// A connection of the tenant that has the most for its weight. A tenant keeps its last connection, and as many as
-    /// there are unauthenticated ones, so that clients without credentials cannot evict them all.
+    /// A tenant keeps its last connection, and as many as there are unauthenticated ones, so that clients without
+    /// credentials cannot evict them all.
+    fn kept(&self) -> usize {
+        self.of_tenant(TenantId::NONE).max(1)
+    }
+
+    /// Whether a tenant has more connections for its weight than any other. Weights are at least 1, so those of
+    /// tenants with few connections are not looked up.
+    fn has_most(&self, tenant: TenantId, weight_of: impl Fn(TenantId) -> u32) -> bool {
+        let (own, weight) = (self.of_tenant(tenant), weight_of(tenant) as usize);
+        let has_fewer = |(other, connections): (TenantId, &BTreeMap<_, _>)| {
+            let scaled = connections.len() * weight;
+            other == tenant || scaled < own || scaled < own * weight_of(other) as usize
+        };
+        own > self.kept() && self.tenants().all(has_fewer)
+    }
+
+    /// A connection of the tenant that has the most for its weight.
     fn choose_eviction(
         &self,
         weight_of: impl Fn(TenantId) -> u32,
     ) -> Option<(TenantId, Arc<Connection>)> {
-        let kept = self.of_tenant(TenantId::NONE).max(1);
+        let kept = self.kept();
         let (mut chosen, mut most, mut its_weight) = (None, 0, 1);
         for (tenant, connections) in self.tenants().filter(|(_, all)| all.len() > kept) {
             let (count, weight) = (connections.len() as u64, u64::from(weight_of(tenant)));
@@ -254,10 +270,7 @@ impl CountedConnection {
         let (tenant, limits) = (self.tenant(), &self.limits);
         let open = limits.open();
         let is_largest = |group: &Group, max: usize| {
-            group.count > max - max / RESERVE_PART
-                && group
-                    .choose_eviction(&weight_of)
-                    .is_some_and(|(it, _)| it == tenant)
+            group.count > max - max / RESERVE_PART && group.has_most(tenant, &weight_of)
         };
         let of_client = open.by_client.get(&self.connection.client);
         is_largest(&open.all, limits.total_max)
@@ -441,6 +454,22 @@ mod tests {
             drop(light);
             assert_eq!(limits.by_tenant(), [(tenant(3), 5)]);
             assert_eq!(limits.count(), 6);
+        }
+    }
+
+    #[test]
+    fn a_long_poll_near_the_limit_does_not_look_up_every_tenants_weight() {
+        let limits = connections(400, 999);
+        let small: Vec<_> = (1..=100).flat_map(|it| open(&limits, it, 2)).collect();
+        let large = open(&limits, 101, 190);
+        for (connection, is_in_reserve) in [(&small[0], false), (&large[0], true)] {
+            let lookups = std::cell::Cell::new(0);
+            let weight_of = |_| {
+                lookups.set(lookups.get() + 1);
+                1
+            };
+            assert_eq!(connection.is_in_reserve(weight_of), is_in_reserve);
+            assert!(lookups.get() <= 2, "{}", lookups.get());
         }
     }
 
