@@ -116,6 +116,9 @@ impl ClusterState {
         for record in self.records.tenants.values() {
             self.tenants.restore(record)?;
         }
+        for token in self.records.tokens.values() {
+            self.tenants.index_token(token, true);
+        }
         for record in self.records.queues.values() {
             let queue = record.descriptor.id;
             let names = self.names.entry(record.tenant).or_default();

@@ -3,9 +3,10 @@
 use crate::codec::DecodeError;
 use crate::record::tenant::{DEFAULT_TENANT_NAME, TenantRecord, TenantState};
 use crate::record::tenant_id::TenantId;
+use crate::record::token::{TokenRecord, TokenRole};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Finds tenants by name, access key and state.
+/// Finds tenants by name, access key and state, and their tokens.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Tenants {
     /// Tenants that are not deleted, by name.
@@ -13,6 +14,8 @@ pub(crate) struct Tenants {
     /// Owners of access keys.
     pub(super) owners: BTreeMap<String, TenantId>,
     pub(super) deleting: BTreeSet<TenantId>,
+    /// The names of the tokens that belong to a tenant.
+    pub(super) tokens: BTreeSet<(TenantId, String)>,
 }
 
 impl Tenants {
@@ -55,6 +58,17 @@ impl Tenants {
         };
         let keys = record.keys.keys();
         self.owners.extend(keys.map(|key| (key.clone(), tenant)));
+    }
+
+    /// Adds a token to the index, or removes it.
+    pub(super) fn index_token(&mut self, token: &TokenRecord, exists: bool) {
+        if let TokenRole::Tenant(tenant) = token.role {
+            let entry = (tenant, token.name.clone());
+            match exists {
+                true => self.tokens.insert(entry),
+                false => self.tokens.remove(&entry),
+            };
+        }
     }
 
     /// Indexes a record from a checkpoint.

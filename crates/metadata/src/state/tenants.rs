@@ -6,7 +6,7 @@ use crate::catalogue::table::Removal;
 use crate::ensure::ensure;
 use crate::record::tenant::{DEFAULT_TENANT_NAME, TenantRecord, TenantState};
 use crate::record::tenant_id::TenantId;
-use crate::record::token::TokenRole;
+use crate::record::token::TokenRecord;
 use hikyaku_queue::QueueId;
 use std::collections::BTreeMap;
 
@@ -40,20 +40,26 @@ impl ClusterState {
         record.or_else(|| (tenant == TenantId::DEFAULT).then(first))
     }
 
+    pub(crate) fn add_token(&mut self, token: TokenRecord) {
+        self.tenants.index_token(&token, true);
+        self.records.tokens.put(token);
+    }
+
     /// Returns whether the token existed.
     pub(crate) fn remove_token(&mut self, name: String) -> bool {
-        let existed = self.records.tokens.remove(&name).is_some();
-        if existed {
-            let (revision, removal) = (self.next_revision(), Removal::new(name, self.now));
-            self.records.tokens.removals.insert(revision, removal);
-        }
-        existed
+        let Some(token) = self.records.tokens.remove(&name) else {
+            return false;
+        };
+        self.tenants.index_token(&token, false);
+        let (revision, removal) = (self.next_revision(), Removal::new(name, self.now));
+        self.records.tokens.removals.insert(revision, removal);
+        true
     }
 
     pub(crate) fn remove_tokens_of(&mut self, tenant: TenantId) {
-        let tokens = self.records.tokens.values();
-        let tokens = tokens.filter(|it| it.role == TokenRole::Tenant(tenant));
-        for name in tokens.map(|it| it.name.clone()).collect::<Vec<_>>() {
+        let tokens = self.tenants.tokens.range((tenant, String::new())..);
+        let tokens = tokens.take_while(|(owner, _)| *owner == tenant);
+        for name in tokens.map(|(_, name)| name.clone()).collect::<Vec<_>>() {
             self.remove_token(name);
         }
     }
@@ -89,6 +95,7 @@ impl ClusterState {
             names,
             owners,
             deleting,
+            ..
         } = &self.tenants;
         let records = &self.records.tenants;
         for record in records.values() {

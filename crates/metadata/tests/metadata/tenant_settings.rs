@@ -299,6 +299,15 @@ fn the_tokens_of_a_tenant_are_deleted_with_it() {
     run(&mut cluster, provision(SettingsPatch::default())).unwrap();
     run(&mut cluster, own.clone()).unwrap();
     assert_eq!(run(&mut cluster, own), Err(TokenError::NameTaken));
+    // The name now belongs to another role, and must outlive the tenant.
+    run(&mut cluster, token("billing", TokenRole::Tenant(tenant(2)))).unwrap();
+    run(
+        &mut cluster,
+        DeleteToken {
+            name: "billing".to_owned(),
+        },
+    )
+    .unwrap();
     run(&mut cluster, token("billing", TokenRole::Billing)).unwrap();
     assert_eq!(copy(&cluster, FIVE).tokens.by_key().len(), 0);
 

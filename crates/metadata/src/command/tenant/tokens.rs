@@ -81,7 +81,7 @@ impl CreateToken {
             expires_at_ms: self.expires_at_ms,
             revision: state.next_revision(),
         };
-        state.records.tokens.put(record);
+        state.add_token(record);
         Ok(())
     }
 }
