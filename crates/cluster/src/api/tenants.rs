@@ -1,13 +1,11 @@
-//! Tenants and access keys, for operators and the gateway.
-
-use std::sync::Arc;
+//! Tenants, plans, access keys and tokens, for operators and the gateway.
 
 use hikyaku_metadata::{
     ChangeAccessKey, ChangeAccessKeyError, CreateAccessKey, CreateAccessKeyError,
     CreateRestrictedKey, CreateTenant, CreateTenantError, CreateToken, DEFAULT_TENANT_NAME,
     DeleteToken, Feature, ProvisionTenant, RestrictAccessKey, RestrictAccessKeyError, SetPlan,
-    SetPlanError, SetTenantState, SetTenantStateError, TenantId, TenantRecord, TenantState,
-    TokenError, TypedCommand, UpdateTenant, UpdateTenantError,
+    SetPlanError, SetTenantState, SetTenantStateError, TenantId, TenantState, TokenError,
+    TypedCommand, UpdateTenant, UpdateTenantError,
 };
 
 use crate::api::queues::ControlError;
@@ -21,14 +19,6 @@ impl Node {
         let heard = self.control().heard();
         heard.is_some_and(|age| age <= TRUSTED_FOR)
             && self.catalogue().is_confirmed_within(TRUSTED_FOR)
-    }
-
-    /// Every tenant that has a record, with the number of its queues. Sees every change answered before.
-    pub async fn read_tenants(
-        &self,
-    ) -> Result<Vec<(Arc<TenantRecord>, usize)>, ControlUnavailable> {
-        self.control().barrier().await?;
-        Ok(self.catalogue().tenants())
     }
 
     /// Waits until this node's catalogue has every change that was acknowledged before.
