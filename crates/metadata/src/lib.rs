@@ -5,14 +5,14 @@
 //! no clock, no randomness, no hash order, no I/O. Time comes with the entries, queue ids are
 //! counted, and the partitions of a queue follow from a fixed hash.
 //!
-//! It has a record for every queue, tenant and node, and for the [`Replicas`] of every Raft group.
+//! It has a record for every queue, tenant, plan, token and node, and for the [`Replicas`] of every Raft group.
 //! [`plan`] says which replicas and leaders should move; the metadata leader carries that out.
 //! Secrets of access keys are [encrypted](SealedSecret) with a key that is not part of the metadata.
 //!
 //! Each [`QueueRecord`] has the queue's versioned [`hikyaku_queue::Descriptor`]. A changed
 //! descriptor is *pending* until every partition of the queue has confirmed it; the metadata leader
-//! delivers what [`ClusterState::pending_deliveries`] lists. The metadata never hold messages,
-//! counts or anything else that changes with traffic.
+//! delivers what [`ClusterState::pending_deliveries`] lists. The metadata never holds messages or
+//! counts; only the last use of an access key changes with traffic, at most every 15 minutes.
 //!
 //! Invariants: a queue id is never used again; a name belongs to one live queue; the revision rises
 //! by one with each record that is changed or removed, so that a catalogue copy can ask for the

@@ -9,7 +9,7 @@ use hikyaku_queue::{Name, Place};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct JournalPosition(u64);
 
-/// A text that is not a [`JournalPosition`].
+/// A string that is not a [`JournalPosition`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a position in a journal")]
 pub struct InvalidJournalPosition;

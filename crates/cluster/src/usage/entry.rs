@@ -260,7 +260,7 @@ impl<'a> Reader<'a> {
     }
 
     fn text(&mut self) -> Result<&'a str, DecodeError> {
-        let length = self.below(TEXT_BYTES_MAX + 1, "length of a text")?;
+        let length = self.below(TEXT_BYTES_MAX + 1, "string length")?;
         std::str::from_utf8(self.take(length)?).map_err(|_| DecodeError::Impossible("text"))
     }
 

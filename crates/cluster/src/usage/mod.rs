@@ -7,7 +7,7 @@
 //!
 //! Invariants:
 //! - A report counts once, however often it was appended.
-//! - A report is booked on the hour of its append, and the first entry of a later hour closes that hour for good.
+//! - A report is booked on the hour of its append, and the first entry of a later hour closes that hour permanently.
 
 pub mod counts;
 pub mod entry;

@@ -79,7 +79,7 @@ pub(crate) enum TooManyConnections {
 pub(crate) struct CountedConnection {
     limits: Arc<ConnectionLimits>,
     connection: Arc<Connection>,
-    /// Locked by the connection's own task alone, so never contended.
+    /// Locked only by the connection's own task, so never contended.
     tenant: Mutex<TenantId>,
 }
 

@@ -236,7 +236,7 @@ impl Turn {
         }
     }
 
-    // Locked by the request's own task alone, so never contended.
+    // Locked only by the request's own task, so never contended.
     fn taken(&self) -> MutexGuard<'_, Option<Taken>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -24,7 +24,7 @@ impl Pipeline<'_> {
         }
     }
 
-    /// Hashes a large body in a turn: that of its tenant, or one that all unverified requests share. The request goes on
+    /// Hashes a large body in a turn: that of its tenant, or one that all unverified requests share. The request continues
     /// in its tenant's turn.
     pub(super) async fn verify_in_turn(
         &self,

@@ -13,7 +13,7 @@ pub struct TenantId(u64);
 #[error("a tenant id must be 12 digits, not {0:?}")]
 pub struct InvalidTenantId(pub String);
 
-/// A text that is not the id of a tenant that may have keys and queues.
+/// A string that is not the id of a tenant that may have keys and queues.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnusableTenantId {
     /// It is not an id.

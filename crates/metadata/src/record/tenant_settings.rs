@@ -41,7 +41,7 @@ pub struct KeyRestrictions {
 }
 
 impl KeyRestrictions {
-    /// Whether the key has its tenant's root permissions for ever.
+    /// Whether the key has its tenant's root permissions and never expires.
     pub fn is_empty(&self) -> bool {
         self.policy.is_none() && self.expires_at_ms.is_none()
     }
@@ -52,13 +52,13 @@ impl KeyRestrictions {
     }
 }
 
-/// Whether a text can be the key of a label: letters, digits and `_ . / -`.
+/// Whether a string can be the key of a label: letters, digits and `_ . / -`.
 pub fn is_label_key(key: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_./-".contains(&byte);
     (1..=LABEL_KEY_BYTES_MAX).contains(&key.len()) && key.bytes().all(is_allowed)
 }
 
-/// Whether a text can be the value of a label: one line.
+/// Whether a string can be the value of a label: one line.
 pub fn is_label_value(value: &str) -> bool {
     value.len() <= LABEL_VALUE_BYTES_MAX && !value.chars().any(char::is_control)
 }

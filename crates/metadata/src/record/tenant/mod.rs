@@ -1,9 +1,9 @@
 //! Tenants and their access keys.
 //!
 //! A tenant's keys are part of its record, so catalogue copies get both at once. A record is never
-//! dropped, so that no id is used again; after the tenant's deletion it has neither keys nor name. A
+//! dropped, so that no id is used again; after the tenant's deletion it has no keys, and its name is free. A
 //! tenant that exists only in the configuration of nodes has no record, nor has the default tenant
-//! until it gets a key.
+//! until it gets a key or a setting.
 //!
 //! Invariants: no two tenants that are not deleted have the same name; an access key belongs to one
 //! tenant; a tenant that is being deleted has no keys, and a deleted one has no queues either.
@@ -170,7 +170,7 @@ impl Coded for AccessKeyRecord {
     }
 }
 
-/// Whether a text can be the name of a tenant, plan or token. It is never twelve digits, so that operators may use a
+/// Whether a string can be the name of a tenant, plan or token. It is never twelve digits, so that operators may use a
 /// tenant's name or its id.
 pub fn is_name(name: &str) -> bool {
     let of_name = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
