@@ -628,6 +628,9 @@ pub struct Led {
     /// the group's T; 0: not known
     #[prost(uint64, tag = "3")]
     pub now_ms: u64,
+    /// the partition should get no new queues; never set before 0.5.0
+    #[prost(bool, tag = "4")]
+    pub crowded: bool,
 }
 /// What brings a copy of the metadata up to date. Records are in the metadata's own encodings.
 #[derive(Clone, PartialEq, ::prost::Message)]

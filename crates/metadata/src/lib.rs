@@ -3,7 +3,7 @@
 //!
 //! The cluster's metadata group replicates one [`Metadata`] value. It is pure like `hikyaku-queue`:
 //! no clock, no randomness, no hash order, no I/O. Time comes with the entries, queue ids are
-//! counted, and the partitions of a queue follow from a fixed hash.
+//! counted, and the partitions of a queue follow from the state and a fixed hash.
 //!
 //! It has a record for every queue, tenant, plan, token and node, and for the [`Replicas`] of every Raft group.
 //! [`plan`] says which replicas and leaders should move; the metadata leader carries that out.
@@ -49,7 +49,9 @@ pub use command::move_task::move_task_blocked::MoveTaskBlocked;
 pub use command::move_task::move_task_reported::MoveTaskReported;
 pub use command::move_task::start_move_task::{StartMoveTask, StartMoveTaskError};
 pub use command::queue::accept_transfers::AcceptTransfers;
-pub use command::queue::create_queue::{CreateQueue, CreateQueueError, CreateQueueWithin, Created};
+pub use command::queue::create_queue::{
+    CreateQueue, CreateQueueError, CreateQueueWithin, Created, Hint, PlaceQueue,
+};
 pub use command::queue::delete_queue::{DeleteQueue, DeleteQueueError};
 pub use command::queue::descriptor_delivered::DescriptorDelivered;
 pub use command::queue::partition_emptied::PartitionEmptied;
@@ -86,8 +88,9 @@ pub use machine::{Metadata, Outcome};
 pub use placement::balancer::observed::{Observed, PlacementLimits};
 pub use placement::balancer::plan;
 pub use placement::balancer::step::Step;
-pub use placement::first_replicas::{Placement, founding_placement};
+pub use placement::first_replicas::{Placement, founding_leaders, founding_placement};
 pub use placement::recovery::next_recovery_step;
+pub use placement::rows::QUEUES_PER_PARTITION;
 pub use placement::spread::{
     FIFO_SPREAD, MESSAGE_GROUP_SLOTS, SPREAD_MAX, home_partition, message_group_partition,
     message_group_slot, spread,

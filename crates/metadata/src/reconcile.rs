@@ -1,8 +1,8 @@
 //! Plans the commands that bring rolled-back metadata level with the partitions.
 //!
 //! After a forced recovery or a restore from disk images, partitions may hold queues and descriptor versions that
-//! the metadata no longer knows. The plans use only ordinary commands, so they need no new format level and every
-//! release applies them alike. Each plan is one log entry; the caller applies it and plans again.
+//! the metadata no longer knows. The plans use only ordinary commands of the current format level, so every
+//! member applies them alike. Each plan is one log entry; the caller applies it and plans again.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use hikyaku_queue::{Descriptor, Feature, QueueId, QueueKind, QueueState};
 
 use crate::command::Command;
 use crate::command::queue::accept_transfers::AcceptTransfers;
-use crate::command::queue::create_queue::CreateQueue;
+use crate::command::queue::create_queue::{CreateQueue, Hint, PlaceQueue};
 use crate::command::queue::delete_queue::DeleteQueue;
 use crate::command::queue::set_attributes::SetAttributes;
 use crate::command::tenant::create_tenant::CreateTenant;
@@ -119,12 +119,21 @@ impl ClusterState {
             && self.queue_by_name(lost.tenant, &lost.name).is_none()
             && self.name_taken_for(lost.tenant, &lost.name).is_none();
         is_possible.then(|| {
-            Command::CreateQueue(CreateQueue {
+            let create = CreateQueue {
                 tenant: lost.tenant,
                 name: lost.name.clone(),
                 fifo: lost.is_fifo(),
                 attributes: Attributes::of(lost, self.formats),
                 tags: lost.tags.clone(),
+            };
+            if !self.formats.supports(Feature::SharedPartitions) {
+                return Command::CreateQueue(create);
+            }
+            // The spread does not follow from the id, and message groups have to stay on their partitions.
+            Command::PlaceQueue(PlaceQueue {
+                create,
+                limit: None,
+                hint: Hint::Restore(lost.descriptor.spread.clone()),
             })
         })
     }

@@ -64,6 +64,7 @@ features! {
     6 RestrictedKeys: "Access keys have a policy, an expiry and a time of last use.",
     6 AdminTokens: "The admin port accepts named tokens with roles.",
     6 Journals: "Usage and the audit log are stored in internal queues.",
+    7 SharedPartitions: "New queues share few partitions, about one per node, and avoid crowded ones.",
 }
 
 impl FormatLevel {
@@ -88,6 +89,7 @@ impl FormatLevel {
             1..=4 => Some("0.1.0"),
             5 => Some("0.2.0"),
             6 => Some("0.4.0"),
+            7 => Some("0.5.0"),
             _ => None,
         }
     }

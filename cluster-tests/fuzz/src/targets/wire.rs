@@ -201,6 +201,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             group: 1,
             term: 3,
             now_ms: 1_700_000_000_000,
+            crowded: false,
         }],
         catalogue: Some(node::CatalogueChange {
             head_revision: Some(9),

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, millis};
 use crate::metadata::catalogue::Catalogue;
+use crate::metadata::crowded_partitions::CrowdedPartitions;
 use crate::metadata::notifier::ChangeNotifier;
 use crate::metadata::queue_id_fence::QueueIdFence;
 use crate::metadata::read_barriers::ReadBarriers;
@@ -73,6 +74,7 @@ pub struct ControlPlane {
     budget: Duration,
     barriers: ReadBarriers,
     fence: QueueIdFence,
+    crowded: CrowdedPartitions,
     /// Whether this node leads the metadata and its log time runs.
     serving: watch::Sender<bool>,
     notifier: ChangeNotifier,
@@ -99,6 +101,7 @@ impl ControlPlane {
             budget,
             barriers: ReadBarriers::default(),
             fence: QueueIdFence::default(),
+            crowded: CrowdedPartitions::default(),
             serving,
             notifier,
         }
@@ -112,6 +115,11 @@ impl ControlPlane {
     /// Decides whether this node may create queues when it leads.
     pub(crate) fn fence(&self) -> &QueueIdFence {
         &self.fence
+    }
+
+    /// The partitions that get no new queues while this node leads.
+    pub(super) fn crowded(&self) -> &CrowdedPartitions {
+        &self.crowded
     }
 
     /// Reads the replica of the metadata here; `None` when there is none.
@@ -291,7 +299,14 @@ impl ControlPlane {
         if self.with_metadata(|it| self.fence.holds_back(it, &envelope.command)) == Some(true) {
             return Err(self.elsewhere());
         }
-        self.propose(vec![envelope.clone()]).await
+        let level = self.with_metadata(|it| it.formats());
+        let level = level.ok_or_else(|| self.elsewhere())?;
+        let command = self.crowded.steer(envelope.command.clone(), level);
+        self.propose(vec![Envelope {
+            command,
+            ..*envelope
+        }])
+        .await
     }
 
     /// Runs the reconciler's commands as one entry, if this node leads the metadata.

@@ -23,7 +23,7 @@ use crate::metadata::catalogue_check::CHECK_INTERVAL;
 use crate::metadata::catalogue_transfer::{Download, is_partial, page};
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::notifier::ChangeNotifier;
-use crate::state_machines::METADATA_GROUP;
+use crate::state_machines::{METADATA_GROUP, group_with_number};
 
 /// How long an answer may be held back. A follower's log time gets that old at most.
 const WAIT: Duration = Duration::from_secs(1);
@@ -151,6 +151,7 @@ impl Dissemination {
             group: METADATA_GROUP,
             term,
             now_ms,
+            crowded: false,
         });
         let partitions = self.view.router.routes().iter().filter_map(|route| {
             let replica = route.replica()?;
@@ -160,6 +161,7 @@ impl Dissemination {
                 group: route.group(),
                 term: leadership.term,
                 now_ms: route.now_ms().unwrap_or(0),
+                crowded: replica.is_crowded(),
             })
         });
         metadata.into_iter().chain(partitions).collect()
@@ -189,6 +191,11 @@ impl Dissemination {
         let mut tasks = JoinSet::new();
         loop {
             let wanted = self.nodes_to_follow();
+            let is_heard = |node| node == self.view.node || wanted.contains(&node);
+            self.view.control.crowded().retain(is_heard);
+            if self.view.control.leads().is_some() {
+                self.note_crowded(self.view.node, &self.led());
+            }
             followed.retain(|node, task| {
                 let keep = wanted.contains(node);
                 if !keep {
@@ -348,7 +355,20 @@ impl Dissemination {
         !self.votes_on_metadata() && asks
     }
 
+    fn note_crowded(&self, node: u64, led: &[wire::Led]) {
+        let groups = led.iter().filter(|it| it.crowded);
+        let partitions = groups.filter_map(|it| match group_with_number(it.group) {
+            GroupKey::Partition(partition) => Some(partition),
+            GroupKey::Metadata => None,
+        });
+        self.view
+            .control
+            .crowded()
+            .report(node, partitions.collect());
+    }
+
     fn hear(&self, node: u64, led: &[wire::Led]) {
+        self.note_crowded(node, led);
         let led: BTreeMap<u64, (u64, u64)> = led
             .iter()
             .map(|led| (led.group, (led.term, led.now_ms)))

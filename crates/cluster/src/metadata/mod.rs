@@ -9,6 +9,7 @@ pub mod catalogue_store;
 mod catalogue_transfer;
 pub mod cluster_view;
 pub mod control_plane;
+mod crowded_partitions;
 pub mod dissemination;
 pub mod inventory;
 mod lost_history;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_metadata::{GroupKey, Placement, founding_placement};
+use hikyaku_metadata::{GroupKey, Placement, founding_leaders, founding_placement};
 use hikyaku_raft::ProposeError;
 
 use crate::metadata::cluster_view::ClusterView;
@@ -30,12 +30,15 @@ impl LocalReplicas {
         founding_placement(&zones, self.settings.partitions, self.settings.replication)
     }
 
-    /// The first node of each group gives it its members, and the others learn of it from the first leader.
-    /// If they do not, the first node may have lost its volume. Then the next one gives the group the same
+    /// The first leader of each group gives it its members, and the others learn of it from that node.
+    /// If they do not, it may have lost its volume. Then the next one gives the group the same
     /// members, which does no harm should both do it.
     pub async fn found_groups(&self, placement: &Placement) -> Result<(), StartError> {
-        for (group, nodes) in placement {
-            let place = nodes.iter().position(|node| *node == self.settings.node);
+        for (group, leader) in &founding_leaders(placement) {
+            let nodes = &placement[group];
+            let others = nodes.iter().filter(|node| *node != leader);
+            let mut in_turn = std::iter::once(leader).chain(others);
+            let place = in_turn.position(|node| *node == self.settings.node);
             let voters: BTreeMap<u64, u64> = nodes.iter().map(|node| (*node, *node)).collect();
             match place {
                 None => {}

@@ -20,6 +20,10 @@ use crate::limits::body_memory::{BodyMemory, BodyPermit};
 use crate::router::leader_table::CUT_OFF_AFTER;
 use crate::state_machines::PartitionMachine;
 
+/// The state from which a partition gets no new queues, in bytes. All its queues pause while a checkpoint is encoded,
+/// for about 0.3 s at this size.
+const CROWDED_STATE_BYTES: usize = 64 << 20;
+
 /// A hosted partition. Cheap to clone.
 #[derive(Clone)]
 pub struct PartitionHandle {
@@ -82,6 +86,12 @@ impl PartitionHandle {
     /// Whether this replica leads and has heard from no majority for [`CUT_OFF_AFTER`].
     pub fn is_cut_off(&self) -> bool {
         self.group.is_cut_off(CUT_OFF_AFTER)
+    }
+
+    /// Whether the partition is so busy or holds so much state that new queues should go elsewhere. Only its leader knows.
+    pub fn is_crowded(&self) -> bool {
+        self.message_rates.is_busy()
+            || self.group.with_machine(|machine| machine.0.state_bytes()) > CROWDED_STATE_BYTES
     }
 
     /// Watches who leads.

@@ -1,4 +1,5 @@
-//! How many messages of each queue a partition takes and deletes in a second, for operators.
+//! How many messages of each queue a partition takes and deletes in a second, for operators and for the placement
+//! of new queues.
 //!
 //! The leader's task counts, and closes a period about every second. Rates are averages over the last
 //! [`PERIODS`]. They belong to the leader and are not stored: a new leader begins at zero.
@@ -11,6 +12,13 @@ use hikyaku_queue::QueueId;
 
 /// Periods in an average: short enough to follow a change, long enough for steady numbers.
 const PERIODS: usize = 5;
+
+/// Messages per second, of all queues together, above which a partition is busy. Its entries are then large enough that
+/// further queues would save little.
+const BUSY_PARTITION_SENDS: f64 = 2_000.0;
+
+/// How long that rate has to last. Queues never move, so a burst must not decide their place.
+const BUSY_PARTITION_AFTER: Duration = Duration::from_secs(30);
 
 /// Messages of a queue in a second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -31,15 +39,38 @@ impl MessageRates {
 
 /// The rates at the end of the last period. Queues without messages are missing.
 #[derive(Clone, Default)]
-pub struct LatestRates(Arc<Mutex<BTreeMap<QueueId, MessageRates>>>);
+pub struct LatestRates(Arc<Mutex<Latest>>);
+
+#[derive(Default)]
+struct Latest {
+    queues: BTreeMap<QueueId, MessageRates>,
+    /// For how long their sum has exceeded [`BUSY_PARTITION_SENDS`].
+    busy_for: Duration,
+}
 
 impl LatestRates {
     /// The rates of all queues.
     pub fn get(&self) -> BTreeMap<QueueId, MessageRates> {
-        self.lock().clone()
+        self.lock().queues.clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<QueueId, MessageRates>> {
+    /// Whether the partition as a whole has been busy for long.
+    pub fn is_busy(&self) -> bool {
+        self.lock().busy_for >= BUSY_PARTITION_AFTER
+    }
+
+    /// Stores the rates at the end of a period of this length.
+    fn set(&self, queues: BTreeMap<QueueId, MessageRates>, length: Duration) {
+        let sent: f64 = queues.values().map(|it| it.sent).sum();
+        let mut latest = self.lock();
+        let busy_for = match sent > BUSY_PARTITION_SENDS {
+            true => latest.busy_for + length,
+            false => Duration::ZERO,
+        };
+        *latest = Latest { queues, busy_for };
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Latest> {
         self.0.lock().expect("no panic under this lock")
     }
 }
@@ -95,14 +126,14 @@ impl RateCounter {
             latest.insert(*queue, rates);
             true
         });
-        *self.latest.lock() = latest;
+        self.latest.set(latest, length);
     }
 
     /// Forgets everything, since another node leads now.
     pub fn clear(&mut self) {
         self.queues.clear();
         self.lengths = Default::default();
-        self.latest.lock().clear();
+        *self.latest.lock() = Latest::default();
     }
 }
 
@@ -128,6 +159,20 @@ mod tests {
         assert_eq!(rates(&counter), Some((30.0, 10.0)));
         counter.close_period(SECOND);
         assert_eq!(rates(&counter), Some((15.0, 5.0)));
+    }
+
+    #[test]
+    fn a_partition_is_busy_by_the_lasting_sends_of_all_its_queues() {
+        let mut counter = RateCounter::default();
+        for _ in 0..BUSY_PARTITION_AFTER.as_secs() {
+            assert!(!counter.latest().is_busy());
+            counter.count_sent(QUEUE, 1_100);
+            counter.count_sent(QueueId(2), 1_100);
+            counter.close_period(SECOND);
+        }
+        assert!(counter.latest().is_busy());
+        counter.close_period(SECOND);
+        assert!(!counter.latest().is_busy());
     }
 
     #[test]

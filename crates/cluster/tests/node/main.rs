@@ -21,6 +21,7 @@ mod recovery;
 mod rollback;
 mod routers;
 mod settings_sync;
+mod shared_partitions;
 mod slow_disks;
 mod spread;
 mod stale_volumes;

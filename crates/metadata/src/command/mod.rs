@@ -19,11 +19,11 @@ use crate::{
     CreateTenant, CreateTenantError, CreateToken, Created, DeleteQueue, DeleteQueueError,
     DeleteToken, DescriptorDelivered, Found, FoundError, JoinNode, JoinNodeError, Joined,
     MoveStepError, MoveTaskBlocked, MoveTaskReported, NodeState, PartitionEmptied, PauseQueue,
-    PauseQueueError, ProvisionTenant, PurgeQueue, PurgeQueueError, RaiseFormats, RecordKeyUse,
-    ReplacePolicy, ReplacePolicyError, ReplicaDamaged, ReplicaPromoted, ReplicaRemoved,
-    RestrictAccessKey, RestrictAccessKeyError, SetAttributes, SetAttributesError, SetNodeState,
-    SetNodeStateError, SetPlan, SetPlanError, SetReplication, SetReplicationError, SetTenantState,
-    SetTenantStateError, SetTimeOfDay, StartMove, StartMoveError, StartMoveTask,
+    PauseQueueError, PlaceQueue, ProvisionTenant, PurgeQueue, PurgeQueueError, RaiseFormats,
+    RecordKeyUse, ReplacePolicy, ReplacePolicyError, ReplicaDamaged, ReplicaPromoted,
+    ReplicaRemoved, RestrictAccessKey, RestrictAccessKeyError, SetAttributes, SetAttributesError,
+    SetNodeState, SetNodeStateError, SetPlan, SetPlanError, SetReplication, SetReplicationError,
+    SetTenantState, SetTenantStateError, SetTimeOfDay, StartMove, StartMoveError, StartMoveTask,
     StartMoveTaskError, TagQueue, TagQueueError, TenantState, TokenError, UntagQueue,
     UntagQueueError, UpdateTenant, UpdateTenantError, WidenSpread,
 };
@@ -182,6 +182,8 @@ commands! {
     42 DeleteToken -> TokenChanged(Result<(), TokenError>),
     /// Creates a queue unless its tenant has too many.
     43 CreateQueueWithin -> QueueCreated(Result<Created, CreateQueueError>),
+    /// Creates a queue with a hint for its placement.
+    44 PlaceQueue -> QueueCreated(Result<Created, CreateQueueError>),
 }
 
 /// For callers that choose the command at run time.
@@ -194,6 +196,16 @@ impl TypedCommand for Command {
 }
 
 impl Command {
+    /// The queue that it creates, if any.
+    pub fn new_queue(&self) -> Option<&CreateQueue> {
+        match self {
+            Self::CreateQueue(create)
+            | Self::CreateQueueWithin(CreateQueueWithin { create, .. })
+            | Self::PlaceQueue(PlaceQueue { create, .. }) => Some(create),
+            _ => None,
+        }
+    }
+
     /// Whether the reply is kept for retries. The other commands can be applied twice without harm.
     pub(crate) fn keeps_answer(&self) -> bool {
         !matches!(

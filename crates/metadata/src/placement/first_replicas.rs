@@ -46,6 +46,21 @@ pub fn founding_placement(
         .collect()
 }
 
+/// The node that gives each group its first members, and so becomes its first leader. Nodes take turns, so that
+/// consecutive partitions have different leaders as far as their replicas allow.
+pub fn founding_leaders(placement: &Placement) -> BTreeMap<GroupKey, u64> {
+    let mut last_turn: BTreeMap<u64, usize> = BTreeMap::new();
+    let leaders = placement
+        .iter()
+        .enumerate()
+        .filter_map(|(turn, (group, nodes))| {
+            let leader = *nodes.iter().min_by_key(|node| last_turn.get(node))?;
+            last_turn.insert(leader, turn);
+            Some((*group, leader))
+        });
+    leaders.collect()
+}
+
 /// Every group on every node: the placement of clusters that were founded before there was a choice.
 pub(crate) fn everywhere(cluster: &ClusterRecord) -> Placement {
     let nodes: BTreeSet<u64> = cluster.nodes.iter().map(|record| record.node).collect();

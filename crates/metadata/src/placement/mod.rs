@@ -3,4 +3,5 @@
 pub(crate) mod balancer;
 pub(crate) mod first_replicas;
 pub(crate) mod recovery;
+pub(crate) mod rows;
 pub(crate) mod spread;

@@ -1,5 +1,6 @@
 //! Which partitions a queue uses: rendezvous hashing of its id over the partitions, and of its
-//! message groups over its spread.
+//! message groups over its spread. From format level 7 on, `rows.rs` chooses the spread, and the hash
+//! of the id only breaks ties.
 //!
 //! Every replica and every router of every release must choose the same partitions. The hashes are
 //! therefore written here, tests pin their values, and they must never change. Each partition has
@@ -44,11 +45,10 @@ pub(crate) fn spread_from(
         partitions > 0,
         "a founded cluster has at least one partition"
     );
-    let key = mix(queue.0.wrapping_add(1));
     let mut ranked: Vec<u32> = (0..partitions).collect();
     ranked.sort_unstable_by_key(|&partition| {
         let is_home = home == Some(PartitionId(partition));
-        std::cmp::Reverse((is_home, score(key, partition)))
+        std::cmp::Reverse((is_home, queue_score(queue, PartitionId(partition))))
     });
     ranked.truncate(width.max(1) as usize);
     ranked.into_iter().map(PartitionId).collect()
@@ -76,11 +76,9 @@ pub(crate) fn first_width(kind: QueueKind, asked: u32) -> u32 {
     }
 }
 
-/// Gives a queue a spread of this width, starting with its home. Partitions that leave the spread
-/// drain; partitions that come back stop draining.
-pub(crate) fn respread(descriptor: &mut Descriptor, partitions: u32, width: u32) {
-    let home = descriptor.spread.first().copied();
-    let spread = spread_from(home, descriptor.id, partitions, width);
+/// Gives a queue another spread. Partitions that leave the spread drain; partitions that come back
+/// stop draining.
+pub(crate) fn respread(descriptor: &mut Descriptor, spread: Vec<PartitionId>) {
     let left = descriptor.visited().filter(|it| !spread.contains(it));
     descriptor.draining = left.collect();
     descriptor.spread = spread;
@@ -109,6 +107,11 @@ pub fn message_group_partition(
     let key = mix(mix(queue.0.wrapping_add(1)) ^ mix(slot + (1 << 33)));
     let best = spread.iter().max_by_key(|it| score(key, it.0));
     *best.expect("a queue has at least one partition")
+}
+
+/// How much a queue prefers a partition.
+pub(crate) fn queue_score(queue: QueueId, partition: PartitionId) -> (u64, u32) {
+    score(mix(queue.0.wrapping_add(1)), partition.0)
 }
 
 fn score(key: u64, partition: u32) -> (u64, u32) {

@@ -132,6 +132,7 @@ impl ClusterState {
                 self.moving.insert((record.tenant, queue));
             }
             self.sources.index(record);
+            self.occupancy.index(record);
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 //! Debug builds check them after each entry. A checkpoint is checked when it is read, in every
 //! build: if an invariant is broken, the checkpoint is damaged and the replica is replaced.
 
+use super::occupancy::Occupancy;
 use super::redrive::sources::Sources;
 use super::{ClusterState, DeletedQueue};
 use crate::ensure::{Checked, ensure};
@@ -222,10 +223,15 @@ impl ClusterState {
             "a tenant without queues has no names",
         )?;
         let mut sources = Sources::default();
-        self.records
-            .queues
-            .values()
-            .for_each(|it| sources.index(it));
+        let mut occupancy = Occupancy::default();
+        for record in self.records.queues.values() {
+            sources.index(record);
+            occupancy.index(record);
+        }
+        ensure(
+            occupancy == self.occupancy,
+            "the queue counts of partitions match the records",
+        )?;
         ensure(
             sources == self.sources,
             "the index of sources matches the records",

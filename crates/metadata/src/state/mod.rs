@@ -10,6 +10,7 @@ mod groups;
 pub(crate) mod invariants;
 mod move_tasks;
 mod nodes;
+mod occupancy;
 mod queues;
 pub(crate) mod redrive;
 mod removals;
@@ -20,6 +21,7 @@ use crate::catalogue::Records;
 use crate::record::cluster::{ClusterRecord, ClusterSettings};
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Descriptor, FormatLevel, PartitionId, QueueId};
+use occupancy::Occupancy;
 use redrive::sources::Sources;
 use std::collections::{BTreeMap, BTreeSet};
 use tenant_index::Tenants;
@@ -54,6 +56,8 @@ pub struct ClusterState {
     pub(crate) names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
     /// Live queues with a redrive policy.
     pub(crate) sources: Sources,
+    /// How many live queues each partition has.
+    pub(crate) occupancy: Occupancy,
     /// Removals up to this revision are forgotten.
     pub(crate) forgotten_revision: u64,
     /// The latest remembered removal of each name that no live queue has.
@@ -95,6 +99,7 @@ impl ClusterState {
             tenants: Tenants::default(),
             names: BTreeMap::new(),
             sources: Sources::default(),
+            occupancy: Occupancy::default(),
             forgotten_revision: 0,
             freed_names: BTreeMap::new(),
             deleted: BTreeMap::new(),

@@ -4,6 +4,8 @@
 
 use super::{ClusterState, DeletedQueue};
 use crate::catalogue::table::Removal;
+use crate::placement::rows::Rows;
+use crate::placement::spread::{respread, spread_from};
 use crate::record::queue::QueueRecord;
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Descriptor, QueueId, QueueState};
@@ -75,6 +77,16 @@ impl ClusterState {
         (self.now < free_at).then(|| free_at - self.now)
     }
 
+    /// Gives a descriptor a spread of this width, with the same home.
+    pub(crate) fn resize_spread(&self, descriptor: &mut Descriptor, width: u32) {
+        let (queue, current) = (descriptor.id, &descriptor.spread);
+        let spread = match Rows::of(self) {
+            Some(rows) => rows.resize(queue, current, width, &[]),
+            None => spread_from(current.first().copied(), queue, self.partitions(), width),
+        };
+        respread(descriptor, spread);
+    }
+
     pub(crate) fn add(&mut self, mut record: QueueRecord) {
         let queue = record.descriptor.id;
         let (tenant, name) = (record.tenant, record.name.clone());
@@ -88,6 +100,7 @@ impl ClusterState {
             .or_default()
             .insert(record.name.clone(), queue);
         self.sources.index(&record);
+        self.occupancy.index(&record);
         let replaced = self.records.queues.put(record);
         assert!(replaced.is_none(), "a queue id is given once");
         self.update_sources_of(tenant, &name);
@@ -141,6 +154,10 @@ impl ClusterState {
             != record.settings.redrive_allow_policy
             && self.checks_redrive_permission();
         let (tenant, name) = (record.tenant, record.name.clone());
+        if current.descriptor.spread != record.descriptor.spread {
+            self.occupancy.unindex(current);
+            self.occupancy.index(&record);
+        }
         if is_other_source {
             self.sources.unindex(current);
             self.sources.index(&record);
@@ -169,6 +186,7 @@ impl ClusterState {
             self.names.remove(&record.tenant);
         }
         self.sources.unindex(&record);
+        self.occupancy.unindex(&record);
         self.outdated.remove(&queue);
         self.source_changed(&record);
         self.update_sources_of(record.tenant, &record.name);

@@ -235,8 +235,8 @@ fn a_restored_queue_keeps_the_tagged_attributes_that_the_level_supports() {
     let queue = lost.create(2, "orders");
     lost.set(3, queue, tagged(b"7"));
     let restored = |metadata: &Metadata| match metadata.plan_restore(lost.record(queue)) {
-        Some(Command::CreateQueue(create)) => create.attributes.tagged,
-        other => panic!("not restored: {other:?}"),
+        Some(command) => command.new_queue().unwrap().attributes.tagged.clone(),
+        None => panic!("not restored"),
     };
     assert_eq!(restored(&finalized), tagged(b"7").tagged);
     assert!(restored(&Cluster::founded().metadata).is_empty());

@@ -26,6 +26,7 @@ mod redriving;
 mod released;
 mod samples;
 mod script;
+mod shared_partitions;
 mod spreads;
 mod stories;
 mod tenant_settings;

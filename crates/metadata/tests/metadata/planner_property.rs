@@ -162,6 +162,23 @@ proptest! {
         rest.empty_nodes_are_decommissioned();
     }
 
+    /// Balancing the partitions that hold queues neither oscillates nor overrides a more urgent rule.
+    #[test]
+    fn every_cluster_with_queues_comes_to_rest(life in life(), used in vec(0_u32..13, 1..8)) {
+        let mut world = life.run();
+        world.raise(7);
+        for partition in used {
+            world.occupy(partition);
+        }
+        world.settle();
+        let rest = Rest { world: &world };
+        for (group, replicas) in world.groups().filter(|(_, it)| world.has_majority(it)) {
+            assert!(!replicas.is_moving(), "{group} stopped on its way");
+            rest.is_where_it_may_be(group, replicas);
+            rest.is_spread(group, replicas);
+        }
+    }
+
     /// Without zones and failures nothing is in the way.
     #[test]
     fn healthy_nodes_have_equally_many_replicas(

@@ -1,12 +1,13 @@
 //! CreateQueue: creates a queue, or finds the existing one of that name.
 //!
 //! The first few sources of a dead-letter queue get its home partition, so that it needs no guest partition. Further ones
-//! are on partitions of their own: many backends have one dead-letter queue for all their queues.
+//! are placed like any other queue: many backends have one dead-letter queue for all their queues.
 //!
 //! As SQS does (though not as it documents), creating an existing queue compares only the given
 //! attributes with the current values. Tags are not compared.
 
 use crate::coded::{fields, variants};
+use crate::placement::rows::Rows;
 use crate::placement::spread::{first_width, spread_from};
 use crate::record::attributes::{AttributeError, AttributeName, Attributes};
 use crate::record::cluster::ClusterRecord;
@@ -18,7 +19,7 @@ use hikyaku_queue::{
     DeduplicationScope, Descriptor, Extensions, Feature, FormatLevel, PartitionId, Paused, QueueId,
     QueueKind, QueueState,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const DEFAULT_VISIBILITY_TIMEOUT_MS: u64 = 30_000;
 const DEFAULT_RETENTION_MS: u64 = 345_600_000;
@@ -48,6 +49,31 @@ pub struct CreateQueueWithin {
     pub create: CreateQueue,
     /// The most queues that its tenant may have.
     pub limit: u64,
+}
+
+/// Like [`CreateQueueWithin`], with what the metadata leader knows about the best place for the queue. Requires
+/// [`Feature::SharedPartitions`]; the hint is ignored without it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlaceQueue {
+    /// The queue.
+    pub create: CreateQueue,
+    /// The most queues that its tenant may have, besides the tenant's own limit.
+    pub limit: Option<u64>,
+    /// Where to place it.
+    pub hint: Hint,
+}
+
+/// Where to place a new queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Hint {
+    /// On these partitions only if there are too few others.
+    Avoid(Vec<PartitionId>),
+    /// On this spread, which the queue had before the metadata lost it. Ignored unless it is a valid one.
+    Restore(Vec<PartitionId>),
+}
+
+impl Hint {
+    const NONE: Self = Self::Avoid(Vec::new());
 }
 
 /// The queue of that name.
@@ -90,18 +116,26 @@ pub enum CreateQueueError {
 
 impl CreateQueueWithin {
     pub(crate) fn apply(self, state: &mut ClusterState) -> Result<Created, CreateQueueError> {
-        self.create.apply_within(Some(self.limit), state)
+        self.create
+            .apply_within(Some(self.limit), Hint::NONE, state)
+    }
+}
+
+impl PlaceQueue {
+    pub(crate) fn apply(self, state: &mut ClusterState) -> Result<Created, CreateQueueError> {
+        self.create.apply_within(self.limit, self.hint, state)
     }
 }
 
 impl CreateQueue {
     pub(crate) fn apply(self, state: &mut ClusterState) -> Result<Created, CreateQueueError> {
-        self.apply_within(None, state)
+        self.apply_within(None, Hint::NONE, state)
     }
 
     fn apply_within(
         self,
         limit: Option<u64>,
+        hint: Hint,
         state: &mut ClusterState,
     ) -> Result<Created, CreateQueueError> {
         self.attributes
@@ -115,7 +149,6 @@ impl CreateQueue {
         let Some(cluster) = state.cluster() else {
             return Err(CreateQueueError::NotFounded);
         };
-        let partitions = cluster.partitions;
         let width = self.width(cluster, state.formats);
         if let Some(wait_ms) = state.name_taken_for(self.tenant, &self.name) {
             return Err(CreateQueueError::DeletedRecently { wait_ms });
@@ -128,7 +161,7 @@ impl CreateQueue {
             return Err(CreateQueueError::TooManyQueues { limit });
         }
         let queue = state.next_queue_id();
-        let spread = spread_from(self.home(state), queue, partitions, width);
+        let spread = self.spread(queue, width, hint, state);
         let record = self.record(queue, spread, state.time_of_day());
         state.add(record);
         Ok(Created {
@@ -153,14 +186,35 @@ impl CreateQueue {
         }
     }
 
+    fn spread(
+        &self,
+        queue: QueueId,
+        width: u32,
+        hint: Hint,
+        state: &ClusterState,
+    ) -> Vec<PartitionId> {
+        let (home, partitions) = (self.home(state), state.partitions());
+        let Some(rows) = Rows::of(state) else {
+            return spread_from(home, queue, partitions, width);
+        };
+        let crowded = match hint {
+            Hint::Restore(spread) if is_spread(&spread, partitions) => return spread,
+            Hint::Restore(_) => Vec::new(),
+            Hint::Avoid(crowded) => crowded,
+        };
+        let home = home.filter(|it| !crowded.contains(it));
+        let home = home.unwrap_or_else(|| rows.home(queue, &crowded));
+        rows.resize(queue, &[home], width, &crowded)
+    }
+
     /// The home of the dead-letter queue, if it exists already and has few sources there.
     fn home(&self, state: &ClusterState) -> Option<PartitionId> {
         let target = self.attributes.redrive_target.as_ref()?.as_ref()?;
         let target = state.queue_by_name(self.tenant, &target.queue)?;
         let home = target.descriptor.spread.first().copied()?;
         let sources = state.sources.visiting(target, home);
-        let is_crowded = sources.take(SOURCES_AT_HOME).count() == SOURCES_AT_HOME;
-        (!is_crowded || !state.formats.supports(Feature::SpreadSources)).then_some(home)
+        let has_many = sources.take(SOURCES_AT_HOME).count() == SOURCES_AT_HOME;
+        (!has_many || !state.formats.supports(Feature::SpreadSources)).then_some(home)
     }
 
     /// The number of partitions. Message groups need no more than there are nodes to lead them: each further partition
@@ -223,9 +277,22 @@ impl CreateQueue {
     }
 }
 
+/// Whether these are one or more distinct partitions of a cluster that has so many.
+fn is_spread(spread: &[PartitionId], partitions: u32) -> bool {
+    let existing: BTreeSet<_> = spread.iter().filter(|it| it.0 < partitions).collect();
+    !spread.is_empty() && existing.len() == spread.len()
+}
+
 fields! { CreateQueue { tenant, name, fifo, attributes, tags } }
 
 fields! { CreateQueueWithin { create, limit } }
+
+fields! { PlaceQueue { create, limit, hint } }
+
+variants!(Hint, "placement hint", {
+    1 => Avoid(partitions),
+    2 => Restore(spread),
+});
 
 fields! { Created { queue, existed } }
 

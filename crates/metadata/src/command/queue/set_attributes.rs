@@ -1,7 +1,7 @@
 //! SetAttributes: sets the given attributes and leaves the others.
 
 use crate::coded::{fields, variants};
-use crate::placement::spread::{first_width, respread};
+use crate::placement::spread::first_width;
 use crate::record::attributes::{AttributeError, Attributes};
 use crate::state::ClusterState;
 use hikyaku_queue::QueueId;
@@ -40,7 +40,7 @@ impl SetAttributes {
             .apply(&mut record.settings, &mut record.descriptor);
         if let Some(asked) = self.attributes.spread_width {
             let width = first_width(record.descriptor.kind, asked);
-            respread(&mut record.descriptor, state.partitions(), width);
+            state.resize_spread(&mut record.descriptor, width);
         }
         record.modified_at_ms = state.time_of_day();
         Ok(state.change(record))

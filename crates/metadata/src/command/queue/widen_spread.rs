@@ -1,7 +1,7 @@
 //! WidenSpread: gives an overloaded standard queue more partitions.
 
 use crate::coded::fields;
-use crate::placement::spread::{SPREAD_MAX, respread};
+use crate::placement::spread::SPREAD_MAX;
 use crate::state::ClusterState;
 use hikyaku_queue::{QueueId, QueueKind};
 
@@ -26,8 +26,7 @@ impl WidenSpread {
         if let Some(record) = record {
             let mut record = record.clone();
             let width = record.descriptor.spread.len() as u32 * 2;
-            let partitions = state.partitions();
-            respread(&mut record.descriptor, partitions, width.min(SPREAD_MAX));
+            state.resize_spread(&mut record.descriptor, width.min(SPREAD_MAX));
             state.change(record);
         }
     }

@@ -2,9 +2,11 @@
 
 use super::observed::{Observed, PlacementLimits};
 use super::step::Step;
+use super::tally::{NO_GAIN, Scope, Tally};
 use crate::record::cluster::ClusterRecord;
 use crate::record::node::NodeRecord;
 use crate::record::replicas::{GroupKey, Member, ReplicaId, Replicas, Role};
+use crate::state::ClusterState;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +19,7 @@ pub(crate) struct Draft<'a> {
     /// Groups that may move.
     free: BTreeSet<GroupKey>,
     /// Replicas per node.
-    load: BTreeMap<u64, usize>,
+    load: Tally<'a>,
     /// Moves in which a node gains a replica, or loses one while it is alive.
     busy: BTreeMap<u64, usize>,
     /// Moves that may still be planned.
@@ -30,11 +32,12 @@ type Zone<'a> = (&'a str, Option<u64>);
 
 impl<'a> Draft<'a> {
     pub(crate) fn new(
+        state: &'a ClusterState,
         cluster: &'a ClusterRecord,
-        groups: &'a BTreeMap<GroupKey, Replicas>,
         seen: &'a Observed,
         limits: &'a PlacementLimits,
     ) -> Self {
+        let groups = state.groups();
         let mut draft = Self {
             cluster,
             groups,
@@ -42,7 +45,7 @@ impl<'a> Draft<'a> {
             limits,
             nodes: cluster.nodes.iter().map(|it| (it.node, it)).collect(),
             free: BTreeSet::new(),
-            load: cluster.nodes.iter().map(|it| (it.node, 0)).collect(),
+            load: Tally::of_replicas(state),
             busy: BTreeMap::new(),
             moves_left: limits.moves,
             steps: Vec::new(),
@@ -59,7 +62,7 @@ impl<'a> Draft<'a> {
             .values()
             .filter(|it| it.role != Role::Leaving);
         for member in staying {
-            *self.load.entry(member.node).or_default() += 1;
+            self.load.add(group, member.node, 1);
         }
         // A move that waits for a majority does not count towards any limit.
         if !has_majority(replicas, self.seen, self.limits) {
@@ -107,7 +110,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn drain(&mut self) {
         let cluster = self.cluster;
         for record in cluster.nodes.iter().filter(|it| !it.keeps_replicas()) {
-            if self.load[&record.node] > 0 {
+            if self.load.count(Scope::All, record.node) > 0 {
                 self.replace_all(record.node);
             }
         }
@@ -154,7 +157,7 @@ impl<'a> Draft<'a> {
             if self.survives_without(replicas, node) {
                 self.plan_move(group, None, Some((replica, node)));
             }
-        } else if let Some((_, target)) = self.target(replicas, Some(node)) {
+        } else if let Some((_, target)) = self.target(group, Some(node)) {
             self.plan_move(group, Some(target), Some((replica, node)));
         }
     }
@@ -164,7 +167,7 @@ impl<'a> Draft<'a> {
         groups.retain(|group| self.groups[group].members.len() < self.wished());
         groups.sort_by_key(|group| self.groups[group].members.len());
         for group in groups {
-            if let Some((_, target)) = self.target(&self.groups[&group], None) {
+            if let Some((_, target)) = self.target(group, None) {
                 self.plan_move(group, Some(target), None);
             }
         }
@@ -183,7 +186,7 @@ impl<'a> Draft<'a> {
                 (
                     self.is_alive(node),
                     Reverse(self.in_zone_of(replicas, node, None)),
-                    Reverse(self.load[&node]),
+                    Reverse(self.load.load(group, node)),
                     leader == Some(&node),
                     node,
                 )
@@ -207,13 +210,13 @@ impl<'a> Draft<'a> {
                 .filter(|(_, it)| self.is_open(it.node))
                 .max_by_key(|(_, it)| {
                     let in_zone = self.in_zone_of(replicas, it.node, None);
-                    (in_zone, self.load[&it.node], Reverse(it.node))
+                    (in_zone, self.load.load(group, it.node), Reverse(it.node))
                 });
             let Some((replica, member)) = crowded else {
                 continue;
             };
             let in_zone = self.in_zone_of(replicas, member.node, None);
-            if let Some((fewest, target)) = self.target(replicas, Some(member.node))
+            if let Some((fewest, target)) = self.target(group, Some(member.node))
                 && fewest + 2 <= in_zone
             {
                 self.plan_move(group, Some(target), Some((*replica, member.node)));
@@ -223,7 +226,8 @@ impl<'a> Draft<'a> {
 
     pub(crate) fn balance(&mut self) {
         while self.moves_left > 0 {
-            let Some((group, from, to)) = self.heaviest() else {
+            let heaviest = self.heaviest(Scope::InUse);
+            let Some((group, from, to)) = heaviest.or_else(|| self.heaviest(Scope::All)) else {
                 return;
             };
             let (replica, _) = self.groups[&group]
@@ -233,15 +237,16 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Moves a group from a full node to an emptier one, trying the fullest and the emptiest first.
-    fn heaviest(&self) -> Option<(GroupKey, u64, u64)> {
-        let with_load = |node: &u64| (self.load[node], *node);
+    /// Moves a group from a node that is full within `scope` to an emptier one, trying the fullest and
+    /// the emptiest first.
+    fn heaviest(&self, scope: Scope) -> Option<(GroupKey, u64, u64)> {
+        let with_load = |node: &u64| (self.load.count(scope, *node), *node);
         let givers = self.nodes.keys().filter(|node| self.is_open(**node));
-        let mut givers: Vec<(usize, u64)> = givers.map(with_load).collect();
+        let mut givers: Vec<(i64, u64)> = givers.map(with_load).collect();
         givers.sort_unstable_by_key(|(load, node)| (Reverse(*load), *node));
         let takers = self.nodes.keys();
         let takers = takers.filter(|node| self.is_open(**node) && self.has_space(**node));
-        let mut takers: Vec<(usize, u64)> = takers.map(with_load).collect();
+        let mut takers: Vec<(i64, u64)> = takers.map(with_load).collect();
         takers.sort_unstable();
         for (from_load, from) in givers {
             let emptier = takers.iter().take_while(|(load, _)| load + 2 <= from_load);
@@ -254,19 +259,23 @@ impl<'a> Draft<'a> {
         None
     }
 
-    /// A partition that may move between the nodes, preferably one that the first node does not
-    /// lead.
+    /// The partition whose move between the nodes improves the balance most, preferably one that the
+    /// first node does not lead.
     fn movable(&self, from: u64, to: u64) -> Option<GroupKey> {
         let groups = self.free.iter().filter(|group| {
             let replicas = &self.groups[group];
             **group != GroupKey::Metadata
                 && replicas.on(from).is_some()
                 && replicas.on(to).is_none()
+                && self.load.gain(**group, from, to) > NO_GAIN
                 && self.is_whole(replicas)
                 && self.in_zone_of(replicas, to, Some(from)) < self.in_zone_of(replicas, from, None)
         });
         let led = |group: &&GroupKey| self.seen.leaders.get(group) == Some(&from);
-        groups.min_by_key(|group| (led(group), **group)).copied()
+        let gain = |group: &&GroupKey| Reverse(self.load.gain(**group, from, to));
+        groups
+            .min_by_key(|group| (gain(group), led(group), **group))
+            .copied()
     }
 
     fn plan_move(
@@ -281,11 +290,11 @@ impl<'a> Draft<'a> {
         self.moves_left -= 1;
         self.free.remove(&group);
         if let Some(node) = add_on {
-            *self.load.entry(node).or_default() += 1;
+            self.load.add(group, node, 1);
             self.occupy(node);
         }
         if let Some((_, node)) = remove {
-            *self.load.entry(node).or_default() -= 1;
+            self.load.add(group, node, -1);
             self.occupy(node);
         }
         self.steps.push(Step::Move {
@@ -355,7 +364,8 @@ impl<'a> Draft<'a> {
 
     /// The best node for a replica of the group that replaces the one on `without`, and how many
     /// others are in its zone. A busy node is skipped, but no node in a worse zone is taken instead.
-    fn target(&self, replicas: &Replicas, without: Option<u64>) -> Option<(usize, u64)> {
+    fn target(&self, group: GroupKey, without: Option<u64>) -> Option<(usize, u64)> {
+        let replicas = &self.groups[&group];
         let nodes = self.nodes.values().filter(|record| {
             let node = record.node;
             record.takes_replicas()
@@ -370,7 +380,7 @@ impl<'a> Draft<'a> {
         let best = candidates
             .into_iter()
             .filter(|(in_zone, node)| *in_zone == fewest && self.is_idle(*node));
-        best.min_by_key(|(_, node)| (self.load[node], *node))
+        best.min_by_key(|(_, node)| (self.load.load(group, *node), *node))
     }
 
     /// Whether every voter is alive.

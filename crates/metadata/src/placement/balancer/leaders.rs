@@ -3,11 +3,12 @@
 use super::draft::has_majority;
 use super::observed::{Observed, PlacementLimits};
 use super::step::Step;
+use super::tally::{NO_GAIN, Scope, Tally};
 use crate::record::node::NodeState;
 use crate::record::replicas::{GroupKey, Replicas, Role};
 use crate::state::ClusterState;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The most urgent transfer of leadership. Groups that a step in `planned` moves are left out: the
 /// new leader could be the replica that leaves.
@@ -32,7 +33,15 @@ struct View<'a> {
     /// Groups whose leaders are alive, with their replicas and leaders.
     led: Vec<(GroupKey, &'a Replicas, u64)>,
     /// How many groups each node leads.
-    leads: BTreeMap<u64, usize>,
+    leads: Tally<'a>,
+}
+
+/// A possible transfer of a partition's leadership.
+#[derive(Clone, Copy)]
+struct Transfer {
+    group: GroupKey,
+    from: u64,
+    to: u64,
 }
 
 impl<'a> View<'a> {
@@ -46,9 +55,9 @@ impl<'a> View<'a> {
             leads.then_some((*group, replicas, leader))
         });
         let led: Vec<_> = led.collect();
-        let mut leads = BTreeMap::new();
-        for (_, _, leader) in &led {
-            *leads.entry(*leader).or_default() += 1;
+        let mut leads = Tally::of_leaders(state);
+        for (group, _, leader) in &led {
+            leads.add(*group, *leader, 1);
         }
         Self {
             state,
@@ -76,28 +85,73 @@ impl<'a> View<'a> {
         })
     }
 
-    /// A partition whose leader's node leads at least two groups more than another voter's node, and
-    /// that node.
+    /// The partition whose transfer improves the balance most, and its next leader.
     fn unbalanced(&self) -> Option<(GroupKey, u64)> {
         if !self.is_settled() {
             return None;
         }
+        let possible = self.possible();
+        let best = self.within_a_row(&possible).or_else(|| {
+            let gain = |it: &Transfer| self.leads.gain(it.group, it.from, it.to);
+            let better = possible.iter().copied().filter(|it| gain(it) > NO_GAIN);
+            better.min_by_key(|it| (Reverse(gain(it)), it.group, it.to))
+        });
+        best.map(|it| (it.group, it.to))
+    }
+
+    /// The transfers that balancing may ask for.
+    fn possible(&self) -> Vec<Transfer> {
         // The metadata keep their leader: a new one has to observe the nodes anew before it can replace
         // one that is lost.
         let settled = self
             .led
             .iter()
             .filter(|(group, replicas, _)| *group != GroupKey::Metadata && !replicas.is_moving());
-        let better = settled.filter_map(|(group, replicas, leader)| {
-            let to = self.successor(*group, replicas, *leader, true)?;
-            let gain = self.leads(*leader).checked_sub(self.leads(to))?;
-            (gain >= 2 && !self.seen.failed_to_lead.contains(&to)).then_some((
-                Reverse(gain),
-                *group,
-                to,
-            ))
+        let transfers = settled.flat_map(|&(group, replicas, from)| {
+            let nodes = self.successors(group, replicas, from, true);
+            nodes.map(move |to| Transfer { group, from, to })
         });
-        better.min().map(|(_, group, to)| (group, to))
+        transfers
+            .filter(|it| !self.seen.failed_to_lead.contains(&it.to))
+            .collect()
+    }
+
+    /// The first transfer of the shortest chain that improves the balance of a row. A row has so few
+    /// partitions that an idle node often has no replica of those that the busiest one leads. Each
+    /// transfer shortens the chain, so the next plans complete it.
+    fn within_a_row(&self, possible: &[Transfer]) -> Option<Transfer> {
+        let mut by_leader: BTreeMap<(Scope, u64), Vec<Transfer>> = BTreeMap::new();
+        for transfer in possible {
+            if let Some(row) = self.leads.row(transfer.group) {
+                by_leader
+                    .entry((row, transfer.from))
+                    .or_default()
+                    .push(*transfer);
+            }
+        }
+        for transfers in by_leader.values_mut() {
+            transfers.sort_by_key(|it| self.leads.load(it.group, it.to));
+        }
+        let chains = by_leader.iter().filter_map(|(&(row, start), firsts)| {
+            let most = self.leads.count(row, start) - 2;
+            let mut reached = BTreeSet::from([start]);
+            // Breadth first: the length of a chain, its first transfer and the node at its end.
+            let mut chains: VecDeque<_> = firsts.iter().map(|it| (1, *it, it.to)).collect();
+            while most >= 0
+                && let Some((length, first, end)) = chains.pop_front()
+            {
+                if self.leads.count(row, end) <= most {
+                    return Some((length, first));
+                }
+                if reached.insert(end) {
+                    let next = by_leader.get(&(row, end)).into_iter().flatten();
+                    chains.extend(next.map(|it| (length + 1, first, it.to)));
+                }
+            }
+            None
+        });
+        let shortest = chains.min_by_key(|(length, _)| *length);
+        shortest.map(|(_, first)| first)
     }
 
     /// Whether no living node has joined or come back lately.
@@ -108,8 +162,7 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The other voter whose node leads the fewest groups, if it is alive and caught up. With
-    /// `active` its node must also be active and have disk space.
+    /// The successor that leads the fewest groups.
     fn successor(
         &self,
         group: GroupKey,
@@ -117,24 +170,32 @@ impl<'a> View<'a> {
         leader: u64,
         active: bool,
     ) -> Option<u64> {
+        let nodes = self.successors(group, replicas, leader, active);
+        nodes.min_by_key(|node| (self.leads.load(group, *node), *node))
+    }
+
+    /// The nodes of the other voters that are alive and caught up. With `active` they must also be
+    /// active and have disk space.
+    fn successors(
+        &self,
+        group: GroupKey,
+        replicas: &Replicas,
+        leader: u64,
+        active: bool,
+    ) -> impl Iterator<Item = u64> {
         let caught_up = self.seen.caught_up.get(&group);
-        let voters = replicas.members.values().filter(|member| {
+        let voters = replicas.members.values().filter(move |member| {
             member.role == Role::Voter
                 && member.node != leader
                 && self.seen.is_alive(member.node, self.limits)
                 && (!active || self.is_open(member.node))
                 && caught_up.is_none_or(|nodes| nodes.contains(&member.node))
         });
-        let nodes = voters.map(|member| member.node);
-        nodes.min_by_key(|node| (self.leads(*node), *node))
+        voters.map(|member| member.node)
     }
 
     fn is_open(&self, node: u64) -> bool {
         self.is_active(node) && !self.seen.short_of_space.contains(&node)
-    }
-
-    fn leads(&self, node: u64) -> usize {
-        self.leads.get(&node).copied().unwrap_or(0)
     }
 
     fn is_active(&self, node: u64) -> bool {

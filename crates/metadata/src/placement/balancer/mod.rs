@@ -23,13 +23,17 @@
 //!    fewer, unless that makes the group's distribution over zones worse. The metadata group stays
 //!    where it is: moving it would affect all nodes and balance nothing.
 //!
+//! From format level 7 on, queues share few partitions, and the others carry no load. Replicas are
+//! then balanced first among the partitions that hold queues, and among all groups only where that
+//! does not undo it. So are leaders, and before that within each row (`rows.rs`).
+//!
 //! A new replica goes to the zone with the fewest of its group, then to the node with the fewest
 //! replicas. The node must be an active, living storage node with disk space. A node of unknown zone
 //! counts as a zone of its own.
 //!
 //! Plans do not oscillate. Each step lowers the first of these numbers that it changes: replicas on
 //! nodes that are to lose them, missing or surplus replicas, the imbalance of groups over zones, the
-//! imbalance of replicas over nodes.
+//! imbalance of replicas in use over nodes, that of all replicas.
 //!
 //! Each plan transfers one leadership at most: away from a replica that leaves and from nodes that
 //! are to lead nothing, or else, once no node has come back lately, that of a partition from a node
@@ -40,6 +44,7 @@ mod draft;
 mod leaders;
 pub(crate) mod observed;
 pub(crate) mod step;
+mod tally;
 
 use crate::record::node::NodeState;
 use crate::state::ClusterState;
@@ -52,7 +57,7 @@ pub fn plan(state: &ClusterState, seen: &Observed, limits: &PlacementLimits) -> 
     let Some(cluster) = state.cluster() else {
         return Vec::new();
     };
-    let mut draft = Draft::new(cluster, state.groups(), seen, limits);
+    let mut draft = Draft::new(state, cluster, seen, limits);
     draft.abandon();
     draft.drain();
     draft.replace_dead();

@@ -163,7 +163,8 @@ proptest! {
         let mut used = BTreeSet::new();
         for width in widths {
             used.extend(queue.spread.iter().copied());
-            respread(&mut queue, partitions, width);
+            let resized = spread(queue.id, partitions, width);
+            respread(&mut queue, resized);
             let visited: Vec<PartitionId> = queue.visited().collect();
             let distinct: BTreeSet<PartitionId> = visited.iter().copied().collect();
             prop_assert_eq!(distinct.len(), visited.len());

@@ -1,0 +1,48 @@
+//! An index of how many queues each partition has.
+//!
+//! Invariant: it counts each live queue once for every partition of its spread. Internal queues do not count: they
+//! carry little load.
+
+use super::ClusterState;
+use crate::record::queue::QueueRecord;
+use crate::record::tenant_id::TenantId;
+use hikyaku_queue::PartitionId;
+use std::collections::BTreeMap;
+
+/// Queues by partition. Partitions without any are missing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Occupancy(BTreeMap<PartitionId, usize>);
+
+impl Occupancy {
+    /// Adds a live queue.
+    pub(crate) fn index(&mut self, record: &QueueRecord) {
+        for partition in counted(record) {
+            *self.0.entry(*partition).or_default() += 1;
+        }
+    }
+
+    /// Removes what [`Occupancy::index`] added for this record.
+    pub(crate) fn unindex(&mut self, record: &QueueRecord) {
+        for partition in counted(record) {
+            let queues = self.0.get_mut(partition).expect("the queue was counted");
+            *queues -= 1;
+            if *queues == 0 {
+                self.0.remove(partition);
+            }
+        }
+    }
+}
+
+fn counted(record: &QueueRecord) -> &[PartitionId] {
+    match record.tenant == TenantId::SYSTEM {
+        true => &[],
+        false => &record.descriptor.spread,
+    }
+}
+
+impl ClusterState {
+    /// How many queues of tenants have the partition in their spread.
+    pub fn queues_on(&self, partition: PartitionId) -> usize {
+        self.occupancy.0.get(&partition).copied().unwrap_or(0)
+    }
+}
