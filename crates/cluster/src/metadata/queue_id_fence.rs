@@ -45,12 +45,48 @@ impl QueueIdFence {
 
     /// Whether the command has to wait.
     pub fn holds_back(&self, metadata: &Metadata, command: &Command) -> bool {
-        let Command::CreateQueue(create) = command else {
+        let Some(create) = command.new_queue() else {
             return false;
         };
         !self.is_open(metadata)
             && metadata
                 .queue_by_name(create.tenant, &create.name)
                 .is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_metadata::{
+        Attributes, CreateQueue, CreateQueueWithin, Hint, PlaceQueue, TenantId,
+    };
+
+    use super::*;
+
+    #[test]
+    fn every_command_that_creates_a_queue_waits_for_the_fence() {
+        let create = || CreateQueue {
+            tenant: TenantId::DEFAULT,
+            name: "orders".to_owned(),
+            fifo: false,
+            attributes: Attributes::default(),
+            tags: [].into(),
+        };
+        let within = CreateQueueWithin {
+            create: create(),
+            limit: 1,
+        };
+        let placed = PlaceQueue {
+            create: create(),
+            limit: None,
+            hint: Hint::Avoid(Vec::new()),
+        };
+        let metadata = Metadata::new();
+        for command in [create().into(), within.into(), placed.into()] {
+            let fence = QueueIdFence::default();
+            assert!(fence.holds_back(&metadata, &command));
+            fence.set_verified(Some(metadata.incarnation()));
+            assert!(!fence.holds_back(&metadata, &command));
+        }
     }
 }
