@@ -237,6 +237,14 @@ async fn a_cluster_of_format_level_6_opens_whole() -> anyhow::Result<()> {
     check_paused(&servers).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_7_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-7-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 7).await?;
+    tenancy::check(&servers[1]).await?;
+    check_paused(&servers).await
+}
+
 /// A key's state and its restrictions are two commands. Before finalization the second one fails, as it may at any time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_is_disabled_before_its_policy_is_removed() -> anyhow::Result<()> {
