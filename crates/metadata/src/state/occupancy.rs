@@ -3,7 +3,6 @@
 //! Invariant: it counts each live queue once for every partition of its spread. Internal queues do not count: they
 //! carry little load.
 
-use super::ClusterState;
 use crate::record::queue::QueueRecord;
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::PartitionId;
@@ -14,6 +13,11 @@ use std::collections::BTreeMap;
 pub(crate) struct Occupancy(BTreeMap<PartitionId, usize>);
 
 impl Occupancy {
+    /// The queues of a partition.
+    pub(crate) fn get(&self, partition: PartitionId) -> usize {
+        self.0.get(&partition).copied().unwrap_or(0)
+    }
+
     /// Adds a live queue.
     pub(crate) fn index(&mut self, record: &QueueRecord) {
         for partition in counted(record) {
@@ -37,12 +41,5 @@ fn counted(record: &QueueRecord) -> &[PartitionId] {
     match record.tenant == TenantId::SYSTEM {
         true => &[],
         false => &record.descriptor.spread,
-    }
-}
-
-impl ClusterState {
-    /// How many queues of tenants have the partition in their spread.
-    pub fn queues_on(&self, partition: PartitionId) -> usize {
-        self.occupancy.0.get(&partition).copied().unwrap_or(0)
     }
 }

@@ -8,7 +8,7 @@ use crate::placement::rows::Rows;
 use crate::placement::spread::{respread, spread_from};
 use crate::record::queue::QueueRecord;
 use crate::record::tenant_id::TenantId;
-use hikyaku_queue::{Descriptor, QueueId, QueueState};
+use hikyaku_queue::{Descriptor, PartitionId, QueueId, QueueState};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -56,6 +56,11 @@ impl ClusterState {
             .get(&queue)
             .map(|record| &record.descriptor);
         live.or_else(|| self.deleted.get(&queue).map(|deleted| &deleted.descriptor))
+    }
+
+    /// How many queues of tenants have the partition in their spread.
+    pub fn queues_on(&self, partition: PartitionId) -> usize {
+        self.occupancy.get(partition)
     }
 
     pub(crate) fn next_queue_id(&mut self) -> QueueId {
