@@ -393,6 +393,10 @@ impl Conversation {
                 message = messages.recv(), if !self.is_full() => {
                     let Some(message) = message else { return Ok(()) };
                     self.gather(message);
+                    if !has_something {
+                        // Tasks that are ready add their requests, so that one write takes them all.
+                        tokio::task::yield_now().await;
+                    }
                     while !self.is_full() && let Ok(message) = messages.try_recv() {
                         self.gather(message);
                     }
@@ -412,9 +416,7 @@ impl Conversation {
                     let answers = answers.ok_or(Broken::Ended)?;
                     self.take_answers(answers?);
                 }
-                () = tokio::time::sleep_until(wake_at) => {
-                    self.on_time()?;
-                }
+                () = tokio::time::sleep_until(wake_at) => self.on_time()?,
             }
         }
     }

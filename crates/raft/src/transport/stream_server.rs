@@ -133,6 +133,10 @@ impl Conversation {
                 else => return None,
             }
         }
+        if !self.under_way.is_empty() {
+            // Tasks that are ready complete further requests, so that one write takes all responses.
+            tokio::task::yield_now().await;
+        }
         while self.ready.answers.len() < ANSWERS_AT_ONCE
             && self.ready_bytes < self.server.batch_bytes
             && let Some(Some(done)) = self.under_way.next().now_or_never()

@@ -16,7 +16,7 @@ use crate::stats::{Counters, DamageCounts, LogStats};
 use crate::types::{Done, GroupId, LogId, Work};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// What readers and workers share.
@@ -27,7 +27,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     pub(crate) damage: DamageLedger,
     pub(crate) sections: SectionCache,
-    pub(crate) writer_signal: Signal,
+    pub(crate) writer_signal: Arc<Signal>,
     pub(crate) reclaim_signal: Signal,
     pub(crate) scrub_signal: Signal,
     pub(crate) wanted: watch::Sender<Vec<GroupId>>,
@@ -69,7 +69,7 @@ impl Shared {
             work,
             counters: Counters::default(),
             damage,
-            writer_signal: Signal::default(),
+            writer_signal: Arc::default(),
             reclaim_signal: Signal::default(),
             scrub_signal: Signal::default(),
             wanted: watch::Sender::new(Vec::new()),
@@ -168,6 +168,7 @@ impl Shared {
             self.damage.forget(group);
         }
         let sequence = state.cache.next_sequence();
+        let is_append = matches!(change, Change::Append(_));
         queue.pending.push_back(Pending {
             group,
             change,
@@ -175,7 +176,12 @@ impl Shared {
             sequence,
         });
         drop((queue, state));
-        self.writer_signal.raise();
+        if is_append {
+            // Other groups may be about to append too, and can share the flush.
+            self.writer_signal.raise_after_ready_tasks();
+        } else {
+            self.writer_signal.raise();
+        }
     }
 
     /// Remembers the committed mark; the next batch writes it.

@@ -1,7 +1,9 @@
 //! Wakes one waiter, which is either a thread or a task.
 
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 /// A wake-up that is remembered until someone waits.
@@ -10,6 +12,18 @@ pub(crate) struct Signal {
     raised: Mutex<bool>,
     condvar: Condvar,
     notify: Notify,
+    /// Whether a task is about to raise it.
+    is_deferred: AtomicBool,
+}
+
+/// Raises a signal when dropped, so also if the runtime shuts down before the task that holds this has run.
+struct Deferred(Arc<Signal>);
+
+impl Drop for Deferred {
+    fn drop(&mut self) {
+        self.0.is_deferred.store(false, Ordering::SeqCst);
+        self.0.raise();
+    }
 }
 
 impl Signal {
@@ -17,6 +31,21 @@ impl Signal {
         *self.raised.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.condvar.notify_one();
         self.notify.notify_one();
+    }
+
+    /// Raises it once the tasks that are ready on this thread have run, so that one wake-up covers the work of all of
+    /// them. Outside a runtime it is raised at once.
+    pub(crate) fn raise_after_ready_tasks(self: &Arc<Self>) {
+        let Ok(runtime) = Handle::try_current() else {
+            return self.raise();
+        };
+        if !self.is_deferred.swap(true, Ordering::SeqCst) {
+            let deferred = Deferred(Arc::clone(self));
+            runtime.spawn(async move {
+                tokio::task::yield_now().await;
+                drop(deferred);
+            });
+        }
     }
 
     fn take(&self) -> bool {
@@ -41,5 +70,43 @@ impl Signal {
         // Losing the branch is safe: `raise` leaves both the flag and a permit behind.
         let _ = tokio::time::timeout(limit, self.notify.notified()).await;
         self.take()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_deferred_signal_follows_the_tasks_that_are_ready() {
+        let signal = Arc::<Signal>::default();
+        for _ in 0..2 {
+            let tasks = [(); 8].map(|()| {
+                let signal = Arc::clone(&signal);
+                tokio::spawn(async move {
+                    signal.raise_after_ready_tasks();
+                    signal.take()
+                })
+            });
+            for task in tasks {
+                assert!(!task.await.unwrap());
+            }
+            assert!(signal.wait(Duration::from_secs(1)).await);
+            assert!(!signal.wait(Duration::from_secs(1)).await, "raised once");
+        }
+    }
+
+    #[test]
+    fn a_deferred_signal_does_not_depend_on_a_running_runtime() {
+        let signal = Arc::<Signal>::default();
+        signal.raise_after_ready_tasks();
+        assert!(signal.take());
+        let runtime = tokio::runtime::Builder::new_current_thread().build();
+        let runtime = runtime.unwrap();
+        let entered = runtime.enter();
+        signal.raise_after_ready_tasks();
+        drop(entered);
+        drop(runtime);
+        assert!(signal.take());
     }
 }
