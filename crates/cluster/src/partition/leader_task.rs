@@ -4,24 +4,24 @@ mod admission;
 mod answers;
 mod forced;
 mod memory;
+mod proposing;
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use hikyaku_queue::{
-    Command, Descriptor, Feature, FormatLevel, Operation, Outcome, PartitionId, QueueId, QueueKind,
-    RequestId,
+    Command, Descriptor, Feature, FormatLevel, Operation, Outcome, PartitionId, QueueId, RequestId,
 };
 use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::batch::{BODY_BYTES_MAX, COMMANDS_MAX, EntryTime, next_batch};
+use super::batch::EntryTime;
 use super::busy_queues::{BusyQueue, SendRates};
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
@@ -29,6 +29,7 @@ use super::handle::PartitionHandle;
 use super::holders::Holders;
 use super::long_polls::LongPolls;
 use super::message_rates::RateCounter;
+use super::pacing::Pacing;
 use super::pending_deliveries::PendingDeliveries;
 use super::return_path::ToLeader;
 use super::unconfirmed_deliveries::ReturnPath;
@@ -39,23 +40,6 @@ use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
 use crate::ports::Entropy;
 use crate::state_machines::PartitionMachine;
-
-/// Entries of a partition that may be under way: the next one is gathered while the last ones reach their
-/// quorum.
-const ENTRIES_IN_FLIGHT: usize = 4;
-
-/// Entries under way behind which a small one waits. While one entry is being written and another waits for
-/// the next write, a third would wait for that same write; and an entry costs every replica about as much
-/// with one command as with dozens.
-const ENTRIES_BEFORE_A_SMALL_ONE: usize = 2;
-
-/// An entry with so many commands, or so many bytes of bodies, is not small.
-const SMALL_COMMANDS: usize = COMMANDS_MAX / 4;
-const SMALL_BYTES: usize = BODY_BYTES_MAX / 4;
-
-/// How long a delete waits for other commands to share an entry with, while other consumers wait for messages
-/// of its queue. Shorter than the work on most messages.
-const DELETE_LINGER: Duration = Duration::from_millis(5);
 
 /// Calls taken from the channel at once.
 const CALLS_AT_ONCE: usize = 1_024;
@@ -129,6 +113,7 @@ pub struct LeaderTask {
     waiting: WaitingCalls,
     /// Until when waiting deletes linger.
     linger_until: Option<Instant>,
+    pacing: Pacing,
     proposals: FuturesUnordered<Proposal>,
     fetches: FuturesUnordered<Fetch>,
     /// Calls that wait for their queue's descriptor.
@@ -214,6 +199,7 @@ impl LeaderTask {
             lead_by: None,
             waiting: WaitingCalls::default(),
             linger_until: None,
+            pacing: Pacing::default(),
             proposals: FuturesUnordered::new(),
             fetches: FuturesUnordered::new(),
             without_descriptor: BTreeMap::new(),
@@ -235,12 +221,13 @@ impl LeaderTask {
         let mut arrived = Vec::with_capacity(CALLS_AT_ONCE);
         self.report_memory();
         self.observe_leadership();
+        let mut stopped = pin!(stop.wait_for(|stop| *stop).map(drop));
         loop {
             let wake_at = self.wake_at();
             // Every branch only takes something out of a queue that this task owns, so a branch that is
             // dropped loses nothing.
             tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => break,
+                () = &mut stopped => break,
                 count = self.calls.recv_many(&mut arrived, CALLS_AT_ONCE), if self.free_places() > 0 => {
                     if count == 0 {
                         break;
@@ -340,62 +327,6 @@ impl LeaderTask {
         }
     }
 
-    fn may_propose(&self) -> bool {
-        let under_way = self.proposals.len();
-        if self.is_forced_next() {
-            return under_way == 0;
-        }
-        !self.waiting.is_empty()
-            && under_way < ENTRIES_IN_FLIGHT
-            && (under_way < ENTRIES_BEFORE_A_SMALL_ONE || !is_small(&self.waiting))
-    }
-
-    /// Whether to wait for more commands, since only a few deletes are waiting.
-    fn lingers(&mut self) -> bool {
-        if !is_small(&self.waiting) || !self.waiting.iter().all(|call| self.may_linger(call)) {
-            return false;
-        }
-        let now = Instant::now();
-        now < *self.linger_until.get_or_insert(now + DELETE_LINGER)
-    }
-
-    /// Whether a call may wait a little for others. Only a delete of a standard queue may, and only while
-    /// consumers wait for the queue's messages: its own consumer would get none at once. A delete of a FIFO
-    /// queue also unlocks a message group.
-    fn may_linger(&self, call: &Call) -> bool {
-        let queue = call.command.queue;
-        let is_standard = |machine: &PartitionMachine| {
-            let descriptor = machine.0.descriptor(queue);
-            descriptor.is_some_and(|it| it.kind == QueueKind::Standard)
-        };
-        matches!(call.command.operation, Operation::Delete { .. })
-            && self.long_polls.has_waiting(queue)
-            && self.group.with_machine(is_standard)
-    }
-
-    async fn propose(&mut self) {
-        while self.serving && self.may_propose() && !self.lingers() {
-            let time = self.entry_time();
-            let batch_bytes = self.raft.peers().batch_bytes();
-            let batch = match self.is_forced_next() {
-                true => self.forced_batch(time),
-                false => next_batch(&mut self.waiting, time, batch_bytes),
-            };
-            let Some(batch) = batch else {
-                continue;
-            };
-            let calls = batch.calls;
-            self.linger_until = None;
-            match self.group.submit(batch.head, batch.bodies).await {
-                Ok(submitted) => {
-                    self.proposals
-                        .push(Box::pin(async move { (submitted.await, calls) }));
-                }
-                Err(error) => self.failed(&error, calls),
-            }
-        }
-    }
-
     /// Follows up the entries that the machine has applied, so that new calls see their deliveries as pending.
     fn finish_applied(&mut self) {
         while let Some(Some((result, calls))) = self.proposals.next().now_or_never() {
@@ -404,6 +335,8 @@ impl LeaderTask {
     }
 
     fn finish(&mut self, result: Result<Applied<Vec<Outcome>>, ProposeError>, calls: Vec<Call>) {
+        let waiting = self.waiting.len();
+        self.pacing.completed(calls.len(), waiting, Instant::now());
         let applied = match result {
             Ok(applied) => applied,
             Err(error) => return self.failed(&error, calls),
@@ -449,21 +382,17 @@ impl LeaderTask {
     }
 
     fn wake_at(&self) -> Instant {
-        let now = Instant::now();
-        let now_ms = self.now_ms();
-        let deadline = self
-            .long_polls
-            .next_deadline()
-            .map(|at| now + Duration::from_millis(at.saturating_sub(now_ms)));
+        let deadline = self.long_polls.next_deadline();
+        let deadline = deadline
+            .map(|at| Instant::now() + Duration::from_millis(at.saturating_sub(self.now_ms())));
         let lead = self
             .lead_by
-            .map(|lead_by| lead_by.min(now + HEAR_VOTERS_INTERVAL));
-        let deletes = self.linger_until.filter(|_| self.may_propose());
+            .map(|lead_by| lead_by.min(Instant::now() + HEAR_VOTERS_INTERVAL));
         let wake_ups = [
             deadline,
             self.long_polls.next_expiry(),
             lead,
-            deletes,
+            self.propose_at(),
             self.memory_report_at,
         ];
         wake_ups
@@ -562,10 +491,4 @@ impl LeaderTask {
     fn now_ms(&self) -> u64 {
         self.clock.now_ms().unwrap_or(0)
     }
-}
-
-/// Whether the waiting calls would make a small entry.
-fn is_small(waiting: &WaitingCalls) -> bool {
-    let bodies = waiting.iter().flat_map(|call| &call.bodies);
-    waiting.len() < SMALL_COMMANDS && bodies.map(Bytes::len).sum::<usize>() < SMALL_BYTES
 }

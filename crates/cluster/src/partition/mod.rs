@@ -22,6 +22,7 @@ mod holders;
 mod leader_task;
 mod long_polls;
 mod message_rates;
+mod pacing;
 mod peek;
 mod pending_deliveries;
 mod return_path;
