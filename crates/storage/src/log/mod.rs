@@ -8,6 +8,7 @@ pub(crate) mod signal;
 pub(crate) mod state;
 pub(crate) mod workers;
 pub(crate) mod writer;
+mod zero_fill;
 
 use crate::checkpoint::install::Install;
 use crate::checkpoint::pin::SnapshotPin;

@@ -9,6 +9,7 @@
 use crate::disk::{DiskFile, is_full};
 use crate::log::shared::Shared;
 use crate::log::state::{Active, Change, Pending, State};
+use crate::log::zero_fill::ZeroFill;
 use crate::segment::files::Purpose;
 use crate::segment::footer::Sections;
 use crate::segment::group_index::EntryAt;
@@ -73,6 +74,7 @@ pub(crate) struct Writer {
     position: u64,
     /// Everything below is durable.
     durable: u64,
+    zero_fill: ZeroFill,
     /// Taken from the queue, not composed yet.
     carry: VecDeque<Pending>,
     /// Composed, waiting for a full disk.
@@ -113,6 +115,7 @@ impl Writer {
             bytes: started.bytes,
             position: started.position,
             durable: started.position,
+            zero_fill: ZeroFill::new(started),
             carry: VecDeque::new(),
             unwritten: None,
             marked: false,
@@ -142,6 +145,10 @@ impl Writer {
                     return full(shared);
                 }
                 Err(error) => return dead(shared, "cannot write the log", &error),
+            }
+            let written = self.position..batch.end();
+            if let Err(error) = self.zero_fill.after(written, &*self.file) {
+                return dead(shared, "cannot write the log", &error);
             }
             if let Err(error) = self.file.sync_data() {
                 return dead(shared, "cannot sync the log", &error);
@@ -328,6 +335,7 @@ impl Writer {
                 Err(error) => return dead(shared, "cannot start a segment", &error),
             };
         self.seal(shared, &started);
+        self.zero_fill = ZeroFill::new(&started);
         self.tag = started.tag;
         self.file = started.file;
         self.bytes = started.bytes;

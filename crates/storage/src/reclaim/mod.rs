@@ -458,6 +458,7 @@ fn drain(shared: &Shared) -> io::Result<()> {
             number: spare,
             bytes: file.len()?,
             file,
+            is_recycled: true,
         };
         let wanted = shared.config.reserve_segments + EXTRA_SPARES;
         let is_reusable = shared.files.suits(spare.bytes) && !spare.file.is_copy_on_write()?;

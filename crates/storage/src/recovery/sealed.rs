@@ -141,6 +141,7 @@ impl Recovery {
                 number,
                 file,
                 bytes,
+                is_recycled: false,
             });
             return Ok(());
         }

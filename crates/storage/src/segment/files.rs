@@ -23,6 +23,8 @@ pub(crate) struct Spare {
     pub(crate) file: Arc<dyn DiskFile>,
     /// The size of the segment that it becomes.
     pub(crate) bytes: u64,
+    /// Whether it is known to have been a segment, so that its blocks have been written before.
+    pub(crate) is_recycled: bool,
 }
 
 /// What a spare is for, which says how many are left on a full disk. The last one belongs to the compactor,
@@ -207,6 +209,7 @@ impl Files {
             number,
             file,
             bytes,
+            is_recycled: false,
         })
     }
 

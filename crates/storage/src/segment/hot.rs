@@ -24,6 +24,8 @@ pub(crate) struct Started {
     /// Where its first batch after the head starts.
     pub(crate) position: u64,
     pub(crate) sections: Sections,
+    /// See [`super::files::Spare::is_recycled`].
+    pub(crate) is_recycled: bool,
 }
 
 /// What the first batch after the head takes beside its records: its header and the ends of two sectors.
@@ -73,6 +75,7 @@ pub(crate) fn start_segment(
             bytes: spare.bytes,
             position,
             sections,
+            is_recycled: spare.is_recycled,
         })),
         Err(error) if is_full(&error) => {
             files.give(spare);

@@ -24,6 +24,8 @@ pub(crate) const BATCH_HEADER: usize = 64;
 const BATCH_MAGIC: u32 = 0x524b_5948;
 /// Shorter bodies are copied into the batch's buffer; a slice of their own would cost more.
 const COPY_BELOW: usize = 512;
+/// Room for a usual batch, so that its buffer does not have to grow.
+const FIRST_BUFFER_BYTES: usize = 4 << 10;
 
 /// The start of the next sector.
 pub(crate) fn sector_up(offset: u64) -> u64 {
@@ -111,10 +113,12 @@ pub(crate) struct BatchBuilder {
 impl BatchBuilder {
     pub(crate) fn new(tag: Tag, offset: u64) -> BatchBuilder {
         assert!(offset.is_multiple_of(SECTOR), "batches start on sectors");
+        let mut buffer = Vec::with_capacity(FIRST_BUFFER_BYTES);
+        buffer.resize(BATCH_HEADER, 0);
         BatchBuilder {
             tag,
             offset,
-            buffer: vec![0; BATCH_HEADER],
+            buffer,
             pieces: vec![Piece::Buffer(0, BATCH_HEADER)],
             payload: 0,
             records: 0,
