@@ -39,9 +39,10 @@ pub(crate) struct Writer {
 
 impl Writer {
     pub fn versioned(version: u8) -> Self {
-        Self {
-            bytes: vec![version],
-        }
+        // Room for a usual command or reply, which would otherwise be reallocated several times.
+        let mut bytes = Vec::with_capacity(128);
+        bytes.push(version);
+        Self { bytes }
     }
 
     pub fn finish(self) -> Vec<u8> {

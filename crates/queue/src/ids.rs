@@ -44,6 +44,14 @@ impl fmt::Display for QueueId {
     }
 }
 
+impl RequestId {
+    /// An id of 96 random bits, which sorts by its time in milliseconds, modulo 49 days. A partition keeps recent ids in
+    /// a sorted map, where neighbours in time then share cache lines.
+    pub const fn at(time_ms: u64, random: u128) -> Self {
+        Self((time_ms as u128) << 96 | random >> 32)
+    }
+}
+
 impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:032x}", self.0)

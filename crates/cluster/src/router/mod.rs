@@ -250,7 +250,7 @@ impl Router {
         let deadline = started + self.budget + request.wait;
         let wait_until = (!request.wait.is_zero()).then(|| started + request.wait);
         let mut command = None;
-        let request_id = RequestId(self.entropy.draw_u128());
+        let request_id = RequestId::at(route.now_ms().unwrap_or(0), self.entropy.draw_u128());
         let receive = UnreadReceive {
             partition: request.partition,
             queue: request.queue,
