@@ -49,8 +49,6 @@ pub struct Server {
     folder: TempDir,
     data_dir: PathBuf,
     arguments: Vec<String>,
-    /// A library that is loaded before all others.
-    preloaded: Option<PathBuf>,
     /// The binary of another release.
     program: Option<PathBuf>,
     running: Option<Running>,
@@ -127,11 +125,6 @@ impl Server {
             .extend(arguments.iter().map(|it| (*it).to_owned()));
     }
 
-    /// Loads a library before all others at the starts to come.
-    pub fn preload(&mut self, library: &Path) {
-        self.preloaded = Some(library.to_owned());
-    }
-
     /// Runs this binary from the next start on; `None` for the one under test.
     pub fn use_binary(&mut self, program: Option<&Path>) {
         self.program = program.map(Path::to_owned);
@@ -144,7 +137,6 @@ impl Server {
             data_dir: folder.path().join("data"),
             folder,
             arguments,
-            preloaded: None,
             program: None,
             running: None,
             starts: 0,
@@ -325,9 +317,7 @@ impl Server {
         self.starts += 1;
         let [address, admin] = free_addresses()?;
         let log = File::create(self.log_path())?;
-        let preloaded = self.preloaded.iter().map(|library| ("LD_PRELOAD", library));
         let child = Command::new(self.program.as_deref().unwrap_or(binary()?))
-            .envs(preloaded)
             .args(&self.arguments)
             .args(["--listen", &address.to_string()])
             .args(["--admin-listen", &admin.to_string(), "--data-dir"])

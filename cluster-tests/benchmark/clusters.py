@@ -1,0 +1,200 @@
+"""The two systems under test: how each is started on loopback, and the command of its load generator."""
+
+import http.client
+import json
+import secrets
+import socket
+import subprocess
+import time
+from abc import ABC, abstractmethod
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+
+from loads import Load
+from processes import BenchmarkError, Command, Server, free_ports, spawn, wait_until
+
+NODES = 3
+SYSTEM_PATH = "/usr/bin:/bin"
+# Hikyaku spreads its leaders over the nodes after it becomes ready.
+LEADER_BALANCING_SECONDS = 4
+
+
+@dataclass(frozen=True)
+class Tools:
+    hikyaku: Path
+    rabbitmq_prefix: Path
+    amqp_client: Path
+    flush_library: Path
+
+
+class Cluster(ABC):
+    """Servers that run until `stack` is closed. The first `NODES` of them store messages."""
+
+    name: str
+    supports_fifo: bool
+
+    def __init__(self, stack: ExitStack, tools: Tools, directory: Path, flush_delay_ms: int) -> None:
+        self.stack = stack
+        self.tools = tools
+        self.directory = directory
+        self.flush_delay_ms = flush_delay_ms
+        self.servers: list[Server] = []
+
+    @abstractmethod
+    def start(self) -> str:
+        """Starts the servers, waits until they are ready, and returns their version."""
+
+    @abstractmethod
+    def generator(self, load: Load) -> Command:
+        """The load generator, without the flags that both generators share."""
+
+    @abstractmethod
+    def delete_queues(self) -> None:
+        """Deletes the queues that the load generator left."""
+
+    def start_server(self, name: str, command: Command, environment: dict[str, str]) -> None:
+        log, counter = self.directory / f"{name}.log", self.directory / f"{name}.flushes"
+        counter.write_bytes(bytes(8))
+        preload = {
+            "LD_PRELOAD": str(self.tools.flush_library),
+            "FLUSH_COUNT_FILE": str(counter),
+            "FLUSH_DELAY_NS": str(self.flush_delay_ms * 1_000_000),
+        }
+        with log.open("wb") as output:
+            process = self.stack.enter_context(spawn(command, output, environment | preload, self.directory))
+        self.servers.append(Server(process, log, counter))
+
+
+class Hikyaku(Cluster):
+    name = "Hikyaku"
+    supports_fifo = True
+
+    def start(self) -> str:
+        self.router_port, admin_port, *ports = free_ports(2 + 2 * NODES)
+        admin = f"127.0.0.1:{admin_port}"
+        peers = [f"127.0.0.1:{port}" for port in ports[NODES:]]
+        common: Command = [self.tools.hikyaku, "server", "--cluster-peers", ",".join(peers)]
+        common = [*common, "--auth-accept-any-credentials", "true"]
+        for node, peer in enumerate(peers):
+            flags = ["--listen", f"127.0.0.1:{ports[node]}", "--cluster-peer-listen", peer]
+            flags += ["--admin-listen", admin] if node == 0 else []
+            self.start_server(f"node{node}", [*common, *flags, "--data-dir", self.directory / f"node{node}"], {})
+        self.start_server("router", [*common, "--roles", "router", "--listen", f"127.0.0.1:{self.router_port}"], {})
+        wait_until(self.is_ready, self.servers)
+        time.sleep(LEADER_BALANCING_SECONDS)
+        query: Command = [self.tools.hikyaku, "version", "--admin", admin, "--output", "json"]
+        build = json.loads(subprocess.check_output(query, env={"HOME": str(self.directory)}))
+        return f"{build['version']} (commit `{build['commit'] or 'unknown'}`)"
+
+    def generator(self, load: Load) -> Command:
+        # With --keep, deleting the queues is not part of the measurement.
+        flags = f"--endpoint http://127.0.0.1:{self.router_port} --access-key-id any --secret-access-key any --keep"
+        fifo = ["--fifo", "--groups", str(load.fifo_groups)] if load.fifo_groups else []
+        return [self.tools.hikyaku, "bench", "--json", *flags.split(), *fifo]
+
+    def delete_queues(self) -> None:
+        for url in json.loads(self.call("ListQueues", {})).get("QueueUrls", []):
+            self.call("DeleteQueue", {"QueueUrl": url})
+
+    def is_ready(self) -> bool:
+        try:
+            return self.request("GET", "/readyz", None, {})[0] == 200
+        except OSError:
+            return False
+
+    def call(self, action: str, parameters: dict[str, str]) -> str:
+        headers = {"content-type": "application/x-amz-json-1.0", "x-amz-target": f"AmazonSQS.{action}"}
+        status, body = self.request("POST", "/", json.dumps(parameters), headers)
+        if status != 200:
+            raise BenchmarkError(f"{action} returned status {status}: {body}")
+        return body
+
+    def request(self, method: str, path: str, body: str | None, headers: dict[str, str]) -> tuple[int, str]:
+        connection = http.client.HTTPConnection("127.0.0.1", self.router_port, timeout=30)
+        try:
+            connection.request(method, path, body, headers)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        finally:
+            connection.close()
+
+
+class RabbitMQ(Cluster):
+    name = "RabbitMQ"
+    supports_fifo = False
+
+    def start(self) -> str:
+        prefix = self.tools.rabbitmq_prefix
+        epmd_port, *ports = free_ports(1 + 2 * NODES)
+        self.amqp_ports, self.distribution_ports = ports[:NODES], ports[NODES:]
+        cookie = self.directory / ".erlang.cookie"
+        cookie.touch(mode=0o600)
+        cookie.write_text(secrets.token_hex(16))
+        self.environment = {
+            "PATH": f"{prefix}/bin:{SYSTEM_PATH}",
+            "HOME": str(self.directory),
+            "LANG": "C.UTF-8",
+            "ERL_EPMD_ADDRESS": "127.0.0.1",
+            "ERL_EPMD_PORT": str(epmd_port),
+            # Also applies to the temporary Erlang nodes that RabbitMQ starts, and keeps them from starting an epmd.
+            "ERL_AFLAGS": "-kernel inet_dist_use_interface {127,0,0,1} -start_epmd false",
+        }
+        self.stack.enter_context(spawn([prefix / "bin/epmd"], subprocess.DEVNULL, self.environment))
+        for node in range(NODES):
+            self.start_node(node)
+        wait_until(self.is_ready, self.servers)
+        erlang = self.evaluate(0, "erlang system_info [otp_release]")
+        flavor = self.evaluate(0, "erlang system_info [emu_flavor]")
+        return f"{self.evaluate(0, 'rabbit_misc version')} on Erlang {erlang} ({flavor})"
+
+    def start_node(self, node: int) -> None:
+        home = self.directory / f"rabbit{node}"
+        home.mkdir()
+        settings = [
+            f"listeners.tcp.1 = 127.0.0.1:{self.amqp_ports[node]}",
+            "distribution.listener.interface = 127.0.0.1",
+            "cluster_formation.peer_discovery_backend = classic_config",
+            *(f"cluster_formation.classic_config.nodes.{peer + 1} = rabbit{peer}@localhost" for peer in range(NODES)),
+            "log.console = true",
+            "log.console.level = warning",
+            "log.file = false",
+        ]
+        (home / "rabbitmq.conf").write_text("\n".join(settings) + "\n")
+        environment = {
+            "RABBITMQ_NODENAME": f"rabbit{node}@localhost",
+            "RABBITMQ_DIST_PORT": str(self.distribution_ports[node]),
+            "RABBITMQ_CONFIG_FILE": str(home / "rabbitmq.conf"),
+            "RABBITMQ_ENABLED_PLUGINS_FILE": str(home / "enabled_plugins"),
+            "RABBITMQ_MNESIA_BASE": str(home / "data"),
+            "RABBITMQ_LOG_BASE": str(home / "log"),
+            # By default each node binds its schedulers to CPUs, which costs throughput when nodes share a machine.
+            "RABBITMQ_SCHEDULER_BIND_TYPE": "u",
+            # The start script then replaces itself with the Erlang VM, whose process id the measurements need.
+            "RUNNING_UNDER_SYSTEMD": "true",
+        }
+        script = self.tools.rabbitmq_prefix / "lib/rabbitmq/sbin/rabbitmq-server"
+        self.start_server(f"rabbit{node}", [script], self.environment | environment)
+
+    def generator(self, load: Load) -> Command:
+        nodes = ",".join(f"127.0.0.1:{port}" for port in self.amqp_ports)
+        return [self.tools.amqp_client, "--nodes", nodes, "--prefetch", str(load.prefetch)]
+
+    def delete_queues(self) -> None:
+        """The load generator deletes them itself, to verify that they are empty."""
+
+    def is_ready(self) -> bool:
+        try:
+            for port in self.amqp_ports:
+                socket.create_connection(("127.0.0.1", port), timeout=1).close()
+        except OSError:
+            return False
+        return all(self.evaluate(node, "rabbit_nodes list_serving").count("@") == NODES for node in range(NODES))
+
+    def evaluate(self, node: int, call: str) -> str:
+        """The result of `MODULE FUNCTION [ARGUMENTS]` on a node. Unlike rabbitmqctl, this starts no Erlang VM."""
+        program = self.tools.rabbitmq_prefix / "lib/erlang/bin/erl_call"
+        address = f"127.0.0.1:{self.distribution_ports[node]}"
+        command: Command = [program, "-address", address, "-R", "-timeout", "10", "-a", call]
+        result = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
+        return result.stdout.strip().strip('"')

@@ -1,0 +1,37 @@
+"""The rows of the table."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Load:
+    name: str
+    queues: int
+    body_bytes: int
+    # Messages per second while latency is measured; low enough for both systems on two cores.
+    rate: int
+    batch: int = 1
+    fifo_groups: int = 0
+
+    @property
+    def clients(self) -> int:
+        """The number of producers, and of consumers."""
+        return max(16, self.queues)
+
+    @property
+    def prefetch(self) -> int:
+        """Unacknowledged messages per AMQP consumer; enough that it does not wait for its acknowledgements."""
+        return 10 * self.batch
+
+
+# Large bodies come last, because servers keep the memory that earlier loads made them allocate.
+LOADS = [
+    Load("1x100B", queues=1, body_bytes=100, rate=200),
+    Load("64x100B", queues=64, body_bytes=100, rate=200),
+    Load("batches", queues=1, body_bytes=100, rate=1000, batch=10),
+    Load("fifo", queues=1, body_bytes=100, rate=200, fifo_groups=1000),
+    Load("1x1KiB", queues=1, body_bytes=1024, rate=200),
+    Load("64x1KiB", queues=64, body_bytes=1024, rate=200),
+    Load("1x64KiB", queues=1, body_bytes=65536, rate=100),
+    Load("64x64KiB", queues=64, body_bytes=65536, rate=100),
+]

@@ -1,0 +1,104 @@
+"""Child processes that never outlive the benchmark, and the resources that servers use."""
+
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO
+
+Command = Sequence[str | Path]
+
+# Below Linux's ephemeral ports, so that no outgoing connection takes one before its server listens.
+PORTS = range(21000, 22000)
+START_TIMEOUT_SECONDS = 90
+
+
+class BenchmarkError(Exception):
+    """A failure that is reported without a traceback."""
+
+
+@contextmanager
+def spawn(
+    command: Command, output: IO[bytes] | int, environment: Mapping[str, str] | None, directory: Path | None = None
+) -> Iterator[subprocess.Popen[str]]:
+    """Runs a command in its own process group, which Ctrl-C does not reach, and kills the group afterwards."""
+    with subprocess.Popen(
+        command,
+        stdin=subprocess.DEVNULL,
+        stdout=output,
+        stderr=subprocess.STDOUT,
+        env=environment,
+        cwd=directory,
+        text=True,
+        start_new_session=True,
+    ) as process:
+        try:
+            yield process
+        finally:
+            if process.returncode is None:
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+                process.wait()
+
+
+def run_tool(command: Command, directory: Path | None = None) -> None:
+    """Runs a build or installation step, with its output on standard error."""
+    with spawn(command, sys.stderr.fileno(), None, directory) as process:
+        if process.wait() != 0:
+            raise BenchmarkError(f"{command[0]} failed with status {process.returncode}")
+
+
+def free_ports(count: int) -> list[int]:
+    ports = []
+    for port in PORTS:
+        with socket.socket() as probe, suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            ports.append(port)
+        if len(ports) == count:
+            return ports
+    raise BenchmarkError(f"fewer than {count} ports are free from {PORTS.start} to {PORTS.stop - 1}")
+
+
+@dataclass(frozen=True)
+class Server:
+    """A server process, with its log and the counter that flushes.c maintains."""
+
+    process: subprocess.Popen[str]
+    log: Path
+    flush_counter: Path
+
+    def check_running(self) -> None:
+        if self.process.poll() is not None:
+            raise BenchmarkError(f"{self.log.stem} exited with status {self.process.returncode}:\n{self.log_tail()}")
+
+    def log_tail(self) -> str:
+        return "\n".join(self.log.read_text(errors="replace").splitlines()[-20:])
+
+    def cpu_seconds(self) -> float:
+        # The name of the program, in parentheses, may contain spaces.
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def memory_bytes(self) -> int:
+        """The proportional set size, whose sum over processes counts shared pages once."""
+        rollup = Path(f"/proc/{self.process.pid}/smaps_rollup").read_text()
+        return int(rollup.split("\nPss:")[1].split()[0]) * 1024
+
+    def flushes(self) -> int:
+        return int.from_bytes(self.flush_counter.read_bytes(), sys.byteorder)
+
+
+def wait_until(is_ready: Callable[[], bool], servers: Sequence[Server]) -> None:
+    deadline = time.monotonic() + START_TIMEOUT_SECONDS
+    while not is_ready():
+        for server in servers:
+            server.check_running()
+        if time.monotonic() > deadline:
+            raise BenchmarkError(f"the cluster is not ready after {START_TIMEOUT_SECONDS} s:\n{servers[-1].log_tail()}")
+        time.sleep(0.2)
