@@ -30,7 +30,7 @@ pub fn in_place<T>(job: impl FnOnce() -> T) -> T {
 }
 
 /// False in a simulation and outside a runtime.
-fn has_threads() -> bool {
+pub fn has_threads() -> bool {
     Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread)
 }
 

@@ -28,6 +28,7 @@ mod node;
 mod old_copy;
 mod recovery;
 mod snapshot;
+mod tick;
 mod transport;
 
 pub use config::RaftConfig;
@@ -42,6 +43,7 @@ pub use members::{MembersError, TransferError};
 pub use node::RaftNode;
 pub use recovery::Survivor;
 pub use snapshot::failures::SnapshotFailure;
+pub use tick::until_tick;
 pub use transport::certificate::{PeerCertificate, certificate_name};
 pub use transport::clocks::WallClock;
 pub use transport::founding::{FoundingCalls, FoundingError, FoundingPeers};

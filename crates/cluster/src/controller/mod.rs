@@ -20,7 +20,7 @@ use hikyaku_metadata::{
     Placement,
 };
 use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueId, Reply, RequestId};
-use hikyaku_raft::{Group, Leadership};
+use hikyaku_raft::{Group, Leadership, until_tick};
 use tokio::sync::watch;
 
 use crate::metadata::control_plane::ControlPlane;
@@ -148,7 +148,7 @@ impl Controller {
                         return;
                     }
                 }
-                () = tokio::time::sleep(INTERVAL) => {}
+                () = tokio::time::sleep(until_tick(INTERVAL)) => {}
             }
         }
     }

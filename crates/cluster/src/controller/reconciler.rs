@@ -17,7 +17,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Descriptor, PartitionId, QueueId, QueueState};
-use hikyaku_raft::{Group, PeerError};
+use hikyaku_raft::{Group, PeerError, until_tick};
 use tokio::time::{Instant, sleep};
 
 use crate::health::ConditionKind;
@@ -93,7 +93,7 @@ impl Reconciler {
             if !is_verified || leads && !self.is_fence_open() {
                 self.reconcile(leads).await;
             }
-            sleep(INTERVAL).await;
+            sleep(until_tick(INTERVAL)).await;
         }
     }
 

@@ -23,7 +23,7 @@ use hikyaku_metadata::{
     MoveTaskReported,
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, Operation, PartitionId, QueueId, Reply, RequestId};
-use hikyaku_raft::Group;
+use hikyaku_raft::{Group, until_tick};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -138,7 +138,7 @@ impl RedriveRunner {
                 tokio::task::yield_now().await;
                 continue;
             }
-            let pause = if idle { INTERVAL } else { TICK };
+            let pause = if idle { until_tick(INTERVAL) } else { TICK };
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
                 changed = applied.changed(), if idle => {

@@ -16,6 +16,7 @@ use hikyaku_metadata::{
     plan,
 };
 use hikyaku_proto::node as wire;
+use hikyaku_raft::until_tick;
 use tokio::time::Instant;
 
 use crate::clock::millis;
@@ -81,7 +82,7 @@ impl ReplicaBalancer {
             if let Ok(Some(group)) = next {
                 groups_under_way.remove(&group);
             } else if moves_under_way.is_empty() {
-                tokio::time::sleep(INTERVAL).await;
+                tokio::time::sleep(until_tick(INTERVAL)).await;
             }
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_metadata::FormatLevel;
+use hikyaku_raft::until_tick;
 use tokio::time::Instant;
 
 use super::finalize::raise;
@@ -32,7 +33,7 @@ impl LevelRaiser {
         let view = Arc::clone(&self.dissemination.view);
         let started = Instant::now();
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(until_tick(INTERVAL)).await;
             let Some((current, common)) = self.levels() else {
                 continue;
             };

@@ -12,7 +12,7 @@ use std::time::Duration;
 use hikyaku_metadata::{FormatLevel, GroupKey, Role};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::QueueId;
-use hikyaku_raft::{DiskSpace, RaftNode, space_to_wire};
+use hikyaku_raft::{DiskSpace, RaftNode, space_to_wire, until_tick};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -209,7 +209,7 @@ impl Dissemination {
             }
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,
-                () = tokio::time::sleep(FOLLOWED_INTERVAL) => {}
+                () = tokio::time::sleep(until_tick(FOLLOWED_INTERVAL)) => {}
                 Some(ended) = tasks.join_next() => {
                     if let Err(error) = ended && error.is_panic() {
                         std::panic::resume_unwind(error.into_panic());

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hikyaku_raft::until_tick;
+
 use crate::health::ConditionKind;
 use crate::metadata::cluster_view::ClusterView;
 
@@ -20,7 +22,7 @@ pub async fn maintain_connectivity(view: Arc<ClusterView>) {
 async fn report(view: &ClusterView) {
     let (mut times_relayed, mut times_reversed) = (0, 0);
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(until_tick(INTERVAL)).await;
         let relayed = list(&view.peers.relayed_nodes())
             .map(|nodes| format!("cannot connect to {nodes}; another node relays the traffic"));
         let reversed = list(&view.peers.reverse_connected_nodes()).map(|nodes| {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_raft::{DiskSpace, Group, Machine, Peers};
+use hikyaku_raft::{DiskSpace, Group, Machine, Peers, until_tick};
 use tokio::sync::watch;
 
 use crate::metadata::cluster_view::ClusterView;
@@ -31,7 +31,7 @@ pub async fn transfer_while_full(view: Arc<ClusterView>, mut space: watch::Recei
         for partition in led {
             transfer_leadership(partition.group(), &view.peers).await;
         }
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(until_tick(INTERVAL)).await;
     }
 }
 

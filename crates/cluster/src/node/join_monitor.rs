@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_metadata::Role;
-use hikyaku_raft::RaftNode;
+use hikyaku_raft::{RaftNode, until_tick};
 use tokio::time::Instant;
 
 use crate::health::ConditionKind;
@@ -25,7 +25,7 @@ pub async fn monitor_joins(dissemination: Arc<Dissemination>, raft: Arc<RaftNode
     // When each joining replica was first seen at its current applied index.
     let mut unchanged_since = BTreeMap::new();
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(until_tick(INTERVAL)).await;
         let before = std::mem::take(&mut unchanged_since);
         let applied = dissemination.applied();
         let mut stalled = Vec::new();

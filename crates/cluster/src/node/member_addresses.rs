@@ -19,7 +19,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_raft::{Peers, Process};
+use hikyaku_raft::{Peers, Process, until_tick};
 
 use crate::founding::MemberAddress;
 use crate::metadata::control_plane::ControlPlane;
@@ -63,7 +63,7 @@ impl AddressSearch {
                     .map(|contact| self.check_address(contact));
                 futures_util::future::join_all(checks).await;
             }
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(until_tick(INTERVAL)).await;
         }
     }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_raft::{MemoryPressure, RaftNode};
+use hikyaku_raft::{MemoryPressure, RaftNode, until_tick};
 use tokio::time::Instant;
 
 use crate::health::ConditionKind;
@@ -45,6 +45,6 @@ pub async fn monitor_memory(view: Arc<ClusterView>, raft: Arc<RaftNode>, memory:
         } else if Instant::now() >= clear_at {
             view.conditions.clear(ConditionKind::MemoryExhausted);
         }
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(until_tick(INTERVAL)).await;
     }
 }

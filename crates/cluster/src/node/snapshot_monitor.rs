@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_raft::{RaftNode, SnapshotFailure};
+use hikyaku_raft::{RaftNode, SnapshotFailure, until_tick};
 
 use crate::health::ConditionKind;
 use crate::metadata::cluster_view::ClusterView;
@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Raises and clears [`ConditionKind::SnapshotFailing`] until it is dropped.
 pub async fn monitor_snapshots(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(until_tick(INTERVAL)).await;
         let failures: Vec<String> = raft.failing_snapshots().iter().map(describe).collect();
         if failures.is_empty() {
             view.conditions.clear(ConditionKind::SnapshotFailing);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_raft::RaftNode;
+use hikyaku_raft::{RaftNode, until_tick};
 
 use crate::health::ConditionKind;
 use crate::metadata::cluster_view::ClusterView;
@@ -37,6 +37,6 @@ pub async fn monitor_volume(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
         update(ConditionKind::StaleVolume, fault, raft.stale_replicas());
         let fault = "replicas hold committed entries that the other nodes have lost";
         update(ConditionKind::DivergedReplica, fault, diverged);
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(until_tick(INTERVAL)).await;
     }
 }

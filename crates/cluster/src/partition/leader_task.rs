@@ -17,7 +17,7 @@ use futures_util::{FutureExt, StreamExt};
 use hikyaku_queue::{
     Command, Descriptor, Feature, FormatLevel, Operation, Outcome, PartitionId, QueueId, RequestId,
 };
-use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode};
+use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -125,6 +125,7 @@ pub struct LeaderTask {
     rates: SendRates,
     message_rates: RateCounter,
     busy: mpsc::Sender<BusyQueue>,
+    last_housekeeping: Instant,
     housekeeping_at: Instant,
     /// When memory is reported ahead of the next housekeeping.
     memory_report_at: Option<Instant>,
@@ -210,6 +211,7 @@ impl LeaderTask {
             rates: SendRates::default(),
             message_rates,
             busy: parts.busy,
+            last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
             memory_report_at: None,
             space_entry_at: Instant::now(),
@@ -416,8 +418,8 @@ impl LeaderTask {
             self.report_memory();
         }
         if now >= self.housekeeping_at {
-            let since = now + HOUSEKEEPING_INTERVAL - self.housekeeping_at;
-            self.housekeeping_at = now + HOUSEKEEPING_INTERVAL;
+            let since = now - std::mem::replace(&mut self.last_housekeeping, now);
+            self.housekeeping_at = now + until_tick(HOUSEKEEPING_INTERVAL);
             self.long_polls.remove_abandoned();
             self.pending_deliveries.prune(now);
             self.report_busy_queues(since, now_ms);

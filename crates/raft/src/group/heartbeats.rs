@@ -14,9 +14,10 @@ use hikyaku_storage::DiskSpace;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use crate::group::directory::Directory;
+use crate::tick::until_tick;
 use crate::transport::peers::Peers;
 use crate::transport::sessions::Sessions;
 
@@ -39,14 +40,11 @@ pub async fn run(
     space: watch::Receiver<DiskSpace>,
     heartbeat: Duration,
 ) {
-    let mut beats = tokio::time::interval(heartbeat);
-    beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut clock = ClockCheck::default();
     let mut refusing = 0;
     let mut look_at = Instant::now();
     let mut last_resort_at = look_at + LAST_RESORT;
     loop {
-        beats.tick().await;
         beat(&directory);
         let own = *space.borrow();
         refusing = judge_space(&directory, sessions.peers(), own, refusing);
@@ -70,6 +68,7 @@ pub async fn run(
                 }
             }
         }
+        tokio::time::sleep(until_tick(heartbeat)).await;
     }
 }
 

@@ -25,6 +25,7 @@ use crate::consensus::network::PAUSED_SNAPSHOT_INTERVAL;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
 use crate::snapshot::send::Sender;
+use crate::tick::until_tick;
 
 /// How long one checkpoint may take before the next group gets its turn.
 const CHECKPOINT_LIMIT: Duration = Duration::from_secs(60);
@@ -41,7 +42,7 @@ pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: Ra
     let mut relieve_at = Instant::now() + PAUSED_SNAPSHOT_INTERVAL;
     let mut paused_until = BTreeMap::new();
     loop {
-        tokio::time::sleep(settings.maintenance_interval()).await;
+        tokio::time::sleep(until_tick(settings.maintenance_interval())).await;
         let wanted = log.wanted_checkpoints().borrow().clone();
         let relieves = Instant::now() >= relieve_at;
         if relieves {

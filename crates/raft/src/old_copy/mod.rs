@@ -67,6 +67,7 @@ use crate::consensus::codec;
 use crate::consensus::types::Vote;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
+use crate::tick::until_tick;
 use crate::transport::clocks::Clocks;
 use crate::transport::peers::Peers;
 use decision::{Answer, Decision, Evidence};
@@ -146,7 +147,7 @@ impl Checker {
             self.decide_all(&mut inquiries).await;
             let newest = inquiries.values().map(|it| it.since).max();
             let pause = match newest.map(|since| since.elapsed()) {
-                None => TELL_INTERVAL,
+                None => until_tick(TELL_INTERVAL),
                 Some(waited) if waited <= 2 * ANSWER_TIMEOUT => ASK_INTERVAL,
                 Some(_) => ASK_AGAIN_INTERVAL,
             };

@@ -33,6 +33,7 @@ use super::progress::Progress;
 use super::send_window::SendWindow;
 use super::space::space_from_wire;
 use super::stats::StreamCounters;
+use crate::tick::until_tick;
 
 /// Requests that wait to be gathered; more wait outside.
 const QUEUE: usize = 1_024;
@@ -582,7 +583,7 @@ impl Conversation {
         if now < self.next_probe_at {
             return Ok(());
         }
-        self.next_probe_at = now + timeout / 2;
+        self.next_probe_at = now + until_tick(timeout / 2);
         self.forget_dropped();
         let is_idle = now >= self.heard_at + IDLE_PROBE_INTERVAL;
         if self.kind == StreamKind::Control || !self.waiting.is_empty() || is_idle {

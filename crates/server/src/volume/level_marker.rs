@@ -7,6 +7,7 @@ use crate::blocking::blocking;
 use crate::volume::node_id;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{Feature, FormatLevel};
+use hikyaku_raft::until_tick;
 use hikyaku_storage::Disk;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
@@ -34,7 +35,7 @@ impl LevelMarker {
     pub async fn follow(&mut self, node: &Node) -> Infallible {
         while self.recorded < FormatLevel::LATEST {
             self.update(node).await;
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(until_tick(INTERVAL)).await;
         }
         std::future::pending().await
     }

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Code;
 
+use crate::tick::until_tick;
 use crate::transport::connection::PeerChannel;
 use crate::transport::net::endpoint;
 use crate::transport::peers::Peers;
@@ -47,7 +48,7 @@ impl Peers {
                 }
                 tokio::select! {
                     Some(removed) = monitors.next() => { nodes.remove(&removed); }
-                    () = sleep(INTERVAL) => {}
+                    () = sleep(until_tick(INTERVAL)) => {}
                 }
             }
         })
@@ -117,7 +118,7 @@ impl Monitor {
         let (mut direct, mut tunnel) = (None, None);
         let mut rounds_unneeded = 0;
         for round in 0..=usize::MAX {
-            let next_round = Instant::now() + INTERVAL;
+            let next_round = Instant::now() + until_tick(INTERVAL);
             self.peer.state().close_stale_offers();
             // A firewall may block new connections and let established ones continue.
             if std::mem::take(&mut self.peer.state().dialed) {
