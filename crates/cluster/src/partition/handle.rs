@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use hikyaku_queue::{Command, Counts, Delivery, PartitionId, QueueId};
@@ -20,10 +21,6 @@ use crate::limits::body_memory::{BodyMemory, BodyPermit};
 use crate::router::leader_table::CUT_OFF_AFTER;
 use crate::state_machines::PartitionMachine;
 
-/// The state from which a partition gets no new queues, in bytes. All its queues pause while a checkpoint is encoded,
-/// for about 0.3 s at this size.
-const CROWDED_STATE_BYTES: usize = 64 << 20;
-
 /// A hosted partition. Cheap to clone.
 #[derive(Clone)]
 pub struct PartitionHandle {
@@ -33,6 +30,8 @@ pub struct PartitionHandle {
     clock: Arc<LogClock>,
     message_rates: LatestRates,
     holders: Arc<Holders>,
+    /// Set by the partition's task, so that reading it never waits for a checkpoint.
+    crowded: Arc<AtomicBool>,
 }
 
 /// A delivered message with its body.
@@ -62,6 +61,7 @@ impl PartitionHandle {
         clock: Arc<LogClock>,
         message_rates: LatestRates,
         holders: Arc<Holders>,
+        crowded: Arc<AtomicBool>,
     ) -> Self {
         Self {
             partition,
@@ -70,6 +70,7 @@ impl PartitionHandle {
             clock,
             message_rates,
             holders,
+            crowded,
         }
     }
 
@@ -90,8 +91,7 @@ impl PartitionHandle {
 
     /// Whether the partition is so busy or holds so much state that new queues should go elsewhere. Only its leader knows.
     pub fn is_crowded(&self) -> bool {
-        self.message_rates.is_busy()
-            || self.group.with_machine(|machine| machine.0.state_bytes()) > CROWDED_STATE_BYTES
+        self.crowded.load(Ordering::Relaxed)
     }
 
     /// Watches who leads.

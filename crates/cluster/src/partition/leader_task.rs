@@ -9,6 +9,7 @@ mod proposing;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -52,6 +53,9 @@ const SPACE_ENTRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long commands of the leader itself may be under way, in log time.
 const OWN_BUDGET_MS: u64 = 20_000;
+
+/// The state from which a partition gets no new queues, in bytes: all its queues pause while a checkpoint is encoded.
+const CROWDED_STATE_BYTES: usize = 64 << 20;
 
 /// Limits of one hosted partition.
 #[derive(Clone, Copy, Debug)]
@@ -124,6 +128,7 @@ pub struct LeaderTask {
     holders: Arc<Holders>,
     rates: SendRates,
     message_rates: RateCounter,
+    crowded: Arc<AtomicBool>,
     busy: mpsc::Sender<BusyQueue>,
     last_housekeeping: Instant,
     housekeeping_at: Instant,
@@ -173,6 +178,7 @@ impl LeaderTask {
         });
         let message_rates = RateCounter::default();
         let holders = Arc::new(Holders::default());
+        let crowded = Arc::default();
         let handle = PartitionHandle::new(
             parts.partition,
             sender,
@@ -180,6 +186,7 @@ impl LeaderTask {
             Arc::clone(&parts.clock),
             message_rates.latest(),
             Arc::clone(&holders),
+            Arc::clone(&crowded),
         );
         let task = Self {
             partition: parts.partition,
@@ -210,6 +217,7 @@ impl LeaderTask {
             holders,
             rates: SendRates::default(),
             message_rates,
+            crowded,
             busy: parts.busy,
             last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
@@ -424,9 +432,12 @@ impl LeaderTask {
             self.pending_deliveries.prune(now);
             self.report_busy_queues(since, now_ms);
             self.message_rates.close_period(since);
-            let due = self
-                .group
-                .with_machine(|machine| machine.0.housekeeping_due(now_ms));
+            let (due, state_bytes) = self.group.with_machine(|machine| {
+                (machine.0.housekeeping_due(now_ms), machine.0.state_bytes())
+            });
+            let is_crowded =
+                self.message_rates.latest().is_busy() || state_bytes > CROWDED_STATE_BYTES;
+            self.crowded.store(is_crowded, Ordering::Relaxed);
             if self.serving && (due || self.is_space_entry_due(now)) {
                 let command = self.own_command(QueueId(0), Operation::Housekeep);
                 self.enqueue(own_call(command));
