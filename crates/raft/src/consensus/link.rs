@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
+use hikyaku_storage::GroupLog;
 use openraft::AnyError;
 use openraft::errors::{RPCError, Timeout, Unreachable};
 use openraft::network::RPCTypes;
@@ -25,6 +26,8 @@ pub const PAUSED_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 pub struct Link {
     pub group: u64,
     pub own_replica: u64,
+    /// The log of the replica on this node.
+    pub log: GroupLog,
     pub target: u64,
     pub node: u64,
     pub session: Session,

@@ -11,6 +11,7 @@ pub mod log_store;
 pub mod network;
 pub mod pipeline;
 pub mod runtime;
+mod spare;
 pub mod state_machine;
 #[cfg(test)]
 pub mod suite;

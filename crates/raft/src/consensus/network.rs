@@ -13,6 +13,7 @@ use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
 use hikyaku_proto::node::transfer_response::Result as TransferVerdict;
+use hikyaku_storage::GroupLog;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RPCTypes};
@@ -45,6 +46,7 @@ pub const PAUSED_SNAPSHOT_INTERVAL: Duration = Duration::from_secs(30);
 pub struct Links {
     pub group: u64,
     pub own_replica: u64,
+    pub log: GroupLog,
     pub sessions: Sessions,
     pub snapshots: Sender,
     pub clock: Arc<dyn GroupClock>,
@@ -62,6 +64,7 @@ impl RaftNetworkFactory<TypeConfig> for Links {
         Link {
             group: self.group,
             own_replica: self.own_replica,
+            log: self.log.clone(),
             target,
             node: placement.node,
             session: self.sessions.with(placement.node),

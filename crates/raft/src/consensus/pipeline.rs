@@ -15,6 +15,8 @@
 //! What openraft has to send is taken only while it waits for answers, and only here: in 0.10.0-alpha.37
 //! two sessions share it, and one that went on after its end would take entries from the next.
 //!
+//! Entries for a follower that commits do not wait for are gathered for a moment (`spare`).
+//!
 //! Entries for a replica whose disk is full are held back as long as the group can do without it
 //! (`members::space`); heartbeats reach it.
 
@@ -37,6 +39,7 @@ use tokio::time::Instant;
 
 use crate::consensus::codec;
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
+use crate::consensus::spare::Spare;
 use crate::consensus::types::{LogId, TypeConfig};
 use crate::machine::{DatedTime, FollowerClock};
 use crate::transport::request_stream::{Answered, Lost, PendingAnswer};
@@ -92,6 +95,7 @@ pub struct Pipeline<S> {
     started: bool,
     /// Entries for a replica that is paused, and since when they wait.
     held: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
+    spare: Spare,
 }
 
 impl<S> Pipeline<S>
@@ -109,6 +113,7 @@ where
             bytes: 0,
             started: false,
             held: None,
+            spare: Spare::default(),
         }
     }
 
@@ -133,7 +138,11 @@ where
             let alone = !self.started && !self.under_way.is_empty();
             let enters = room && !alone && self.entering.is_none();
             let takes = enters && !self.ended && self.held.is_none();
+            // openraft gathers the entries that are not taken meanwhile.
+            let spaced_until = self.spare.next_at(Instant::now()).filter(|_| takes);
+            let takes = takes && spaced_until.is_none();
             let linger_until = self.commit.as_ref().map(|(_, until)| *until);
+            let linger_until = linger_until.filter(|_| spaced_until.is_none());
             // No branch holds what is lost with it: the answer, the request and the input stay here.
             tokio::select! {
                 biased;
@@ -141,6 +150,9 @@ where
                     let sent = self.under_way.pop_front().expect("the one that was answered");
                     self.bytes -= sent.bytes;
                     self.started = true;
+                    if sent.bytes > 0 {
+                        self.spare.acknowledged(self.link.is_committed(sent.last));
+                    }
                     return Some(self.judge(sent, answer));
                 }
                 sent = entered(&mut self.entering), if self.entering.is_some() => {
@@ -161,6 +173,7 @@ where
                     None => self.ended = true,
                 },
                 () = tokio::time::sleep(PAUSED_CHECK_INTERVAL), if self.held.is_some() => {}
+                () = lingered(spaced_until), if spaced_until.is_some() => {}
                 () = lingered(linger_until), if enters && linger_until.is_some() => {
                     if let Some((request, _)) = self.commit.take() {
                         self.enter(request);
@@ -204,6 +217,11 @@ where
         let control = first && request.entries.is_empty();
         // From the first request with entries on, requests need not wait for each other.
         self.started |= !control;
+        if !request.entries.is_empty() {
+            let bytes = request.entries.iter().map(cost).sum();
+            self.spare
+                .sent(request.entries.len(), bytes, Instant::now());
+        }
         self.entering = Some(Box::pin(self.link.clone().send_append(request, control)));
     }
 
@@ -270,6 +288,11 @@ fn malformed(what: &'static str) -> RPCError<TypeConfig> {
 }
 
 impl Link {
+    /// Whether the leader has committed its log up to `id`.
+    fn is_committed(&self, id: Option<LogId>) -> bool {
+        id <= self.log.state().committed.map(codec::log_id_from_storage)
+    }
+
     /// Waits for a step of a request; `None` after its deadline. Entries may be queued behind those of all other groups,
     /// so they wait as long as their stream makes progress. The queue is finite, and the peer limits its own part.
     async fn in_time<T>(

@@ -334,6 +334,7 @@ impl Opener {
         let links = Links {
             group: parts.spec.group,
             own_replica: parts.spec.replica,
+            log: parts.log.clone(),
             sessions: self.sessions.clone(),
             snapshots: self.snapshots.clone(),
             stall_timeout: STALL_TIMEOUT,
