@@ -3,11 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::QueueRecord;
 use tokio::task::JoinHandle;
 
-use super::{Expect, bodies, message, send, start_with_queue, waiting};
+use super::network::Wires;
+use super::three_nodes::{cluster, disks};
+use super::{Expect, bodies, message, queue, send, start_with_queue, waiting};
 
 pub fn applied(node: &Node) -> u64 {
     node.partitions()
@@ -77,4 +80,25 @@ async fn deletes_travel_with_sends_while_other_consumers_wait() {
     }
     assert_eq!(applied(&node) - before, 101, "the last is a delete");
     node.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_clients_of_a_busy_queue_share_entries() {
+    let disks = disks();
+    let nodes = cluster(&Wires::default(), &disks).await;
+    let (node, orders) = (&nodes[0], &queue(&nodes[0], "orders", false).await);
+    for disk in &disks {
+        disk.set_flush_time(Duration::from_millis(1));
+    }
+    let before = applied(node);
+    // Each client pauses for a different time, so that they do not stay in step.
+    let clients = (0..32).map(|client| async move {
+        for _ in 0..50 {
+            send(node, orders, vec![message(client)]).await;
+            tokio::time::sleep(Duration::from_millis(u64::from(client % 4))).await;
+        }
+    });
+    join_all(clients).await;
+    let entries = applied(node) - before;
+    assert!(entries < 32 * 50 / 8, "{entries} entries");
 }

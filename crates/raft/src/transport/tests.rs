@@ -32,7 +32,7 @@ use crate::consensus::types::{
 };
 use crate::machine::{DatedTime, FollowerClock, GroupClock};
 use crate::snapshot::send::Sender;
-use hikyaku_storage::Work;
+use hikyaku_storage::{GroupId, Log, LogConfig, SimDisk, Work};
 use openraft::{EntryPayload, RaftNetworkFactory};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -258,7 +258,9 @@ pub fn peers_alone() -> Peers {
 }
 
 async fn link(sessions: &Sessions, group: u64) -> Link {
+    let log = Log::open(Arc::new(SimDisk::new(1)), LogConfig::small(), Work::Task);
     let mut links = Links {
+        log: log.expect("opens").group(GroupId(group)),
         election_hold: Default::default(),
         space: Arc::default(),
         group,
