@@ -99,8 +99,6 @@ async fn what_one_of_three_nodes_has_goes_on() {
 async fn a_replica_that_is_damaged_while_it_joins_a_single_one_is_replaced() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
-    // The last node has the first entries of the groups that the others lead.
-    tokio::time::sleep(Duration::from_secs(2)).await;
     let left = nodes.remove(0);
     for node in nodes {
         lose(&wires, node).await;
