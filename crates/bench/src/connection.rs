@@ -202,8 +202,9 @@ impl Client {
                 Err(Failure::Broken(error)) => return Err(self.broke(error)),
             }
         }
-        self.open = Some(Self::connect(&self.endpoint).await?);
-        let open = self.open.as_mut().expect("it was just opened");
+        // The closed connection must not be kept if connecting fails.
+        self.open = None;
+        let open = self.open.insert(Self::connect(&self.endpoint).await?);
         match open.exchange(request).await {
             Ok(answer) => Ok(self.answered(answer)),
             Err(Failure::NotSent(_)) => {

@@ -101,6 +101,26 @@ async fn a_connection_that_was_closed_while_idle_is_replaced() {
 }
 
 #[tokio::test]
+async fn calls_keep_failing_cleanly_after_the_endpoint_has_gone() {
+    let (listener, url) = listen().await;
+    let server = async move {
+        let mut stream = accept(&listener).await;
+        request(&mut stream).await;
+        answer(&mut stream, "200 OK", "1").await;
+        stream
+    };
+    let (mut first, mut other) = (client(&url, None, LONG), client(&url, None, LONG));
+    let (stream, response) = tokio::join!(server, call(&mut first));
+    assert_eq!(response.unwrap(), "1");
+    drop(stream);
+    // Lets the runtime notice that the first connection was closed.
+    assert!(call(&mut other).await.is_err());
+    for _ in 0..2 {
+        assert!(matches!(call(&mut first).await, Err(CallError::Connect(_))));
+    }
+}
+
+#[tokio::test]
 async fn a_connection_that_breaks_amid_a_call_leaves_its_effect_unknown() {
     let (listener, url) = listen().await;
     let server = async {
