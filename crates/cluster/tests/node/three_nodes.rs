@@ -111,7 +111,7 @@ pub async fn cluster(wires: &Wires, disks: &[Arc<SimDisk>]) -> Vec<Arc<Node>> {
     }
     for node in &nodes {
         until("the node is ready", || node.is_ready()).await;
-        // A node is ready before it has the first entries of the groups that other nodes found.
+        // A node is ready before it has the first entries of the groups that other nodes bootstrap.
         let has_entries = || node.partitions().iter().all(|it| it.applied_index() > 0);
         until("its replicas have entries", has_entries).await;
     }

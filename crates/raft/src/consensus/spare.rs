@@ -3,7 +3,7 @@
 //! An entry commits once the fastest majority has it. A follower that acknowledges entries after their commit is a
 //! *spare*: it gets those of [`SPACING`] in one request, with one flush. It stops being one with an acknowledgement that
 //! precedes the commit. So the followers of the latest quorum are never spares, and one of them that stalls or fails
-//! delays commits once, by [`SPACING`] at most.
+//! delays commits once, by at most [`SPACING`] plus the spare's own response time.
 
 use std::time::Duration;
 
