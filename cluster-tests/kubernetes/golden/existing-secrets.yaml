@@ -8,9 +8,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -43,9 +43,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -76,9 +76,9 @@ metadata:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
 spec:
   maxUnavailable: 1
   # A pod that cannot start must not block draining its host.
@@ -100,9 +100,9 @@ metadata:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
     app.kubernetes.io/component: router
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
 spec:
   maxUnavailable: 1
   # A pod that cannot start must not block draining its host.
@@ -123,9 +123,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -141,9 +141,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -159,9 +159,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
 data:
   hikyaku.toml: |
     
@@ -191,9 +191,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -211,9 +211,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -238,9 +238,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -258,9 +258,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -278,9 +278,9 @@ metadata:
   labels:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -304,9 +304,9 @@ metadata:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -329,9 +329,9 @@ metadata:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     checkov.io/skip1: CKV_K8S_38=the controller uses the Kubernetes API
     checkov.io/skip2: CKV_K8S_8=it has no port, and each of its requests has a timeout
@@ -412,9 +412,9 @@ metadata:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
     app.kubernetes.io/component: router
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
 spec:
   replicas: 2
   strategy:
@@ -546,9 +546,9 @@ metadata:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
     app.kubernetes.io/component: node
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     checkov.io/skip1: CKV_K8S_38=the preStop hook reads the size of this StatefulSet
 spec:
@@ -725,9 +725,9 @@ metadata:
     app.kubernetes.io/name: hikyaku
     app.kubernetes.io/instance: queues
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.5.0
+    helm.sh/chart: hikyaku-0.6.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
