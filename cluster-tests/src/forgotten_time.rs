@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::history::Mark;
+use hikyaku_chaos::history::Mark;
 
 /// What each node has forgotten, and when.
 #[derive(Debug)]

@@ -6,7 +6,6 @@
 //! and its logs stay.
 
 mod nodes;
-mod ports;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,12 +17,12 @@ use std::time::Duration;
 use std::{env, fs, io};
 
 use anyhow::{Context, bail, ensure};
+use hikyaku_chaos::client::Connection;
+use hikyaku_chaos::ports;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
-
-use crate::client::Connection;
 
 /// A start replays the log: a debug build with a long one on a busy machine needs a while.
 const START_DEADLINE: Duration = Duration::from_secs(60);

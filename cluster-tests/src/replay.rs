@@ -2,17 +2,17 @@
 //!
 //! The model applies the same entries in the order of the logs; every reply must be the same. And the
 //! order of the logs must be one that clients could have seen: what was answered before another call began
-//! comes before it. [`crate::history_checker`] knows only what clients saw; this needs the servers' report
+//! comes before it. [`hikyaku_chaos::history_checker`] knows only what clients saw; this needs the servers' report
 //! and checks all of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hikyaku_chaos::history::{Action, History};
 use hikyaku_queue::{
     Command, Delivery, MessageId, Name, Operation, PartitionId, Reply, decode_head, is_dated_head,
 };
 
 use crate::applied_entries::{AppliedEntries, Entries};
-use crate::history::{Action, History};
 
 #[expect(
     dead_code,

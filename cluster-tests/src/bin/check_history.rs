@@ -10,8 +10,8 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::Parser;
-use hikyaku_cluster_tests::history::lines;
-use hikyaku_cluster_tests::history_checker::check;
+use hikyaku_chaos::history::lines;
+use hikyaku_chaos::history_checker::check;
 
 /// Checks the history of clients against the promises of the queue service.
 #[derive(Debug, Parser)]

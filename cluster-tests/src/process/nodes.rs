@@ -5,10 +5,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 
 use anyhow::Context;
+use hikyaku_chaos::links::Links;
+use hikyaku_chaos::ports::hold_port;
 
 use super::Server;
-use super::ports::hold_port;
-use crate::links::Links;
 
 /// Partitions of a cluster of several nodes in tests: enough that each node leads some.
 const PARTITIONS: u32 = 6;

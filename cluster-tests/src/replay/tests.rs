@@ -1,5 +1,8 @@
 //! A partition that reports what it applies, a client that sees all of it, and false reports of either.
 
+use hikyaku_chaos::history::{
+    self, Content, Operation as Call, Outcome as Known, Receive, SendEntry,
+};
 use hikyaku_cluster::ApplyObserver;
 use hikyaku_queue::{
     Descriptor, Extensions, Outcome, Partition, Paused, QueueId, QueueKind, QueueState, RequestId,
@@ -7,7 +10,6 @@ use hikyaku_queue::{
 };
 
 use super::*;
-use crate::history::{self, Content, Operation as Call, Outcome as Known, Receive, SendEntry};
 
 const PARTITION: PartitionId = PartitionId(2);
 const QUEUE: QueueId = QueueId(7);

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hikyaku_cluster_tests::history::{History, lines};
-use hikyaku_cluster_tests::recorder::{Recorder, TENANT, Target};
-use hikyaku_cluster_tests::workload::{Client, Consumption, Production, Progress};
+use hikyaku_chaos::history::{History, lines};
+use hikyaku_chaos::recorder::{Recorder, TENANT, Target};
+use hikyaku_chaos::workload::{Client, Consumption, Production, Progress};
 use tokio::task::JoinSet;
 use turmoil::Sim;
 

@@ -9,8 +9,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hikyaku_chaos::history::{Mark, lines};
 use hikyaku_cluster_tests::forgotten_time::ForgottenTime;
-use hikyaku_cluster_tests::history::{Mark, lines};
 use hikyaku_cluster_tests::replay;
 use hikyaku_storage::{CrashKind, Operation, SimDisk};
 use rand::rngs::StdRng;

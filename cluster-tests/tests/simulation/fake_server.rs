@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_cluster_tests::history::History;
+use hikyaku_chaos::history::History;
 use hikyaku_queue::{
     Command, DeduplicationScope, Descriptor, Extensions, HandleKey, HandleSealer, Name, Operation,
     Partition, PartitionId, Paused, QueueId, QueueKind, QueueState, Reply, RequestId, decode_head,

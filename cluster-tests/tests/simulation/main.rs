@@ -25,7 +25,7 @@
 
 use std::process::ExitCode;
 
-use hikyaku_cluster_tests::history_checker::Rule;
+use hikyaku_chaos::history_checker::Rule;
 
 mod bit_rot;
 mod clients;

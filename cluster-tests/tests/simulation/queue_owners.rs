@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
-use hikyaku_cluster_tests::history::ListedTask;
-use hikyaku_cluster_tests::recorder::Target;
-use hikyaku_cluster_tests::workload::Dial;
+use hikyaku_chaos::history::ListedTask;
+use hikyaku_chaos::recorder::Target;
+use hikyaku_chaos::workload::Dial;
 use tokio::time::{Instant, sleep};
 
 use super::queues::{Dialer, Kind, create_queue};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use hikyaku_cluster_tests::client::Connection;
-use hikyaku_cluster_tests::recorder::{Recorder, Target};
-use hikyaku_cluster_tests::workload::Dial;
+use hikyaku_chaos::client::Connection;
+use hikyaku_chaos::recorder::{Recorder, Target};
+use hikyaku_chaos::workload::Dial;
 
 /// Where servers listen for clients.
 pub const PORT: u16 = 9324;

@@ -8,8 +8,8 @@ use std::process::{Command, ExitCode, Output, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::{env, fmt, thread};
 
-use hikyaku_cluster_tests::history::{History, lines};
-use hikyaku_cluster_tests::history_checker::{self, Rule};
+use hikyaku_chaos::history::{History, lines};
+use hikyaku_chaos::history_checker::{self, Rule};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tracing_subscriber::filter::Targets;

@@ -3,7 +3,7 @@
 use std::process::{Output, Stdio};
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::client::{Outgoing, Wanted};
+use hikyaku_chaos::client::{Outgoing, Wanted};
 use hikyaku_cluster_tests::process::{Server, binary};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;

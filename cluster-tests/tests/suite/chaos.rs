@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::links::Links;
+use hikyaku_chaos::links::Links;
 use hikyaku_cluster_tests::process::Server;
 use tokio::time::{Instant, sleep};
 

@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::client::{Connection, Outgoing, Wanted};
-use hikyaku_cluster_tests::history_checker::{Rule, assert_exercised, assert_kept};
+use hikyaku_chaos::client::{Connection, Outgoing, Wanted};
+use hikyaku_chaos::history_checker::{Rule, assert_exercised, assert_kept};
+use hikyaku_chaos::recorder::{Recorder, Target};
 use hikyaku_cluster_tests::process::{Server, connect};
-use hikyaku_cluster_tests::recorder::{Recorder, Target};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::client::Wanted;
+use hikyaku_chaos::client::Wanted;
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::{Server, binary};
 

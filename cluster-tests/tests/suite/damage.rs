@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::history_checker::assert_kept;
+use hikyaku_chaos::history_checker::assert_kept;
+use hikyaku_chaos::recorder::Recorder;
 use hikyaku_cluster_tests::process::{Server, connect};
-use hikyaku_cluster_tests::recorder::Recorder;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::client::Wanted;
+use hikyaku_chaos::client::Wanted;
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use serde_json::Value;

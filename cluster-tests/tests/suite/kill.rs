@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use hikyaku_cluster_tests::client::{Connection, Incoming, Wanted};
-use hikyaku_cluster_tests::history::lines;
-use hikyaku_cluster_tests::history_checker::{Rule, assert_exercised, assert_kept};
+use hikyaku_chaos::client::{Connection, Incoming, Wanted};
+use hikyaku_chaos::history::lines;
+use hikyaku_chaos::history_checker::{Rule, assert_exercised, assert_kept};
+use hikyaku_chaos::recorder::{Recorder, Target};
+use hikyaku_chaos::workload::{Client, Consumption, Dial, MAX_BATCH, Production, Progress};
 use hikyaku_cluster_tests::process::{self, Server};
-use hikyaku_cluster_tests::recorder::{Recorder, Target};
-use hikyaku_cluster_tests::workload::{Client, Consumption, Dial, MAX_BATCH, Production, Progress};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::client::Connection;
-use hikyaku_cluster_tests::history::lines;
-use hikyaku_cluster_tests::history_checker::{Rule, assert_exercised, assert_kept};
+use hikyaku_chaos::client::Connection;
+use hikyaku_chaos::history::lines;
+use hikyaku_chaos::history_checker::{Rule, assert_exercised, assert_kept};
+use hikyaku_chaos::recorder::{Recorder, Target};
+use hikyaku_chaos::workload::{Client, Consumption, Dial, Production, Progress};
 use hikyaku_cluster_tests::operator::{Answer, operate};
 use hikyaku_cluster_tests::process::{self, Server};
-use hikyaku_cluster_tests::recorder::{Recorder, Target};
-use hikyaku_cluster_tests::workload::{Client, Consumption, Dial, Production, Progress};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::ensure;
-use hikyaku_cluster_tests::client::{Connection, Wanted};
+use hikyaku_chaos::client::{Connection, Wanted};
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use sha2::{Digest, Sha256};

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::client::Wanted;
+use hikyaku_chaos::client::Wanted;
 use hikyaku_cluster_tests::process::{Server, binary};
 
 use super::volume::Volume;

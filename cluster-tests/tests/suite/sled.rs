@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use hikyaku_cluster_tests::client::{Connection, Outgoing, Wanted};
+use hikyaku_chaos::client::{Connection, Outgoing, Wanted};
 use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};
 

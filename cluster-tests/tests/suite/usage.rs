@@ -9,7 +9,7 @@ use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::Credentials;
 use aws_sdk_sqs::config::retry::RetryConfig;
 use aws_sdk_sqs::types::QueueAttributeName;
-use hikyaku_cluster_tests::client::{CallError, Connection};
+use hikyaku_chaos::client::{CallError, Connection};
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::{Server, connect};
 use serde_json::{Value, json};

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::client::{Connection, Outgoing, Wanted};
+use hikyaku_chaos::client::{Connection, Outgoing, Wanted};
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_metadata::FormatLevel;

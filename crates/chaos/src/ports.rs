@@ -1,4 +1,4 @@
-//! Free ports for the servers of the tests.
+//! Free ports for local servers.
 
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
