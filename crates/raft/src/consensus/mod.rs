@@ -11,7 +11,7 @@ pub mod log_store;
 pub mod network;
 pub mod pipeline;
 pub mod runtime;
-mod spare;
+mod spacing;
 pub mod state_machine;
 #[cfg(test)]
 pub mod suite;

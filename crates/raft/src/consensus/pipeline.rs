@@ -15,7 +15,7 @@
 //! What openraft has to send is taken only while it waits for answers, and only here: in 0.10.0-alpha.37
 //! two sessions share it, and one that went on after its end would take entries from the next.
 //!
-//! Entries for a follower that commits do not wait for are gathered for a moment (`spare`).
+//! Entries for a follower that commits do not wait for are gathered for a moment (`spacing`).
 //!
 //! Entries for a replica whose disk is full are held back as long as the group can do without it
 //! (`members::space`); heartbeats reach it.
@@ -39,7 +39,7 @@ use tokio::time::Instant;
 
 use crate::consensus::codec;
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
-use crate::consensus::spare::Spare;
+use crate::consensus::spacing::Spacing;
 use crate::consensus::types::{LogId, TypeConfig};
 use crate::machine::{DatedTime, FollowerClock};
 use crate::transport::request_stream::{Answered, Lost, PendingAnswer};
@@ -95,7 +95,7 @@ pub struct Pipeline<S> {
     started: bool,
     /// Entries for a replica that is paused, and since when they wait.
     held: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
-    spare: Spare,
+    spacing: Spacing,
 }
 
 impl<S> Pipeline<S>
@@ -113,7 +113,7 @@ where
             bytes: 0,
             started: false,
             held: None,
-            spare: Spare::default(),
+            spacing: Spacing::default(),
         }
     }
 
@@ -139,7 +139,7 @@ where
             let enters = room && !alone && self.entering.is_none();
             let takes = enters && !self.ended && self.held.is_none();
             // openraft gathers the entries that are not taken meanwhile.
-            let spaced_until = self.spare.next_at(Instant::now()).filter(|_| takes);
+            let spaced_until = self.spacing.next_at(Instant::now()).filter(|_| takes);
             let takes = takes && spaced_until.is_none();
             let linger_until = self.commit.as_ref().map(|(_, until)| *until);
             let linger_until = linger_until.filter(|_| spaced_until.is_none());
@@ -151,7 +151,7 @@ where
                     self.bytes -= sent.bytes;
                     self.started = true;
                     if sent.bytes > 0 {
-                        self.spare.acknowledged(self.link.is_committed(sent.last));
+                        self.spacing.acknowledged(self.link.is_committed(sent.last));
                     }
                     return Some(self.judge(sent, answer));
                 }
@@ -219,7 +219,7 @@ where
         self.started |= !control;
         if !request.entries.is_empty() {
             let bytes = request.entries.iter().map(cost).sum();
-            self.spare
+            self.spacing
                 .sent(request.entries.len(), bytes, Instant::now());
         }
         self.entering = Some(Box::pin(self.link.clone().send_append(request, control)));
