@@ -36,6 +36,13 @@ impl LeaderContact {
         contact.last = contact.last.max(Some(came));
     }
 
+    /// Forgets the last contact, unless it came after `disconnected_at`. Returns whether none is left.
+    pub fn forget_unless_after(&self, disconnected_at: Instant) -> bool {
+        let mut contact = self.lock();
+        contact.last.take_if(|last| *last <= disconnected_at);
+        contact.last.is_none()
+    }
+
     /// Records that the replica, lacking a leader, agreed to an election in `term`.
     pub fn note_pre_vote(&self, term: u64) {
         self.lock().pre_vote = Some((term, Instant::now()));

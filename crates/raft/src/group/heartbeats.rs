@@ -7,6 +7,8 @@
 //! has a leader: the others may lack entries that only it has, or be as far off, and a leader with a wrong
 //! clock is better than none.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -33,12 +35,13 @@ const LAST_RESORT: Duration = Duration::from_secs(10);
 /// How often the clocks are compared.
 const CLOCKS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until it is aborted.
+/// Runs until it is aborted. Keeps `clock_is_far_off` up to date.
 pub async fn run(
     directory: Directory,
     sessions: Sessions,
     space: watch::Receiver<DiskSpace>,
     heartbeat: Duration,
+    clock_is_far_off: Arc<AtomicBool>,
 ) {
     let mut clock = ClockCheck::default();
     let mut refusing = 0;
@@ -53,6 +56,7 @@ pub async fn run(
             sessions.keep_open();
             let before = clock.far_off;
             clock.revise(sessions.clocks().skew_ms());
+            clock_is_far_off.store(clock.far_off, Ordering::Relaxed);
             for core in directory.all() {
                 let raft = core.raft();
                 // Groups campaign by default, so one that was opened since has to be stopped too.

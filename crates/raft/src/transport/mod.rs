@@ -20,6 +20,7 @@ pub mod founding;
 pub mod grpc_stream;
 pub mod heartbeat_answers;
 pub mod identity;
+pub mod inbound_streams;
 pub mod memory_pressure;
 pub mod net;
 pub mod node_search;

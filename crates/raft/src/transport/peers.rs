@@ -23,6 +23,7 @@ use super::connection::{
 };
 use super::grpc_stream;
 use super::identity::{Identity, Process, Sender};
+use super::inbound_streams::InboundStreams;
 use super::memory_pressure::MemoryPressure;
 use super::net::{BoxedStream, CONNECT_TIMEOUT, FarEnd, Net, endpoint};
 use super::plain::{self, OpenError};
@@ -59,6 +60,7 @@ struct Shared {
     identity: Identity,
     known: Mutex<BTreeMap<u64, Peer>>,
     processes: Mutex<Processes>,
+    inbound_streams: InboundStreams,
     forwarded: StreamCounters,
     relay_permits: Arc<Semaphore>,
     listener: OnceLock<mpsc::Sender<BoxedStream>>,
@@ -162,6 +164,7 @@ impl Peers {
             identity,
             known: Mutex::default(),
             processes: Mutex::default(),
+            inbound_streams: InboundStreams::default(),
             forwarded: StreamCounters::default(),
             relay_permits: Arc::new(Semaphore::new(RELAYED_MAX)),
             listener: OnceLock::new(),
@@ -533,6 +536,11 @@ impl Peers {
     /// Where reverse connections go, once this node listens.
     pub(super) fn listener(&self) -> &OnceLock<mpsc::Sender<BoxedStream>> {
         &self.0.listener
+    }
+
+    /// The request streams that peers have opened to this node.
+    pub(crate) fn inbound_streams(&self) -> &InboundStreams {
+        &self.0.inbound_streams
     }
 
     /// What is known of the processes of other nodes.

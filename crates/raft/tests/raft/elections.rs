@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 
 use crate::support::{Member, Setup, add, add_with, until};
-use crate::wires::{LinkState, address};
+use crate::wires::{LinkState, Wires, address};
 
 const SLOW_FLUSH: Duration = Duration::from_secs(2);
 
@@ -68,6 +68,12 @@ impl Cluster {
         }
     }
 
+    /// The term of each group on node 3.
+    fn terms(&self) -> Vec<u64> {
+        let groups = self.members[2].groups.iter();
+        groups.map(|group| group.leadership().term).collect()
+    }
+
     /// The simulated time until every group has a leader other than node 1. Each must then commit an entry.
     async fn failover(&self) -> Duration {
         let started = Instant::now();
@@ -108,6 +114,65 @@ async fn failover_on_fast_disks_takes_a_few_election_timeouts() {
     cluster.cut(1, [2, 3]);
     let elapsed = cluster.failover().await;
     assert!(elapsed < Duration::from_secs(5), "{elapsed:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_exits_is_replaced_in_one_term_without_an_election_timeout() {
+    for (nodes, lagging) in [(3, None), (3, Some(2)), (3, Some(3)), (5, Some(2))] {
+        let cluster = Cluster::start(nodes).await;
+        let wires = &cluster.setup.wires;
+        if let Some(lagging) = lagging {
+            wires.between(1, lagging, LinkState::Slow(Duration::from_millis(50)));
+            for group in &cluster.members[0].groups {
+                add(group, 2).await.expect("committed");
+            }
+            wires.between(1, lagging, LinkState::Up);
+        }
+        let before = cluster.terms();
+        for other in 2..=nodes {
+            wires.reject(1, other);
+            wires.reject(other, 1);
+        }
+        let elapsed = cluster.failover().await;
+        assert!(
+            elapsed.as_millis() < 300,
+            "{nodes}, {lagging:?}: {elapsed:?}"
+        );
+        let expected: Vec<u64> = before.iter().map(|term| term + 1).collect();
+        assert_eq!(cluster.terms(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn closed_connections_cause_no_election_while_a_majority_can_hear_the_leader() {
+    let faults: [fn(&Wires); 4] = [
+        |wires| {
+            [(1, 2), (1, 3), (2, 1), (3, 1)]
+                .into_iter()
+                .for_each(|(from, to)| wires.reset(from, to))
+        },
+        |wires| {
+            [(1, 2), (2, 1)]
+                .into_iter()
+                .for_each(|(from, to)| wires.reject(from, to))
+        },
+        |wires| [2, 3].into_iter().for_each(|from| wires.reject(from, 1)),
+        |wires| {
+            for other in [2, 3] {
+                wires.between(1, other, LinkState::Slow(Duration::from_millis(100)));
+                wires.reset(1, other);
+            }
+        },
+    ];
+    for (number, fault) in faults.into_iter().enumerate() {
+        let cluster = Cluster::start(3).await;
+        let before = cluster.terms();
+        for _ in 0..5 {
+            fault(&cluster.setup.wires);
+            sleep(Duration::from_secs(3)).await;
+        }
+        assert_eq!(cluster.terms(), before, "fault {number}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 //! Each connection goes through a relay. What a relay drops is gone for that connection and all
 //! that follows on it: there is no retransmission, as after a power cut or in a partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -13,6 +13,7 @@ use futures_util::stream::{BoxStream, StreamExt};
 use hikyaku_raft::{BoxedStream, Net};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
 
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -36,6 +37,10 @@ struct Hub {
     carried: BTreeMap<(u64, u64), u64>,
     /// The link breaks when it has carried so many bytes more.
     breaks_after: BTreeMap<(u64, u64), u64>,
+    /// The open connections, by the nodes that opened and accepted them.
+    relays: Vec<((u64, u64), AbortHandle)>,
+    /// The links on which new connections are refused.
+    refused: BTreeSet<(u64, u64)>,
 }
 
 /// All links.
@@ -80,6 +85,19 @@ impl Wires {
     /// Closes the listener of `node`; open connections go on.
     pub fn unplug(&self, node: u64) {
         self.hub().listeners.remove(&address(node));
+    }
+
+    /// Closes the connections that `from` has opened to `to`.
+    pub fn reset(&self, from: u64, to: u64) {
+        let hub = self.hub();
+        let relays = hub.relays.iter().filter(|(link, _)| *link == (from, to));
+        relays.for_each(|(_, relay)| relay.abort());
+    }
+
+    /// The same, and refuses new ones.
+    pub fn reject(&self, from: u64, to: u64) {
+        self.hub().refused.insert((from, to));
+        self.reset(from, to);
     }
 
     fn hub(&self) -> MutexGuard<'_, Hub> {
@@ -140,6 +158,9 @@ impl Net for Plug {
             let to = address.strip_prefix("node-");
             let to = to.and_then(|to| to.strip_suffix(":1")?.parse().ok());
             let to: u64 = to.ok_or_else(refused)?;
+            if wires.hub().refused.contains(&(node, to)) {
+                return Err(refused());
+            }
             match wires.state((node, to)) {
                 LinkState::Up | LinkState::Slow(_) => {}
                 LinkState::Drops => std::future::pending().await,
@@ -154,7 +175,8 @@ impl Net for Plug {
                 .map_err(|_| refused())?;
             let (near_read, near_write) = tokio::io::split(near_relay);
             let (far_read, far_write) = tokio::io::split(far_relay);
-            tokio::spawn(async move {
+            let hub = wires.clone();
+            let relays = tokio::spawn(async move {
                 let there = relay(wires.clone(), (node, to), near_read, far_write);
                 let back = relay(wires, (to, node), far_read, near_write);
                 tokio::select! {
@@ -162,6 +184,9 @@ impl Net for Plug {
                     () = back => {}
                 }
             });
+            let mut hub = hub.hub();
+            hub.relays.retain(|(_, it)| !it.is_finished());
+            hub.relays.push(((node, to), relays.abort_handle()));
             Ok(BoxedStream::new(near))
         })
     }

@@ -20,6 +20,8 @@ use tonic::{Request, Status};
 use super::frames::FrameCodec;
 use super::{GREETING, OPENING_BYTES_MAX, into_tunnel, lost};
 use crate::transport::admission::check_process;
+use crate::transport::identity::Sender;
+use crate::transport::inbound_streams::InboundStream;
 use crate::transport::net::BoxedStream;
 use crate::transport::peers::Peers;
 use crate::transport::reachability::tunnel::Tunnel;
@@ -83,7 +85,9 @@ impl PlainServer {
     async fn serve(mut self, stream: BoxedStream) -> Option<BoxedStream> {
         let begun = tokio::time::timeout(OPENING_LIMIT, self.begin(stream)).await;
         let answering = match begun {
-            Ok(Ok(Begun::Plain(stream))) => answer(stream, &*self.answers).left_future(),
+            Ok(Ok(Begun::Plain(stream, counted))) => answer(stream, &*self.answers)
+                .map(|()| drop(counted))
+                .left_future(),
             Ok(Ok(Begun::Tunnel(tunnel, stream))) => tunnel.serve(stream).right_future(),
             Ok(Ok(Begun::Http(stream))) => return Some(stream),
             Ok(Err(error)) => {
@@ -118,9 +122,11 @@ impl PlainServer {
         let mut request = Request::new(());
         *request.metadata_mut() = head_of(opening.head);
         request.extensions_mut().insert(far_end);
+        let mut sender = None;
         let admitted = async {
             let request = self.peers.admit(request)?;
             check_process(&self.peers, request.extensions()).await?;
+            sender = request.extensions().get::<Sender>().map(|it| it.node);
             Tunnel::accept(&self.peers, &request).await
         };
         let admitted = admitted.await;
@@ -132,14 +138,15 @@ impl PlainServer {
         }
         let stream = stream
             .map_codec(|_| FrameCodec::up_to(self.peers.message_bytes_max()).reporting_progress());
-        Ok(Begun::Plain(stream))
+        let counted = sender.map(|node| self.peers.inbound_streams().open(node));
+        Ok(Begun::Plain(stream, counted))
     }
 }
 
 type RequestFrames = Framed<BoxedStream, FrameCodec<wire::Requests>>;
 
 enum Begun {
-    Plain(RequestFrames),
+    Plain(RequestFrames, Option<InboundStream>),
     Tunnel(Tunnel, BoxedStream),
     Http(BoxedStream),
 }
