@@ -167,6 +167,19 @@ fn a_node_that_lost_its_volume_is_replaced_soon_and_then_forgotten() {
 }
 
 #[test]
+fn healthy_nodes_keep_their_replicas_when_a_node_returns_at_once_with_an_empty_volume() {
+    let mut world = three();
+    for (node, address) in [(1, "one:1"), (2, "two:1"), (3, "three:1")] {
+        world.join_at(node, "", address);
+    }
+    world.silence(2, 3_000);
+    world.join_at(4, "", "two:1");
+    world.settle();
+    let replicas = [1, 3].map(|node| world.cluster.metadata.replicas_on(node));
+    assert_eq!(replicas, [33, 33]);
+}
+
+#[test]
 fn dead_nodes_are_replaced_one_by_one() {
     let zones: Vec<(u64, &str)> = (1..=7).map(|node| (node, "")).collect();
     let mut world = founded(&zones);

@@ -383,10 +383,12 @@ impl<'a> Draft<'a> {
         best.min_by_key(|(_, node)| (self.load.load(group, *node), *node))
     }
 
-    /// Whether every voter is alive.
+    /// Whether every voter is alive. One whose address a new node has taken may be lost, however recently it was heard.
     fn is_whole(&self, replicas: &Replicas) -> bool {
         let mut members = replicas.members.values();
-        members.all(|member| self.is_alive(member.node))
+        members.all(|it| {
+            self.is_alive(it.node) && !self.seen.has_successor(self.cluster, it.node, self.limits)
+        })
     }
 
     fn survives_without(&self, replicas: &Replicas, node: u64) -> bool {

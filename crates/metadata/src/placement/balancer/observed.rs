@@ -71,13 +71,22 @@ impl Observed {
         node: u64,
         limits: &PlacementLimits,
     ) -> bool {
+        !self.is_alive(node, limits) && self.has_successor(cluster, node, limits)
+    }
+
+    /// Whether a living node that joined later has the address of `node`.
+    pub(crate) fn has_successor(
+        &self,
+        cluster: &ClusterRecord,
+        node: u64,
+        limits: &PlacementLimits,
+    ) -> bool {
         let mut later = cluster.nodes.iter().skip_while(|it| it.node != node);
         let Some(lost) = later.next().filter(|it| !it.address.is_empty()) else {
             return false;
         };
         let replaces = |it: &NodeRecord| it.is_member() && it.address == lost.address;
-        !self.is_alive(node, limits)
-            && later.any(|it| replaces(it) && self.is_alive(it.node, limits))
+        later.any(|it| replaces(it) && self.is_alive(it.node, limits))
     }
 
     pub(crate) fn is_silent_for(&self, node: u64, ms: u64) -> bool {
