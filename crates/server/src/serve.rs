@@ -6,6 +6,7 @@
 
 use crate::config::{ConfigError, Limits, Loaded, Origin};
 use crate::error::RunError;
+use crate::fault_signals;
 use crate::open_files;
 use crate::run::run_reloading;
 use crate::startup::StartupHook;
@@ -13,6 +14,7 @@ use crate::telemetry;
 use std::num::NonZeroUsize;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 /// Why a process did not run to its orderly end.
@@ -86,6 +88,9 @@ pub fn serve_with(
             let hangup = signal(SignalKind::hangup()).map_err(ServeError::Runtime)?;
             signals.hangup = Some(hangup);
         }
+        let faults = (std::process::id() == 1).then(fault_signals::listen);
+        let faults = faults.transpose().map_err(ServeError::Runtime)?;
+        let faults = faults.map(tokio::spawn);
         let reloads = signals.reloads.subscribe();
         let (stop, stopped) = oneshot::channel();
         let signals = tokio::spawn(signals.watch(stop));
@@ -95,6 +100,7 @@ pub fn serve_with(
         };
         let result = run_reloading(loaded.config, shutdown, reloads, hook).await;
         signals.abort();
+        faults.inspect(JoinHandle::abort);
         Ok(result?)
     })
 }
@@ -184,7 +190,7 @@ async fn next(signal: &mut Option<Signal>) {
 }
 
 /// Whether the process was started with SIGHUP ignored, as by `nohup`.
-fn is_hangup_ignored() -> bool {
+pub fn is_hangup_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     is_first_signal_ignored(&status)
 }

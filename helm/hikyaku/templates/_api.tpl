@@ -45,6 +45,7 @@ spec:
     matchLabels:
       {{- include "hikyaku.selector" . | nindent 6 }}
       {{- include "hikyaku.apiLabel" .root | nindent 6 }}
+    {{- include "hikyaku.notIsolated" . | nindent 4 }}
   policyTypes: [Egress]
   egress:
     {{- include "hikyaku.egress" .root | nindent 4 }}
@@ -58,6 +59,11 @@ spec:
 
 {{- define "hikyaku.nodeAccount" -}}
 {{ (.Values.nodes.podSpec).serviceAccountName | default (printf "%s-node" (include "hikyaku.name" .)) }}
+{{- end }}
+
+{{/* Policies only add to each other, so `hikyaku chaos` can isolate a pod only if the chart's policies skip it. */}}
+{{- define "hikyaku.notIsolated" -}}
+matchExpressions: [{key: hikyaku/isolated, operator: DoesNotExist}]
 {{- end }}
 
 {{- define "hikyaku.apiLabel" -}}

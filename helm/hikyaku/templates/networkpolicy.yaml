@@ -9,6 +9,7 @@ metadata:
 spec:
   podSelector:
     matchLabels: {{- include "hikyaku.selector" $release | nindent 6 }}
+    {{- include "hikyaku.notIsolated" . | nindent 4 }}
   policyTypes: [Ingress, Egress]
   ingress:
     - ports: [{port: 9324}]

@@ -3,4 +3,7 @@
 pub(crate) mod clients;
 pub(crate) mod operators;
 pub(crate) mod peers;
+mod resettable;
 mod tcp;
+
+pub(crate) use tcp::close_peer_connections;

@@ -1,5 +1,6 @@
 //! TCP connections between nodes.
 
+use super::resettable::Connections;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use hikyaku_gateway::bind_tcp;
@@ -11,6 +12,14 @@ use tokio::net::{TcpListener, TcpStream};
 /// The pause after a failed accept, so that a lack of file descriptors does not cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
+/// The peer connections of this process.
+static CONNECTIONS: Connections = Connections::new();
+
+/// Closes all peer connections, and returns their number.
+pub fn close_peer_connections() -> usize {
+    CONNECTIONS.close_all()
+}
+
 /// The TCP of the operating system.
 pub struct Tcp;
 
@@ -19,7 +28,7 @@ impl Net for Tcp {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
-            Ok(BoxedStream::new(stream))
+            Ok(BoxedStream::new(CONNECTIONS.add(stream)))
         })
     }
 
@@ -44,7 +53,7 @@ async fn accept(listener: &TcpListener) -> BoxedStream {
                 if let Err(error) = stream.set_nodelay(true) {
                     tracing::debug!(%error, "failed to set TCP_NODELAY on a peer connection");
                 }
-                return BoxedStream::new(stream);
+                return BoxedStream::new(CONNECTIONS.add(stream));
             }
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a peer connection");
