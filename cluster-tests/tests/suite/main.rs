@@ -5,6 +5,7 @@ mod architecture;
 mod audit;
 mod bench;
 mod chaos;
+mod chaos_command;
 mod citations;
 mod cluster;
 mod copies;

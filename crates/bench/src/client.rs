@@ -1,5 +1,6 @@
 //! Single calls of the SQS API with access keys, to any endpoint: for commands that act on queues.
 
+use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,49 @@ pub struct SqsClient {
     authority: String,
 }
 
+/// Makes clients that share an endpoint and credentials.
+#[derive(Clone)]
+pub struct SqsConnector {
+    endpoint: Arc<Endpoint>,
+    credentials: Arc<Credentials>,
+    timeout: Duration,
+}
+
+impl SqsConnector {
+    /// Takes the arguments of [`SqsClient::new`].
+    ///
+    /// # Errors
+    /// As [`SqsClient::new`].
+    pub fn new(
+        url: &str,
+        ca: Option<&Path>,
+        credentials: Credentials,
+        timeout: Duration,
+    ) -> Result<Self, EndpointError> {
+        Ok(Self {
+            endpoint: Arc::new(Endpoint::parse(url, ca)?),
+            credentials: Arc::new(credentials),
+            timeout,
+        })
+    }
+
+    /// A client with a connection of its own.
+    #[must_use]
+    pub fn client(&self) -> SqsClient {
+        let (endpoint, credentials) = (Arc::clone(&self.endpoint), Arc::clone(&self.credentials));
+        SqsClient {
+            authority: endpoint.authority().to_owned(),
+            client: Client::new(endpoint, credentials, self.timeout),
+        }
+    }
+}
+
+impl fmt::Debug for SqsClient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("SqsClient").field(&self.authority).finish()
+    }
+}
+
 impl SqsClient {
     /// A client for the endpoint at this URL, which connects with its first call. `ca` is a file of certificates to
     /// trust instead of the system's, and `timeout` is for each call.
@@ -30,10 +74,7 @@ impl SqsClient {
         credentials: Credentials,
         timeout: Duration,
     ) -> Result<Self, EndpointError> {
-        let endpoint = Endpoint::parse(url, ca)?;
-        let authority = endpoint.authority().to_owned();
-        let client = Client::new(Arc::new(endpoint), Arc::new(credentials), timeout);
-        Ok(Self { client, authority })
+        Ok(SqsConnector::new(url, ca, credentials, timeout)?.client())
     }
 
     /// Whether this client knows the action.

@@ -40,7 +40,7 @@ mod signer;
 mod stamp;
 mod wire;
 
-pub use client::SqsClient;
+pub use client::{SqsClient, SqsConnector};
 pub use connection::CallError;
 pub use endpoint::EndpointError;
 pub use options::Options;

@@ -4,22 +4,23 @@
 //! retries: one call is one HTTP attempt, so that its outcome can be written into a history. It
 //! knows the wire, not the rules: what the server refuses it tries anyway. [`CallError`] says how calls fail.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{Request, header};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use hikyaku_bench::{HashedBody, SqsClient};
+use http::Request;
+use http_body_util::Full;
 use serde_json::{Map, Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinHandle;
 
+use plain::Plain;
 use wire::{
     batch_results, entry_id, incoming, json_value, lacks, list, send_entry, sequence, text,
 };
 
 mod moves;
+mod plain;
 mod types;
 mod wire;
 
@@ -29,21 +30,14 @@ pub use types::{Accepted, Counts, EntryError, EntryResult, Incoming, Outgoing, W
 #[cfg(test)]
 mod tests;
 
-/// An open connection to a server.
+/// A connection to a server.
 #[derive(Debug)]
-pub struct Connection {
-    requests: http1::SendRequest<Full<Bytes>>,
-    driver: JoinHandle<Result<(), hyper::Error>>,
-    host: String,
-    timeout: Duration,
-    /// The header `traceparent` of calls.
-    traceparent: Option<String>,
-}
+pub struct Connection(Transport);
 
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.driver.abort();
-    }
+#[derive(Debug)]
+enum Transport {
+    Plain(Plain),
+    Signed(Box<SqsClient>),
 }
 
 impl Connection {
@@ -55,25 +49,36 @@ impl Connection {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let (requests, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let driver = tokio::spawn(connection);
-        Ok(Self {
-            requests,
-            driver,
-            host: host.to_owned(),
-            timeout,
-            traceparent: None,
-        })
+        Ok(Self(Transport::Plain(
+            Plain::open(stream, host, timeout).await?,
+        )))
     }
 
-    /// Sends this header `traceparent` with the calls to come.
+    /// Signs its calls, and connects whenever it has to. It sends nothing but SQS actions.
+    pub fn signed(client: SqsClient) -> Self {
+        Self(Transport::Signed(Box::new(client)))
+    }
+
+    /// Sends this header `traceparent` with the unsigned calls to come.
     pub fn trace(&mut self, traceparent: Option<&str>) {
-        self.traceparent = traceparent.map(str::to_owned);
+        if let Transport::Plain(plain) = &mut self.0 {
+            plain.traceparent = traceparent.map(str::to_owned);
+        }
     }
 
     /// Whether another call can be made over this connection.
     pub fn is_usable(&self) -> bool {
-        !self.requests.is_closed()
+        match &self.0 {
+            Transport::Plain(plain) => plain.is_usable(),
+            Transport::Signed(_) => true,
+        }
+    }
+
+    fn plain(&mut self) -> Result<&mut Plain, CallError> {
+        match &mut self.0 {
+            Transport::Plain(plain) => Ok(plain),
+            Transport::Signed(_) => Err(CallError::Connect(ErrorKind::Unsupported.into())),
+        }
     }
 
     /// Makes one call and gives back the answer's body, `null` if it was empty.
@@ -84,35 +89,15 @@ impl Connection {
 
     /// Makes one call whose body is written already and gives back the answer's bytes.
     pub async fn post(&mut self, action: &str, body: Bytes) -> Result<Bytes, CallError> {
-        let mut request = Request::post("/")
-            .header(header::HOST, &self.host)
-            .header(header::CONTENT_TYPE, "application/x-amz-json-1.0")
-            .header("x-amz-target", format!("AmazonSQS.{action}"));
-        if let Some(traceparent) = &self.traceparent {
-            request = request.header("traceparent", traceparent);
-        }
-        let request = request
-            .body(Full::from(body))
-            .map_err(|e| CallError::NotUnderstood(e.to_string()))?;
-        let (head, body) = self.exchange(request).await?;
-        if head.status.is_success() {
-            Ok(body)
-        } else {
-            Err(CallError::refused(&head, &body))
+        match &mut self.0 {
+            Transport::Plain(plain) => plain.post(action, body).await,
+            Transport::Signed(client) => client.post(action, HashedBody::new(body)).await,
         }
     }
 
     /// Gets a page such as `/readyz`: its status and text.
     pub async fn get(&mut self, path: &str) -> Result<(u16, String), CallError> {
-        let request = Request::get(path)
-            .header(header::HOST, &self.host)
-            .body(Full::default())
-            .map_err(|e| CallError::NotUnderstood(e.to_string()))?;
-        let (head, body) = self.exchange(request).await?;
-        Ok((
-            head.status.as_u16(),
-            String::from_utf8_lossy(&body).into_owned(),
-        ))
+        self.plain()?.get(path).await
     }
 
     /// Sends any HTTP request, and returns the head and the body of the response.
@@ -120,13 +105,7 @@ impl Connection {
         &mut self,
         request: Request<Full<Bytes>>,
     ) -> Result<(http::response::Parts, Bytes), CallError> {
-        let exchange = async {
-            self.requests.ready().await?;
-            let (head, body) = self.requests.send_request(request).await?.into_parts();
-            Ok((head, body.collect().await?.to_bytes()))
-        };
-        let answer = tokio::time::timeout(self.timeout, exchange).await;
-        answer.map_err(|_| CallError::TooSlow(self.timeout))?
+        self.plain()?.exchange(request).await
     }
 
     /// Creates a queue, or finds it, and gives its URL.

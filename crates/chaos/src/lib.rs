@@ -1,9 +1,28 @@
-//! Records what SQS clients see while faults are injected, and checks it against the guarantees.
+//! `hikyaku chaos`: injects faults under load, records what the SQS clients see, and checks it against the guarantees.
+//!
+//! [`run`] executes a [`Plan`] and returns a [`Report`]. The client, the recorder and the history checker also serve the
+//! simulation and the process tests. Nothing here depends on the server: a cluster is known only through its SQS API and
+//! its command line.
 
 pub mod client;
+mod faults;
 pub mod history;
 pub mod history_checker;
 pub mod links;
+mod load;
+mod meter;
+mod plan;
 pub mod ports;
 pub mod recorder;
+pub mod report;
+mod run;
+mod session;
 pub mod workload;
+
+pub use faults::commands::Commands;
+pub use faults::helm::Release;
+pub use load::REQUEST_TIMEOUT;
+pub use plan::{Fault, Injection, Plan, Rules, Target};
+pub use report::Report;
+pub use run::run;
+pub use session::Event;

@@ -136,10 +136,11 @@ async fn join(
     target: SocketAddr,
     state: watch::Receiver<State>,
 ) -> io::Result<()> {
-    let opener = tokio::task::spawn_blocking(move || holder_of(from, to)).await?;
+    let onward = TcpStream::connect(target).await?;
+    let nodes = state.borrow().pids.iter().copied().collect();
+    let opener = tokio::task::spawn_blocking(move || holder_of(from, to, nodes)).await?;
     let opener = opener.map_or(End::Process(0), End::Process);
     let node = End::Node(node);
-    let onward = TcpStream::connect(target).await?;
     stream.set_nodelay(true)?;
     onward.set_nodelay(true)?;
     let (near_read, near_write) = stream.into_split();
@@ -169,13 +170,11 @@ async fn pump(
     }
 }
 
-/// The process that holds the connection from `local` to `remote`.
-fn holder_of(local: SocketAddr, remote: SocketAddr) -> Option<u32> {
+/// The process that holds the connection from `local` to `remote`. Only `nodes` are searched, once all are known.
+fn holder_of(local: SocketAddr, remote: SocketAddr, nodes: Option<Vec<u32>>) -> Option<u32> {
     let inode = inode_of(local, remote)?;
     let wanted = format!("socket:[{inode}]");
-    let processes = std::fs::read_dir("/proc").ok()?.filter_map(Result::ok);
-    let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    for pid in pids {
+    for pid in nodes.or_else(all_processes)? {
         let Ok(files) = std::fs::read_dir(format!("/proc/{pid}/fd")) else {
             continue;
         };
@@ -185,6 +184,15 @@ fn holder_of(local: SocketAddr, remote: SocketAddr) -> Option<u32> {
         }
     }
     None
+}
+
+fn all_processes() -> Option<Vec<u32>> {
+    let entries = std::fs::read_dir("/proc").ok()?.filter_map(Result::ok);
+    Some(
+        entries
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .collect(),
+    )
 }
 
 /// The inode of a socket, as `/proc/net/tcp` has it: addresses in hexadecimal, IPv4 in the machine's

@@ -35,6 +35,8 @@ pub struct Recorder {
     history: Arc<Mutex<History>>,
     clients: Arc<AtomicU32>,
     epoch: Instant,
+    /// The account of this recorder's clients.
+    tenant: Arc<str>,
     /// How long all machines have slept since, microseconds.
     slept_us: Arc<AtomicU64>,
 }
@@ -50,8 +52,30 @@ impl Recorder {
             history: Arc::new(Mutex::new(history)),
             clients: Arc::default(),
             epoch: Instant::now(),
+            tenant: TENANT.into(),
             slept_us: Arc::default(),
         }
+    }
+
+    /// An empty history whose clock started at `epoch`.
+    pub fn since(epoch: Instant) -> Self {
+        Self {
+            epoch,
+            ..Self::new(0)
+        }
+    }
+
+    /// The same history, for the clients of another tenant.
+    pub fn for_tenant(&self, tenant: &str) -> Self {
+        Self {
+            tenant: tenant.into(),
+            ..self.clone()
+        }
+    }
+
+    /// The tenant that operations are recorded for.
+    pub fn tenant(&self) -> &str {
+        &self.tenant
     }
 
     /// All machines have slept for so long: the clock of the history counts it, tokio's does not.
@@ -128,7 +152,7 @@ impl Target {
         let returned_us = self.recorder.now_us();
         self.recorder.history().operations.push(Operation {
             client: self.client,
-            tenant: TENANT.to_owned(),
+            tenant: self.recorder.tenant().to_owned(),
             queue: self.queue.clone(),
             invoked_us,
             returned_us,
@@ -140,7 +164,7 @@ impl Target {
     pub fn drained(&self, from_us: u64) {
         let until_us = self.recorder.now_us();
         self.recorder.history().marks.push(Mark::Drained {
-            tenant: TENANT.to_owned(),
+            tenant: self.recorder.tenant().to_owned(),
             queue: self.queue.clone(),
             from_us,
             until_us,

@@ -2,6 +2,7 @@
 
 mod config;
 mod dev;
+mod fault;
 mod flags;
 mod leading_flags;
 mod manual;
@@ -100,6 +101,14 @@ enum Command {
     Man(manual::Manual),
     /// Benchmark an SQS endpoint and verify the messages it delivers.
     Bench(Box<hikyaku_bench::Options>),
+    /// Inject faults under load and verify that no guarantee is violated.
+    ///
+    /// Without flags, tests a temporary local cluster for a minute. Exits with 3 if a rule is violated, and with 4 if the
+    /// run is inconclusive.
+    Chaos(Box<operator::chaos::Chaos>),
+    /// Inject a fault into the server of this container.
+    #[command(hide = true)]
+    Fault(fault::Fault),
 }
 
 /// Exit code for invalid flags, as clap uses it, and for an invalid configuration.
@@ -152,15 +161,16 @@ fn main() -> ExitCode {
         Command::Completion(completion) => completion.run(command()),
         Command::Man(manual) => manual.run(command()),
         Command::Bench(options) => hikyaku_bench::run(*options).map_err(Error::new),
+        Command::Chaos(chaos) => return chaos.run().unwrap_or_else(|error| fail(&error)),
+        Command::Fault(fault) => fault.run(),
     };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            // If standard error is closed the message is lost.
-            let _ = writeln!(stderr(), "hikyaku: {}", error_chain(&error));
-            exit_code(&error)
-        }
-    }
+    result.map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+}
+
+fn fail(error: &Error) -> ExitCode {
+    // If standard error is closed the message is lost.
+    let _ = writeln!(stderr(), "hikyaku: {}", error_chain(error));
+    exit_code(error)
 }
 
 /// An error and its causes in one line. Many errors include the text of their cause, so a text that is already in the line is
@@ -178,6 +188,7 @@ fn error_chain(error: &Error) -> String {
 
 fn exit_code(error: &Error) -> ExitCode {
     let refused = error.is::<ConfigError>()
+        || error.is::<operator::chaos::InvalidFlags>()
         || matches!(error.downcast_ref(), Some(ServeError::Configuration(_)))
         || matches!(error.downcast_ref(), Some(BenchError::Plan(_)));
     if refused {

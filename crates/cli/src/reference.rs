@@ -240,6 +240,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         DEV,
         "hikyaku bench --endpoint http://127.0.0.1:9324 --seconds 1",
     ),
+    (
+        "chaos",
+        "skip=\"takes a minute; cluster-tests/tests/suite/chaos_command.rs runs it\"",
+        "hikyaku chaos --report chaos.html",
+    ),
 ];
 
 /// The commands without commands below them, in order.

@@ -19,12 +19,20 @@ pub struct Server {
     #[arg(long)]
     print_config: bool,
 
+    /// Exit when the parent process does, even if that is killed. Linux only.
+    #[arg(long, hide = true)]
+    exit_with_parent: bool,
+
     #[command(flatten)]
     flags: ConfigFlags,
 }
 
 impl Server {
     pub fn run(self) -> anyhow::Result<()> {
+        #[cfg(target_os = "linux")]
+        if self.exit_with_parent {
+            rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+        }
         let mut loaded = Loaded::load(None, self.config.as_deref(), variables(), self.flags.0)?
             .fit_to_machine()?;
         if self.print_config {

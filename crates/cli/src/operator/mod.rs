@@ -9,6 +9,7 @@ pub mod apply;
 pub mod audit;
 mod blocked;
 mod channel;
+pub mod chaos;
 pub mod chosen;
 pub mod cluster;
 mod connection;

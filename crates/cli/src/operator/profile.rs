@@ -25,10 +25,6 @@ pub fn credentials(
 ) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
     let named = chosen.profile.clone().or_else(|| variable("AWS_PROFILE"));
     let profile = Profile::read(named.as_deref())?;
-    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
-    let region = region
-        .or_else(|| chosen.region.clone())
-        .or_else(|| profile.text("region"));
     let key = match (
         variable("AWS_ACCESS_KEY_ID"),
         variable("AWS_SECRET_ACCESS_KEY"),
@@ -38,7 +34,30 @@ pub fn credentials(
         (Some(_), None) => bail!("AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY"),
         (None, Some(_)) => bail!("AWS_SECRET_ACCESS_KEY is set without AWS_ACCESS_KEY_ID"),
     };
-    let region = region.unwrap_or_else(|| DEFAULT_REGION.to_owned());
+    in_region(
+        key,
+        chosen.region.clone().or_else(|| profile.text("region")),
+    )
+}
+
+/// The credentials of a profile, whatever keys the environment has.
+pub fn credentials_of(name: &str) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+    let profile = Profile::read(Some(name))?;
+    in_region(
+        key_of_profile(&profile, Some(name), false)?,
+        profile.text("region"),
+    )
+}
+
+/// The region of the environment wins over `configured`.
+fn in_region(
+    key: AccessKey,
+    configured: Option<String>,
+) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
+    let region = region
+        .or(configured)
+        .unwrap_or_else(|| DEFAULT_REGION.to_owned());
     let credentials = Credentials::new(key.id, key.secret, key.session_token, region)?;
     Ok((credentials, key.expires_at))
 }

@@ -22,7 +22,9 @@ pub(super) fn answers(index: &Index<'_>, verdict: &mut Verdict) {
             };
             verdict.exercise(Rule::Batch);
             if successful + failed != 1 {
-                let text = format!("entry {entry} is {successful} times ok, {failed} times failed");
+                let text = format!(
+                    "a response lists batch entry {entry} {successful} times as successful and {failed} times as failed"
+                );
                 verdict.find(Rule::Batch, text, &[place]);
             }
         }

@@ -34,7 +34,7 @@ pub(super) fn receive_counts(index: &Index<'_>, verdict: &mut Verdict) {
             let skipped = missed > takers(message, one, index);
             if let Some(other) = repeated.or(fell) {
                 let text = format!(
-                    "{} has count {count} and {} at another time",
+                    "the receive count of message {} repeated or fell: {count} and {}",
                     message.id, other.delivery.receive_count
                 );
                 let evidence = [other.operation, one.operation];
@@ -43,7 +43,7 @@ pub(super) fn receive_counts(index: &Index<'_>, verdict: &mut Verdict) {
             }
             if skipped || count == 0 {
                 let text = format!(
-                    "{} has count {count} at its receive {}",
+                    "message {} has the receive count {count} at delivery {}",
                     message.id,
                     place + 1
                 );

@@ -27,9 +27,8 @@ pub(super) fn acknowledged_sends(index: &Index<'_>, verdict: &mut Verdict) {
             let label = &send.entry.content.label;
             let counts = message.seen.iter().map(|seen| seen.delivery.receive_count);
             let text = format!(
-                "{} {label:?}, acknowledged at {} us, is lost; received {} times before",
+                "message {} ({label}) was acknowledged and is lost; deliveries before: {}",
                 message.id,
-                send.span.returned,
                 counts.max().unwrap_or(0)
             );
             let seen = message.seen.last().map(|seen| seen.operation);
@@ -97,7 +96,7 @@ pub(super) fn seen_in(message: &Message<'_>, drain: Span) -> bool {
 
 /// Q2, no phantom: a received id has a send attempt that was not refused and not begun after the
 /// receive; its content, message group, sequence number and `SentTimestamp` are those of the send and
-/// never change; it is in the queue that it was sent to; and one send makes one message.
+/// never change; and it is in the queue that it was sent to. That one send makes one message is Q9.
 pub(super) fn phantoms(index: &Index<'_>, verdict: &mut Verdict) {
     for message in &index.messages {
         for seen in &message.seen {
@@ -110,10 +109,13 @@ pub(super) fn phantoms(index: &Index<'_>, verdict: &mut Verdict) {
                 let first = first?;
                 let same = first.delivery.content == seen.delivery.content
                     && first.delivery.sent_ms == seen.delivery.sent_ms;
-                (!same).then(|| "it was another one before".to_owned())
+                (!same).then(|| "its body or timestamp changed between deliveries".to_owned())
             });
             if let Some(why) = why {
-                let text = format!("{} {:?}: {why}", message.id, seen.delivery.content.label);
+                let text = format!(
+                    "message {} ({}): {why}",
+                    message.id, seen.delivery.content.label
+                );
                 verdict.find(Rule::Phantom, text, &[seen.operation]);
                 break;
             }
@@ -128,13 +130,13 @@ fn why_phantom(message: &Message<'_>, seen: &Seen<'_>, index: &Index<'_>) -> Opt
     let content = index.content_of(&seen.delivery.content);
     let all = &index.sends_of[content];
     if all.is_empty() {
-        return Some("nobody sent it".to_owned());
+        return Some("no client sent this body".to_owned());
     }
     let tenant = index.queues[seen.queue].tenant;
     let of_tenant = |send: &&Sent<'_>| index.queues[send.queue].tenant == tenant;
     let sends: Vec<&Sent<'_>> = index.effective_sends(content).collect();
     if sends.is_empty() {
-        return Some("its send was refused".to_owned());
+        return Some("its send was rejected".to_owned());
     }
     if !sends.iter().any(of_tenant) {
         return None; // Another tenant's: Q17.
@@ -160,15 +162,20 @@ fn why_phantom(message: &Message<'_>, seen: &Seen<'_>, index: &Index<'_>) -> Opt
         .iter()
         .all(|send| send.entry.group != seen.delivery.group)
     {
-        return Some(format!("message group {:?}", seen.delivery.group));
+        return Some(format!(
+            "it has the wrong message group, {:?}",
+            seen.delivery.group
+        ));
     }
     let fitting = |send: &usize| may_be_of(&index.sends[*send], content, &sends, index);
     if !message.sends.is_empty() && !message.sends.iter().any(fitting) {
-        return Some("its send was answered with another id".to_owned());
+        return Some("its send was acknowledged with another id".to_owned());
     }
     if message.queue == seen.queue && message.sequence != seen.delivery.sequence {
         let (now, then) = (seen.delivery.sequence, message.sequence);
-        return Some(format!("sequence number {now:?}, earlier {then:?}"));
+        return Some(format!(
+            "its sequence number changed from {then:?} to {now:?}"
+        ));
     }
     None
 }
@@ -184,7 +191,7 @@ fn may_be_of(send: &Sent<'_>, content: usize, sends: &[&Sent<'_>], index: &Index
                 .any(|s| s.entry.deduplication_id.as_ref() == id)
 }
 
-/// On standard queues: deduplication is Q9's, copies in dead-letter queues are Q12's.
+/// Q9 on standard queues. Copies in dead-letter queues are Q12's.
 fn duplicates(content: usize, messages: &[usize], index: &Index<'_>, verdict: &mut Verdict) {
     let sends = index.effective_sends(content).count();
     let dead = |seen: &Seen<'_>| index.queues[seen.queue].dead_letters;
@@ -193,12 +200,19 @@ fn duplicates(content: usize, messages: &[usize], index: &Index<'_>, verdict: &m
         let moves = index.moves_to(message.queue).is_some();
         moves || index.queues[message.queue].fifo || message.seen.iter().any(dead)
     };
-    if sends == 0 || messages.len() <= sends || messages.iter().any(is_elsewhere) {
+    if sends == 0 || messages.iter().any(is_elsewhere) {
+        return;
+    }
+    verdict.exercise(Rule::Deduplication);
+    if messages.len() <= sends {
         return;
     }
     let (ids, evidence) = names_and_evidence(messages, index);
-    let text = format!("one content was sent {sends} times and is {ids:?}");
-    verdict.find(Rule::Phantom, text, &evidence);
+    let text = format!(
+        "{sends} send(s) of one body made the messages {}",
+        ids.join(", ")
+    );
+    verdict.find(Rule::Deduplication, text, &evidence);
 }
 
 /// The messages' ids, and the operations that showed them.
@@ -232,8 +246,9 @@ pub(super) fn deletes(index: &Index<'_>, verdict: &mut Verdict) {
         });
         if let Some((gone, seen)) = back {
             let text = format!(
-                "{} deleted at {} us, received from {} us on",
-                message.id, gone.span.returned, seen.span.invoked
+                "message {} was delivered {} ms after its delete was acknowledged",
+                message.id,
+                (seen.span.returned - gone.span.returned) / 1_000
             );
             verdict.find(Rule::Delete, text, &[gone.operation, seen.operation]);
         }

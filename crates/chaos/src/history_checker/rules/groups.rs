@@ -104,7 +104,9 @@ pub(super) fn order(index: &Index<'_>, verdict: &mut Verdict) {
             let (until, holder) = batch.largest_passed(&leases.until);
             if until > batch.span.returned {
                 let older = group[holder].id;
-                let text = format!("{name}: {id} received while {older} was in flight");
+                let text = format!(
+                    "in group {name}, message {id} was delivered while the older {older} was in flight"
+                );
                 let held = leases.operation(holder);
                 verdict.find(Rule::GroupInFlight, text, &[held, batch.operation]);
                 continue;
@@ -116,7 +118,10 @@ pub(super) fn order(index: &Index<'_>, verdict: &mut Verdict) {
                 .acknowledged
                 .is_some_and(|at| at < batch.span.invoked);
             if end > batch.span.returned && (existed || !again) {
-                let text = format!("{name}: {id} passed the older {}", group[older].id);
+                let text = format!(
+                    "in group {name}, message {id} was delivered before the older {}",
+                    group[older].id
+                );
                 let send = group[older]
                     .sends
                     .first()
@@ -124,7 +129,7 @@ pub(super) fn order(index: &Index<'_>, verdict: &mut Verdict) {
                 let evidence: Vec<usize> = send.into_iter().chain([batch.operation]).collect();
                 verdict.find(Rule::GroupOrder, text, &evidence);
             } else if !batch.is_in_order() {
-                let text = format!("{name}: one answer is not in order, from {id} on");
+                let text = format!("one response has messages of group {name} out of order");
                 verdict.find(Rule::GroupOrder, text, &[batch.operation]);
             }
         }
@@ -201,7 +206,10 @@ pub(super) fn sequence_numbers(index: &Index<'_>, verdict: &mut Verdict) {
             .windows(2)
             .filter(|pair| pair[0].sequence == pair[1].sequence)
         {
-            let text = format!("{name}: {} and {} share a number", pair[0].id, pair[1].id);
+            let text = format!(
+                "in group {name}, messages {} and {} share a sequence number",
+                pair[0].id, pair[1].id
+            );
             verdict.find(Rule::Sequence, text, &evidence(pair, index));
         }
         // From the highest number down: the earliest acknowledgement above may not lie before the
@@ -215,7 +223,7 @@ pub(super) fn sequence_numbers(index: &Index<'_>, verdict: &mut Verdict) {
                 && deletions.first_possible(above.born).is_none()
             {
                 let text = format!(
-                    "{name}: {} is numbered below the older {}",
+                    "in group {name}, message {} has a lower sequence number than the older {}",
                     message.id, above.id
                 );
                 verdict.find(Rule::Sequence, text, &evidence(&[above, message], index));
@@ -235,7 +243,10 @@ pub(super) fn sequence_numbers(index: &Index<'_>, verdict: &mut Verdict) {
                 };
                 let same_call = index.sends[*one].operation == index.sends[*next].operation;
                 if same_call && next < one && sent_once(*one) && sent_once(*next) {
-                    let text = format!("{name}: {} before {} in one call", pair[1].id, pair[0].id);
+                    let text = format!(
+                        "in group {name}, message {} precedes {} in its batch but has a higher sequence number",
+                        pair[1].id, pair[0].id
+                    );
                     verdict.find(Rule::Sequence, text, &evidence(pair, index));
                 }
             }

@@ -45,12 +45,14 @@ pub(super) fn visibility(index: &Index<'_>, verdict: &mut Verdict) {
             if broken {
                 let hold = holds.iter().max_by_key(|hold| hold.span.invoked);
                 let evidence = hold.map_or(held.operation, |hold| hold.operation);
+                let (from, timeout) = hold.map_or((held.span.invoked, held.timeout), |it| {
+                    (it.span.invoked, it.timeout)
+                });
                 let text = format!(
-                    "{} was hidden from {:?} us on for {:?} us and received by {} us",
+                    "message {} was redelivered within {} ms, despite a visibility timeout of {} ms",
                     message.id,
-                    hold.map(|hold| hold.span.invoked),
-                    hold.map(|hold| hold.timeout),
-                    next.span.returned
+                    next.span.returned.saturating_sub(from).div_ceil(1_000),
+                    timeout / 1_000
                 );
                 let mut evidence = vec![held.operation, evidence, next.operation];
                 evidence.dedup();
@@ -76,7 +78,10 @@ pub(super) fn stale_handles(index: &Index<'_>, verdict: &mut Verdict) {
         for change in message.changes.iter().filter(|change| change.is_certain()) {
             let by = replaced.before(change.entry.receipt, change.span.invoked, verdict);
             if let Some(by) = by {
-                let text = format!("{}: a stale handle changed the visibility", message.id);
+                let text = format!(
+                    "an outdated receipt handle changed the visibility of message {}",
+                    message.id
+                );
                 verdict.find(Rule::VisibilityChange, text, &[by, change.operation]);
             }
         }
@@ -93,7 +98,7 @@ pub(super) fn stale_handles(index: &Index<'_>, verdict: &mut Verdict) {
             let expired = index.timers.not_before(message.born, queue.least_retention);
             let existed = deleted.min(ended).min(expired) > delete.span.returned;
             if delete.is_certain() && existed && queue.redrive.is_none() {
-                let text = format!("{}: a stale handle deleted it", message.id);
+                let text = format!("an outdated receipt handle deleted message {}", message.id);
                 verdict.find(Rule::VisibilityChange, text, &[by, delete.operation]);
             }
         }

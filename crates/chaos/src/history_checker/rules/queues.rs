@@ -213,7 +213,10 @@ pub(super) fn tenants(index: &Index<'_>, verdict: &mut Verdict) {
                 continue;
             };
             if sender != caller && senders.all(|sender| sender != caller) {
-                let text = format!("{caller} received {}, which {sender} sent", message.id);
+                let text = format!(
+                    "{caller} received message {}, which {sender} sent",
+                    message.id
+                );
                 verdict.find(Rule::Tenant, text, &[seen.operation]);
             }
         }

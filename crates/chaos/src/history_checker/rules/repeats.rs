@@ -59,7 +59,10 @@ pub(super) fn deduplication(index: &Index<'_>, verdict: &mut Verdict) {
             let remembered = forgotten.is_none_or(|ending| ending.invoked > latest);
             if remembered && index.timers.is_early(earliest, WINDOW_US, latest) {
                 let (one, other) = (pair[0].message, pair[1].message);
-                let text = format!("{id:?} became {} and {}", one.id, other.id);
+                let text = format!(
+                    "the deduplication id {id} made two messages, {} and {}",
+                    one.id, other.id
+                );
                 let evidence: Vec<usize> = sends.iter().map(|send| send.operation).collect();
                 verdict.find(Rule::Deduplication, text, &evidence);
             }
@@ -72,7 +75,10 @@ pub(super) fn deduplication(index: &Index<'_>, verdict: &mut Verdict) {
                         .is_late(made.latest, WINDOW_US, send.span.invoked)
             };
             if let Some(send) = sends.iter().find(old) {
-                let text = format!("{id:?} is {} again after five minutes", made.message.id);
+                let text = format!(
+                    "the deduplication id {id} still matched message {} after five minutes",
+                    made.message.id
+                );
                 verdict.find(Rule::Deduplication, text, &[send.operation]);
             }
         }

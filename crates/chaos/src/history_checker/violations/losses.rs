@@ -117,7 +117,7 @@ fn a_message_changes_its_timestamp() {
 
 #[test]
 fn one_send_makes_two_messages() {
-    breaks(Rule::Phantom, Scenario::standard, |s, wrong| {
+    breaks(Rule::Deduplication, Scenario::standard, |s, wrong| {
         s.send("a");
         let one = s.delivery("a");
         let mut other = one.clone();

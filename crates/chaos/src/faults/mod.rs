@@ -1,0 +1,13 @@
+//! The ways to inject faults, and the schedule that drives them.
+
+pub mod commands;
+pub mod helm;
+mod injector;
+pub mod local;
+mod local_node;
+pub mod observe;
+mod process;
+pub mod schedule;
+mod status;
+
+pub use injector::{Injector, wait_until_ready};

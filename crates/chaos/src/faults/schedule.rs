@@ -1,0 +1,183 @@
+//! Injects one fault after the other, each after the cluster has recovered from the last.
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use tokio::time::{Instant, sleep};
+
+use super::injector::{Injector, POLL_INTERVAL, wait_for_recovery, wait_until_ready};
+use crate::meter::Window;
+use crate::plan::Fault;
+use crate::report::{FaultLog, FaultRecord};
+use crate::session::{OUTAGE_LIMIT, Session, millis};
+
+/// The load runs undisturbed for at least so long before each fault.
+const REST: Duration = Duration::from_secs(1);
+
+/// How long a fault lasts, in ms: longer than an election, and sometimes than the visibility timeout.
+const LENGTH_MS: std::ops::Range<u64> = 3_000..6_000;
+
+/// How much longer it is kept up if it has had no effect yet.
+const EFFECT_LIMIT: Duration = Duration::from_secs(15);
+
+/// A shorter wait does not show that clients noticed a fault.
+pub const NOTICEABLE: Duration = Duration::from_millis(100);
+
+/// How long a cluster may be unhealthy at the start.
+const START_LIMIT: Duration = Duration::from_secs(10);
+
+/// Checks that the target is fit for faults.
+pub async fn preflight(injector: &mut impl Injector) -> anyhow::Result<()> {
+    let ready = wait_until_ready(injector, START_LIMIT).await;
+    ready.context("no fault was injected, because the target is not ready")
+}
+
+/// Runs until the time is up and each kind of fault has run once, or until the run is stopped. Leaves no fault in place.
+pub async fn run(session: &Session<'_>, injector: &mut impl Injector) -> FaultLog {
+    let plan = session.plan;
+    let mut log = FaultLog::default();
+    let mut rng = fastrand::Rng::with_seed(plan.seed);
+    let mut deck = Vec::new();
+    while let Some(()) = session.unless_stopped(sleep(REST)).await {
+        let is_over = plan
+            .duration
+            .is_some_and(|it| session.epoch.elapsed() >= it);
+        if is_over && log.records.len() >= plan.faults.len() {
+            break;
+        }
+        if deck.is_empty() {
+            deck.clone_from(&plan.faults);
+            rng.shuffle(&mut deck);
+        }
+        let Some(fault) = deck.pop() else { break };
+        // The cluster's state decides how much of its generator a fault uses.
+        let done = run_one(session, injector, (fault, rng.fork()), &mut log).await;
+        if let Err(error) = done {
+            log.doubts.push(format!("{error:#}"));
+        }
+        if !log.doubts.is_empty() || log.unrecovered.is_some() {
+            break;
+        }
+    }
+    end_rest(session, &mut log);
+    log
+}
+
+/// Returns what clients saw since the last recovery, which counts towards that fault's gap.
+fn end_rest(session: &Session<'_>, log: &mut FaultLog) -> Window {
+    let rest = session.meter.take_window();
+    if let Some(last) = log.records.last_mut() {
+        last.gap_ms = last.gap_ms.max(millis(rest.longest_wait));
+    }
+    rest
+}
+
+async fn run_one(
+    session: &Session<'_>,
+    injector: &mut impl Injector,
+    (fault, mut rng): (Fault, fastrand::Rng),
+    log: &mut FaultLog,
+) -> anyhow::Result<()> {
+    let name = fault.name();
+    let length = Duration::from_millis(rng.u64(LENGTH_MS));
+    let chosen = async {
+        wait_for_recovery(injector).await?;
+        injector.choose(fault, &mut rng).await
+    };
+    let Some(victims) = session.unless_stopped(chosen).await else {
+        return Ok(());
+    };
+    let victims = victims.with_context(|| format!("cannot prepare the fault {name}"))?;
+    session.note(&format!("{name}: {victims}"));
+
+    let rest = end_rest(session, log);
+    let began_ms = session.now_ms();
+    let effect = session.unless_stopped(hold(injector, fault, length)).await;
+    let undone = injector.undo(fault).await;
+    let ended_ms = session.now_ms();
+    if let Err(error) = undone {
+        log.doubts
+            .push(format!("cannot undo the fault {name}: {error:#}"));
+    }
+    let Some(effect) = effect else { return Ok(()) };
+    let effect = effect.with_context(|| format!("cannot inject the fault {name}"))?;
+    if log.doubts.is_empty()
+        && let Some(Err(error)) = session.unless_stopped(recover(session, injector)).await
+    {
+        log.unrecovered = Some(format!(
+            "the cluster did not recover from {name} ({victims}): {error:#}"
+        ));
+    }
+
+    let window = session.meter.take_window();
+    let record = FaultRecord {
+        fault,
+        victims,
+        began_ms,
+        ended_ms,
+        took_effect: effect.unwrap_or_else(|| is_noticed(window, rest)),
+        gap_ms: millis(window.longest_wait),
+    };
+    let is_recovered =
+        log.doubts.is_empty() && log.unrecovered.is_none() && !session.is_interrupted(1);
+    let state = if is_recovered { "recovered" } else { "ended" };
+    let effect = if record.took_effect {
+        ""
+    } else {
+        "no effect; "
+    };
+    session.note(&format!(
+        "{name}: {state}; {effect}gap {} ms",
+        record.gap_ms
+    ));
+    log.records.push(record);
+    Ok(())
+}
+
+/// Injects a fault and keeps it in place. Returns whether it took effect, if the injector knows.
+async fn hold(
+    injector: &mut impl Injector,
+    fault: Fault,
+    length: Duration,
+) -> anyhow::Result<Option<bool>> {
+    injector.inject(fault).await?;
+    if fault != Fault::Restart {
+        sleep(length).await;
+    }
+    let deadline = Instant::now() + EFFECT_LIMIT;
+    loop {
+        let effect = injector.took_effect(fault).await;
+        if effect != Some(false) || Instant::now() >= deadline {
+            return Ok(effect);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Waits until the cluster is healthy and every producer has been acknowledged.
+async fn recover(session: &Session<'_>, injector: &mut impl Injector) -> anyhow::Result<()> {
+    wait_for_recovery(injector).await?;
+    wait_for_producers(session, OUTAGE_LIMIT).await
+}
+
+/// Waits until the sends in progress are acknowledged, none of them for longer than `limit`.
+pub async fn wait_for_producers(session: &Session<'_>, limit: Duration) -> anyhow::Result<()> {
+    let meter = &session.meter;
+    let position = meter.position();
+    while !meter.has_passed(position) {
+        ensure!(
+            meter.stall() < limit,
+            "a send was not acknowledged within {} s: {}",
+            limit.as_secs(),
+            meter.last_error()
+        );
+        sleep(NOTICEABLE).await;
+    }
+    Ok(())
+}
+
+/// Whether clients fared clearly worse during a fault than before it.
+fn is_noticed(during: Window, before: Window) -> bool {
+    (during.errors > 0 && before.errors == 0)
+        || during.longest_wait >= NOTICEABLE.max(4 * before.longest_wait)
+}

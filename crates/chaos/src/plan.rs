@@ -1,0 +1,105 @@
+//! What a run does, and to which cluster.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::ValueEnum;
+use hikyaku_bench::SqsConnector;
+use serde::Serialize;
+
+use crate::faults::commands::Commands;
+use crate::faults::helm::Release;
+
+/// The settings of a run.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// How long faults are injected at least; `None` until the run is interrupted.
+    pub duration: Option<Duration>,
+    /// Determines the order and length of the faults.
+    pub seed: u64,
+    /// Messages per second, over all queues.
+    pub rate: u32,
+    /// The guarantees that are checked.
+    pub rules: Rules,
+    /// A longer failover gap fails the run.
+    pub max_gap: Option<Duration>,
+    /// The faults; empty for none.
+    pub faults: Vec<Fault>,
+}
+
+/// The cluster under test.
+pub enum Target {
+    /// Nodes and a router that the run starts in a temporary directory.
+    Local {
+        /// The `hikyaku` binary.
+        program: PathBuf,
+        /// The number of nodes.
+        nodes: usize,
+        /// A fixed address for the router. The cluster then accepts any credentials.
+        listen: Option<SocketAddr>,
+    },
+    /// A running SQS endpoint.
+    Endpoint {
+        /// Its URL.
+        url: String,
+        /// The credentials of one or two tenants.
+        tenants: Vec<SqsConnector>,
+        /// How faults reach it.
+        injection: Injection,
+    },
+}
+
+/// How faults are injected into a running cluster.
+pub enum Injection {
+    /// By someone else, or not at all.
+    None,
+    /// With `kubectl`.
+    Helm(Release),
+    /// With the user's shell commands.
+    Commands(Commands),
+}
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum Fault {
+    /// End a leader's process abruptly.
+    Kill,
+    /// Freeze a leader's process.
+    Pause,
+    /// Cut a leader off from the other nodes.
+    Partition,
+    /// Kill a leader and restart it with an empty volume.
+    Wipe,
+    /// Restart all nodes gracefully, one at a time.
+    Restart,
+    /// Kill all nodes at once.
+    KillAll,
+    /// Delete a leader's pod.
+    Delete,
+    /// Run the command of `--inject`.
+    Command,
+    /// Observe faults that another tool or a person injects.
+    External,
+    /// Run the load without faults.
+    None,
+}
+
+impl Fault {
+    /// Its name in flags and reports.
+    pub fn name(self) -> String {
+        let value = self.to_possible_value().expect("no variant is skipped");
+        value.get_name().to_owned()
+    }
+}
+
+/// Whose guarantees are checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+#[serde(rename_all = "snake_case")]
+pub enum Rules {
+    /// Hikyaku's guarantees.
+    Hikyaku,
+    /// The weaker guarantees of Amazon SQS, whose standard queues may deliver a message again at any time.
+    Sqs,
+}

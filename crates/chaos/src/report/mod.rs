@@ -1,0 +1,19 @@
+//! The result of a run. Its fields are the JSON output of the command, so they change only by addition.
+
+mod chart;
+mod evidence;
+mod findings;
+mod gaps;
+mod html;
+mod page;
+mod rules;
+mod summary;
+mod timeline;
+
+pub(crate) use findings::Findings;
+pub use findings::{Check, Traffic, Violation};
+pub(crate) use gaps::FaultLog;
+pub use gaps::{FaultRecord, Gaps, Percentiles};
+pub use page::page;
+pub use summary::{Report, Verdict};
+pub use timeline::{Point, Timeline};

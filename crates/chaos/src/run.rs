@@ -1,0 +1,222 @@
+//! A run from its start to its report.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use hikyaku_bench::SqsConnector;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::faults::commands::Shell;
+use crate::faults::local::LocalCluster;
+use crate::faults::{Injector, observe, schedule, wait_until_ready};
+use crate::load::Load;
+use crate::plan::{Fault, Injection, Plan, Rules, Target};
+use crate::report::{FaultLog, Findings, Report, Verdict};
+use crate::session::{Event, Session};
+
+/// How long a local cluster may take to bootstrap.
+const BOOTSTRAP_LIMIT: Duration = Duration::from_secs(90);
+
+/// How long the first sends may take.
+const FIRST_SEND_LIMIT: Duration = Duration::from_secs(15);
+
+/// By how much log time may jump in an outage of the whole cluster: on one machine, and with the clock skew that raises
+/// an alarm. Amazon SQS counts timeouts in seconds.
+const LOCAL_OUTAGE_TOLERANCE: Duration = Duration::from_millis(250);
+const REMOTE_TOLERANCE: Duration = Duration::from_millis(750);
+const SQS_TOLERANCE: Duration = Duration::from_secs(1);
+
+const INTERRUPTED: &str = "interrupted before the load started";
+
+/// Runs a plan. `interrupts` counts the user's interruptions: the first ends the faults, the second also the drain.
+///
+/// Call it on the main thread of a multi-threaded runtime: local nodes exit with the thread that started them.
+///
+/// # Errors
+/// If the run cannot start. No fault has been injected then. Later failures are part of the report.
+pub async fn run(
+    plan: &Plan,
+    target: Target,
+    interrupts: watch::Receiver<u32>,
+    output: &dyn Fn(Event),
+) -> anyhow::Result<Report> {
+    let mut session = Session {
+        plan,
+        epoch: Instant::now(),
+        meter: Arc::default(),
+        halt: watch::Sender::new(false),
+        interrupts,
+        output,
+    };
+    let (url, tenants, injection) = match target {
+        Target::Local {
+            program,
+            nodes,
+            listen,
+        } => return run_local(&mut session, &program, nodes, listen).await,
+        Target::Endpoint {
+            url,
+            tenants,
+            injection,
+        } => (url, tenants, injection),
+    };
+    let (name, (findings, log)) = match injection {
+        Injection::None => (
+            url,
+            exercise(&session, tenants, None::<&mut Shell>, REMOTE_TOLERANCE).await?,
+        ),
+        Injection::Commands(commands) => (
+            url,
+            exercise(
+                &session,
+                tenants,
+                Some(&mut Shell::new(commands)),
+                REMOTE_TOLERANCE,
+            )
+            .await?,
+        ),
+        Injection::Helm(mut release) => {
+            let name = format!("{url} ({})", release.describe());
+            (
+                name,
+                exercise(&session, tenants, Some(&mut release), REMOTE_TOLERANCE).await?,
+            )
+        }
+    };
+    Ok(Report::new(&session, name, findings, log))
+}
+
+async fn run_local(
+    session: &mut Session<'_>,
+    program: &Path,
+    nodes: usize,
+    listen: Option<SocketAddr>,
+) -> anyhow::Result<Report> {
+    let name = format!(
+        "a local cluster of {nodes} node{} and a router",
+        if nodes == 1 { "" } else { "s" }
+    );
+    (session.output)(Event::Note(format!(
+        "Starting {name}, seed {}",
+        session.plan.seed
+    )));
+    let mut cluster = LocalCluster::start(program, nodes, listen)?;
+    let report = exercise_local(session, &mut cluster, nodes, listen.is_some(), name).await;
+    let keep = report.as_ref().is_ok_and(|it| it.verdict == Verdict::Fail);
+    let directory = cluster.stop(keep).await;
+    let mut report = report?;
+    report.files.extend(directory);
+    Ok(report)
+}
+
+async fn exercise_local(
+    session: &mut Session<'_>,
+    cluster: &mut LocalCluster,
+    nodes: usize,
+    is_shared: bool,
+    name: String,
+) -> anyhow::Result<Report> {
+    let ready = session
+        .unless_stopped(wait_until_ready(cluster, BOOTSTRAP_LIMIT))
+        .await;
+    ready
+        .context(INTERRUPTED)?
+        .context("the local cluster did not start")?;
+    session.epoch = Instant::now();
+    if is_shared {
+        session.note(&format!(
+            "the SQS endpoint is {}, and accepts any credentials",
+            cluster.url()
+        ));
+    }
+    let faults = &session.plan.faults;
+    let has_outages = nodes < 3 || faults.contains(&Fault::KillAll);
+    let tolerance = if has_outages {
+        LOCAL_OUTAGE_TOLERANCE
+    } else {
+        Duration::ZERO
+    };
+    let tenants = cluster.tenants()?;
+    let injector = (!faults.is_empty()).then_some(&mut *cluster);
+    let (findings, mut log) = exercise(session, tenants, injector, tolerance).await?;
+    if let Err(error) = cluster.check_processes() {
+        log.unrecovered.get_or_insert(format!("{error:#}"));
+    }
+    Ok(Report::new(session, name, findings, log))
+}
+
+/// Runs the load and the faults, and deletes the queues whatever happens.
+async fn exercise(
+    session: &Session<'_>,
+    tenants: Vec<SqsConnector>,
+    mut injector: Option<&mut impl Injector>,
+    timer_tolerance: Duration,
+) -> anyhow::Result<(Findings, FaultLog)> {
+    let timer_tolerance = match session.plan.rules {
+        Rules::Hikyaku => timer_tolerance,
+        Rules::Sqs => SQS_TOLERANCE,
+    };
+    let mut load = Load::new(session, tenants, timer_tolerance);
+    let started = session.unless_stopped(async {
+        if let Some(injector) = &mut injector {
+            schedule::preflight(*injector).await?;
+        }
+        let round = load.start().await?;
+        sleep(Duration::from_millis(100)).await;
+        schedule::wait_for_producers(session, FIRST_SEND_LIMIT).await?;
+        if let Some(injector) = &mut injector {
+            injector.check_queues(load.prefix()).await?;
+        }
+        anyhow::Ok(round)
+    });
+    let log = match started.await.context(INTERRUPTED).flatten() {
+        Ok(round) => {
+            session.note(&format!(
+                "sending {} messages per second to the queues {}-*",
+                session.plan.rate,
+                load.prefix()
+            ));
+            session.meter.take_window();
+            let both = async { tokio::join!(load.run(round), inject(session, injector)).1 };
+            tokio::select! {
+                log = both => Ok(log),
+                never = show_status(session) => match never {},
+            }
+        }
+        Err(error) => Err(error),
+    };
+    load.clean_up().await;
+    Ok((load.findings, log?))
+}
+
+async fn inject(session: &Session<'_>, injector: Option<&mut impl Injector>) -> FaultLog {
+    let mut log = match injector {
+        Some(injector) => schedule::run(session, injector).await,
+        None => observe::run(session).await,
+    };
+    if session.is_interrupted(1) && session.plan.duration.is_some() {
+        log.doubts.push("the run was interrupted".to_owned());
+    }
+    session.halt.send_replace(true);
+    log
+}
+
+async fn show_status(session: &Session<'_>) -> std::convert::Infallible {
+    loop {
+        let before = session.meter.acknowledged();
+        sleep(Duration::from_secs(1)).await;
+        let (sent, seconds) = (
+            session.meter.acknowledged(),
+            session.epoch.elapsed().as_secs_f64(),
+        );
+        let text = format!(
+            "{seconds:7.1} s  {sent} messages acknowledged, {} per second",
+            sent - before
+        );
+        (session.output)(Event::Status(text));
+    }
+}
