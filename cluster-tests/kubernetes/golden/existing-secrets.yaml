@@ -16,6 +16,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: hikyaku
       app.kubernetes.io/instance: queues
+    matchExpressions: [{key: hikyaku/isolated, operator: DoesNotExist}]
   policyTypes: [Ingress, Egress]
   ingress:
     - ports: [{port: 9324}]
@@ -55,6 +56,7 @@ spec:
       app.kubernetes.io/name: hikyaku
       app.kubernetes.io/instance: queues
       hikyaku/api-policy: "true"
+    matchExpressions: [{key: hikyaku/isolated, operator: DoesNotExist}]
   policyTypes: [Egress]
   egress:
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]

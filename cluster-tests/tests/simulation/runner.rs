@@ -173,7 +173,8 @@ fn run_seeds(case: &Case) -> Result<(), String> {
         Expected::Kept => {
             let seeds = number("HIKYAKU_SEEDS").unwrap_or(DEFAULT_SEEDS);
             let fired = Mutex::new(BTreeMap::new());
-            in_parallel([1].into_iter().chain(1..=seeds), |seed| {
+            let first = number("HIKYAKU_FIRST_SEED").unwrap_or(1);
+            in_parallel([first].into_iter().chain(first..first + seeds), |seed| {
                 let run = run(case, seed)?;
                 courses.compare(seed, &run)?;
                 let mut fired = fired.lock().unwrap_or_else(PoisonError::into_inner);
