@@ -17,12 +17,14 @@ pub mod recorder;
 pub mod report;
 mod run;
 mod session;
+mod target;
 pub mod workload;
 
 pub use faults::commands::Commands;
 pub use faults::helm::Release;
 pub use load::REQUEST_TIMEOUT;
-pub use plan::{Fault, Injection, Plan, Rules, Target};
+pub use plan::{Fault, Plan, Rules};
 pub use report::Report;
 pub use run::run;
 pub use session::Event;
+pub use target::{Injection, Target};

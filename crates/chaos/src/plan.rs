@@ -1,15 +1,9 @@
-//! What a run does, and to which cluster.
+//! What a run does.
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use hikyaku_bench::SqsConnector;
 use serde::Serialize;
-
-use crate::faults::commands::Commands;
-use crate::faults::helm::Release;
 
 /// The settings of a run.
 #[derive(Clone, Debug)]
@@ -26,38 +20,6 @@ pub struct Plan {
     pub max_gap: Option<Duration>,
     /// The faults; empty for none.
     pub faults: Vec<Fault>,
-}
-
-/// The cluster under test.
-pub enum Target {
-    /// Nodes and a router that the run starts in a temporary directory.
-    Local {
-        /// The `hikyaku` binary.
-        program: PathBuf,
-        /// The number of nodes.
-        nodes: usize,
-        /// A fixed address for the router. The cluster then accepts any credentials.
-        listen: Option<SocketAddr>,
-    },
-    /// A running SQS endpoint.
-    Endpoint {
-        /// Its URL.
-        url: String,
-        /// The credentials of one or two tenants.
-        tenants: Vec<SqsConnector>,
-        /// How faults reach it.
-        injection: Injection,
-    },
-}
-
-/// How faults are injected into a running cluster.
-pub enum Injection {
-    /// By someone else, or not at all.
-    None,
-    /// With `kubectl`.
-    Helm(Release),
-    /// With the user's shell commands.
-    Commands(Commands),
 }
 
 /// A kind of fault.

@@ -14,9 +14,10 @@ use crate::faults::commands::Shell;
 use crate::faults::local::LocalCluster;
 use crate::faults::{Injector, observe, schedule, wait_until_ready};
 use crate::load::Load;
-use crate::plan::{Fault, Injection, Plan, Rules, Target};
+use crate::plan::{Fault, Plan, Rules};
 use crate::report::{FaultLog, Findings, Report, Verdict};
 use crate::session::{Event, Session};
+use crate::target::{Injection, Target};
 
 /// How long a local cluster may take to bootstrap.
 const BOOTSTRAP_LIMIT: Duration = Duration::from_secs(90);
