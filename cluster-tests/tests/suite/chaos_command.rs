@@ -37,7 +37,7 @@ impl Run {
     fn start(line: &str, more: &[&str]) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
         let child = Command::new(binary()?)
-            .args(["chaos", "-o", "json", "--report", "report.html"])
+            .args(["-o", "json", "chaos", "--report", "report.html"])
             .args(line.split(' ').chain(more.iter().copied()))
             .current_dir(&folder)
             .envs(["HOME", "TMPDIR"].map(|name| (name, folder.path())))
@@ -203,10 +203,16 @@ async fn a_run_that_proves_too_little_is_inconclusive_and_a_long_gap_fails() -> 
     let (server, paused) = tokio::try_join!(Server::start(), Server::start())?;
     let pause = format!("kill -STOP {}", paused.pid());
     let resume = format!("kill -CONT {}", paused.pid());
-    let (ineffective, short, slow) = tokio::try_join!(
+    let (ineffective, mistyped, short, slow) = tokio::try_join!(
         Run::against(
             server.address(),
             "--yes --seconds 1 --rate 200 --inject true --verify false",
+            &[]
+        )?
+        .end(),
+        Run::against(
+            server.address(),
+            "--yes --seconds 1 --rate 10 --inject true --verify no-such-program",
             &[]
         )?
         .end(),
@@ -219,6 +225,10 @@ async fn a_run_that_proves_too_little_is_inconclusive_and_a_long_gap_fails() -> 
         .end(),
     )?;
     ineffective.expect(4, Some("the fault command did not take effect"))?;
+    mistyped.expect(
+        4,
+        Some("cannot inject the fault command: the command of --verify fails"),
+    )?;
     assert_eq!(short.code, 4);
     assert!(
         short.report["reasons"]

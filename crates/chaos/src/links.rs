@@ -2,19 +2,23 @@
 //!
 //! Every node advertises the address of a proxy here, so that all that others say to it, and all
 //! that it answers, passes through. A cut link is silent as a network is: bytes wait, without an error.
-//! Which node opened a connection is found as the machine knows it: by the process that holds the
-//! other end (Linux's `/proc`).
+//! Which node opened a connection is looked up only once a link is cut.
+
+mod openers;
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
+
+use openers::{Accepted, Openers};
 
 /// What passes a proxy in one piece.
 const PIECE_BYTES: usize = 64 * 1024;
@@ -32,27 +36,16 @@ struct State {
     pids: Vec<Option<u32>>,
     /// Where the first node's bytes do not reach the second.
     cuts: BTreeSet<(usize, usize)>,
+    openers: Arc<Openers>,
 }
 
-impl State {
-    /// Whether bytes go from one process to another. Those that are no nodes' have no links.
-    fn passes(&self, from: End, to: End) -> bool {
-        let node = |end| match end {
-            End::Node(node) => Some(node),
-            End::Process(pid) => self.pids.iter().position(|it| *it == Some(pid)),
-        };
-        match (node(from), node(to)) {
-            (Some(from), Some(to)) => !self.cuts.contains(&(from, to)),
-            _ => true,
-        }
-    }
-}
-
-/// One end of a connection.
-#[derive(Debug, Clone, Copy)]
-enum End {
-    Node(usize),
-    Process(u32),
+/// A connection through the proxy of `node`.
+struct Proxied {
+    accepted: Accepted,
+    node: usize,
+    /// `None` for a process that is no node, and so has no links.
+    opener: OnceCell<Option<usize>>,
+    state: watch::Receiver<State>,
 }
 
 impl Links {
@@ -60,7 +53,7 @@ impl Links {
     pub fn open(proxies: Vec<(TcpListener, SocketAddr)>) -> Self {
         let state = State {
             pids: vec![None; proxies.len()],
-            cuts: BTreeSet::new(),
+            ..State::default()
         };
         let state = watch::Sender::new(state);
         let mut tasks = JoinSet::new();
@@ -114,12 +107,12 @@ async fn serve(
         tokio::select! {
             accepted = listener.accept() => {
                 if let Ok((stream, from)) = accepted {
-                    let to = listener.local_addr();
                     let state = state.subscribe();
                     connections.spawn(async move {
+                        let accepted = Accepted { from, to: stream.local_addr()?, at: Instant::now() };
+                        let proxied = Proxied { accepted, node, opener: OnceCell::new(), state };
                         // A connection that cannot be joined is closed, as by a dead node.
-                        let _ = join(stream, from, to?, node, target, state).await;
-                        io::Result::Ok(())
+                        proxied.join(stream, target).await
                     });
                 }
             }
@@ -128,97 +121,58 @@ async fn serve(
     }
 }
 
-async fn join(
-    stream: TcpStream,
-    from: SocketAddr,
-    to: SocketAddr,
-    node: usize,
-    target: SocketAddr,
-    state: watch::Receiver<State>,
-) -> io::Result<()> {
-    let onward = TcpStream::connect(target).await?;
-    let nodes = state.borrow().pids.iter().copied().collect();
-    let opener = tokio::task::spawn_blocking(move || holder_of(from, to, nodes)).await?;
-    let opener = opener.map_or(End::Process(0), End::Process);
-    let node = End::Node(node);
-    stream.set_nodelay(true)?;
-    onward.set_nodelay(true)?;
-    let (near_read, near_write) = stream.into_split();
-    let (far_read, far_write) = onward.into_split();
-    tokio::select! {
-        ended = pump(near_read, far_write, opener, node, state.clone()) => ended,
-        ended = pump(far_read, near_write, node, opener, state) => ended,
-    }
-}
-
-/// Carries what `from` says to `to`, while their link is whole. Ends with the connection.
-async fn pump(
-    mut source: OwnedReadHalf,
-    mut sink: OwnedWriteHalf,
-    from: End,
-    to: End,
-    mut state: watch::Receiver<State>,
-) -> io::Result<()> {
-    let mut piece = vec![0; PIECE_BYTES];
-    loop {
-        let read = source.read(&mut piece).await?;
-        let passes = |state: &State| state.passes(from, to);
-        if state.wait_for(passes).await.is_err() || read == 0 {
-            return Ok(());
-        }
-        sink.write_all(&piece[..read]).await?;
-    }
-}
-
-/// The process that holds the connection from `local` to `remote`. Only `nodes` are searched, once all are known.
-fn holder_of(local: SocketAddr, remote: SocketAddr, nodes: Option<Vec<u32>>) -> Option<u32> {
-    let inode = inode_of(local, remote)?;
-    let wanted = format!("socket:[{inode}]");
-    for pid in nodes.or_else(all_processes)? {
-        let Ok(files) = std::fs::read_dir(format!("/proc/{pid}/fd")) else {
-            continue;
-        };
-        let mut links = files.filter_map(|file| std::fs::read_link(file.ok()?.path()).ok());
-        if links.any(|link| link == Path::new(&wanted)) {
-            return Some(pid);
+impl Proxied {
+    async fn join(&self, stream: TcpStream, target: SocketAddr) -> io::Result<()> {
+        let onward = TcpStream::connect(target).await?;
+        stream.set_nodelay(true)?;
+        onward.set_nodelay(true)?;
+        let (near_read, near_write) = stream.into_split();
+        let (far_read, far_write) = onward.into_split();
+        tokio::select! {
+            ended = self.pump(near_read, far_write, |opener| (opener, self.node)) => ended,
+            ended = self.pump(far_read, near_write, |opener| (self.node, opener)) => ended,
         }
     }
-    None
-}
 
-fn all_processes() -> Option<Vec<u32>> {
-    let entries = std::fs::read_dir("/proc").ok()?.filter_map(Result::ok);
-    Some(
-        entries
-            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-            .collect(),
-    )
-}
+    /// Carries bytes in one direction while its link is whole. Ends with the connection.
+    async fn pump(
+        &self,
+        mut source: OwnedReadHalf,
+        mut sink: OwnedWriteHalf,
+        link: impl Fn(usize) -> (usize, usize),
+    ) -> io::Result<()> {
+        let mut state = self.state.clone();
+        let mut piece = vec![0; PIECE_BYTES];
+        loop {
+            let read = source.read(&mut piece).await?;
+            let has_cuts = !state.borrow().cuts.is_empty();
+            if has_cuts && let Some(opener) = self.opener().await {
+                let whole = state.wait_for(|state| !state.cuts.contains(&link(opener)));
+                whole.await.map_err(io::Error::other)?;
+            }
+            if read == 0 {
+                return Ok(());
+            }
+            sink.write_all(&piece[..read]).await?;
+        }
+    }
 
-/// The inode of a socket, as `/proc/net/tcp` has it: addresses in hexadecimal, IPv4 in the machine's
-/// byte order.
-fn inode_of(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
-    let shown = |address: SocketAddr| {
-        let ip = match address {
-            SocketAddr::V4(address) => u32::from_ne_bytes(address.ip().octets()),
-            SocketAddr::V6(_) => u32::from(Ipv4Addr::UNSPECIFIED),
+    async fn opener(&self) -> Option<usize> {
+        let (openers, pids) = {
+            let state = self.state.borrow();
+            (Arc::clone(&state.openers), state.pids.clone())
         };
-        format!("{ip:08X}:{:04X}", address.port())
-    };
-    let (local, remote) = (shown(local), shown(remote));
-    let table = std::fs::read_to_string("/proc/net/tcp").ok()?;
-    let mut rows = table.lines().skip(1).map(|row| {
-        let columns: Vec<&str> = row.split_whitespace().collect();
-        columns
-    });
-    let row = rows.find(|columns| {
-        columns.get(1) == Some(&local.as_str()) && columns.get(2) == Some(&remote.as_str())
-    })?;
-    row.get(9)?.parse().ok()
+        *self
+            .opener
+            .get_or_init(|| openers.find(self.accepted, pids))
+            .await
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use super::*;
 
     /// Two ends that this process holds, joined by a proxy, cut and joined again.

@@ -12,6 +12,9 @@ use tokio::time::Instant;
 /// Distinct error codes that are counted; an endpoint could send any number of them.
 const ERROR_CODES_MAX: usize = 32;
 
+/// A shorter wait does not show that clients noticed a fault.
+const NOTICEABLE: Duration = Duration::from_millis(100);
+
 /// The measurements of all producers.
 #[derive(Default)]
 pub struct Meter(Mutex<State>);
@@ -32,7 +35,18 @@ struct State {
 pub struct Window {
     /// Includes the waits that have not ended.
     pub longest_wait: Duration,
-    pub errors: u64,
+    /// Errors that blame the client, such as throttling.
+    pub rejections: u64,
+    /// All other errors.
+    pub failures: u64,
+}
+
+impl Window {
+    /// Whether producers fared clearly worse than with the `usual` longest wait, other than by being throttled.
+    pub fn shows_fault(self, usual: Duration) -> bool {
+        self.failures > 0
+            || (self.rejections == 0 && self.longest_wait >= NOTICEABLE.max(4 * usual))
+    }
 }
 
 /// A wait, which ends when this is dropped.
@@ -57,9 +71,10 @@ impl Meter {
         self.lock().acknowledged += messages as u64;
     }
 
-    pub fn count_error(&self, code: &str, message: String) {
+    pub fn count_error(&self, code: &str, message: String, is_rejection: bool) {
         let mut state = self.lock();
-        state.window.errors += 1;
+        state.window.rejections += u64::from(is_rejection);
+        state.window.failures += u64::from(!is_rejection);
         state.last_error = Some(message);
         let fits = state.errors.len() < ERROR_CODES_MAX || state.errors.contains_key(code);
         let code = if fits { code } else { "(other)" };
@@ -144,10 +159,23 @@ mod tests {
     }
 
     #[test]
+    fn a_wait_that_throttling_explains_shows_no_fault() {
+        let window = |rejections, failures| Window {
+            longest_wait: Duration::from_secs(1),
+            rejections,
+            failures,
+        };
+        assert!(window(0, 0).shows_fault(Duration::from_millis(250)));
+        assert!(!window(0, 0).shows_fault(Duration::from_millis(251)));
+        assert!(!window(1, 0).shows_fault(Duration::ZERO));
+        assert!(window(1, 1).shows_fault(Duration::from_secs(1)));
+    }
+
+    #[test]
     fn error_codes_are_bounded() {
         let meter = Meter::default();
         for code in 0..1_000 {
-            meter.count_error(&code.to_string(), String::new());
+            meter.count_error(&code.to_string(), String::new(), false);
         }
         assert_eq!(meter.errors().len(), ERROR_CODES_MAX + 1);
         assert_eq!(meter.errors().values().sum::<u64>(), 1_000);

@@ -31,9 +31,13 @@ const LOCAL_OUTAGE_TOLERANCE: Duration = Duration::from_millis(250);
 const REMOTE_TOLERANCE: Duration = Duration::from_millis(750);
 const SQS_TOLERANCE: Duration = Duration::from_secs(1);
 
+/// A stall is reported after this time, and whenever its length has doubled.
+const STALL_WARNING: Duration = Duration::from_secs(10);
+
 const INTERRUPTED: &str = "interrupted before the load started";
 
-/// Runs a plan. `interrupts` counts the user's interruptions: the first ends the faults, the second also the drain.
+/// Runs a plan. `interrupts` counts the user's interruptions: the first ends the faults, the second also the drain, and the
+/// third abandons an undo.
 ///
 /// Call it on the main thread of a multi-threaded runtime: local nodes exit with the thread that started them.
 ///
@@ -207,9 +211,21 @@ async fn inject(session: &Session<'_>, injector: Option<&mut impl Injector>) -> 
 }
 
 async fn show_status(session: &Session<'_>) -> std::convert::Infallible {
+    let mut warn_after = STALL_WARNING;
     loop {
         let before = session.meter.acknowledged();
         sleep(Duration::from_secs(1)).await;
+        let stall = session.meter.stall();
+        if stall >= warn_after {
+            let cause = session.meter.last_error();
+            session.note(&format!(
+                "a send has not been acknowledged for {} s: {cause}",
+                stall.as_secs()
+            ));
+            warn_after *= 2;
+        } else if stall < STALL_WARNING {
+            warn_after = STALL_WARNING;
+        }
         let (sent, seconds) = (
             session.meter.acknowledged(),
             session.epoch.elapsed().as_secs_f64(),

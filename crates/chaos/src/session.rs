@@ -52,13 +52,25 @@ impl Session<'_> {
         *self.interrupts.borrow() >= times
     }
 
+    /// Completes when the user has interrupted the run so many times.
+    pub async fn interrupted(&self, times: u32) {
+        if self
+            .interrupts
+            .clone()
+            .wait_for(|it| *it >= times)
+            .await
+            .is_err()
+        {
+            std::future::pending().await
+        }
+    }
+
     /// Runs `work`, unless the user interrupts the run or the run is halted first.
     pub async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        let mut interrupts = self.interrupts.clone();
         let mut halt = self.halt.subscribe();
         tokio::select! {
             biased;
-            Ok(_) = interrupts.wait_for(|times| *times > 0) => None,
+            () = self.interrupted(1) => None,
             _ = halt.wait_for(|halt| *halt) => None,
             done = work => Some(done),
         }

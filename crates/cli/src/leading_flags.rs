@@ -8,6 +8,9 @@ use std::ffi::OsString;
 /// Flags that only some commands have. They are moved behind the subcommand, which then uses or rejects them.
 const MOVED: [&str; 2] = ["tenant", "endpoint-url"];
 
+/// `chaos` has flags of its own with these names, so they are moved for it too.
+const MOVED_FOR_CHAOS: [&str; 2] = ["output", "ca-file"];
+
 /// Adds the flags to the root command. They are not global there, so other commands do not inherit them.
 pub fn add(root: Command) -> Command {
     let flags = TenantArgs::augment_args(Command::new("flags"));
@@ -18,14 +21,21 @@ pub fn add(root: Command) -> Command {
 pub fn reorder(root: &Command, arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let mut rest = arguments.peekable();
     let mut kept = Vec::from_iter(rest.next());
-    let mut moved = Vec::new();
+    let mut leading: Vec<(&str, Vec<OsString>)> = Vec::new();
     while let Some((flag, words)) = rest
         .peek()
         .and_then(|word| find(root, &word.to_string_lossy()))
     {
-        let is_moved = flag.get_long().is_some_and(|name| MOVED.contains(&name));
-        let list = if is_moved { &mut moved } else { &mut kept };
-        list.extend(rest.by_ref().take(words));
+        leading.push((
+            flag.get_long().unwrap_or_default(),
+            rest.by_ref().take(words).collect(),
+        ));
+    }
+    let is_chaos = rest.peek().is_some_and(|command| command == "chaos");
+    let mut moved = Vec::new();
+    for (name, words) in leading {
+        let is_moved = MOVED.contains(&name) || (is_chaos && MOVED_FOR_CHAOS.contains(&name));
+        if is_moved { &mut moved } else { &mut kept }.extend(words);
     }
     kept.extend(rest);
     let end = kept.iter().position(|it| it == "--").unwrap_or(kept.len());

@@ -11,6 +11,9 @@ use crate::plan::Fault;
 /// How long one command may take.
 const COMMAND_LIMIT: Duration = Duration::from_mins(5);
 
+/// The shell's exit codes for a program that is not executable or not found.
+const CANNOT_RUN: [i32; 2] = [126, 127];
+
 /// Shell commands for one fault.
 #[derive(Clone, Debug, Default)]
 pub struct Commands {
@@ -67,9 +70,21 @@ impl Injector for Shell {
         self.run(&self.commands.inject).await?.success().map(drop)
     }
 
-    async fn took_effect(&mut self, _: Fault) -> Option<bool> {
-        let output = self.run(self.commands.verify.as_ref()?).await;
-        Some(output.is_ok_and(|it| it.status.success()))
+    async fn took_effect(&mut self, _: Fault) -> anyhow::Result<Option<bool>> {
+        let Some(verify) = &self.commands.verify else {
+            return Ok(None);
+        };
+        let output = self.run(verify).await?;
+        let has_run = !output
+            .status
+            .code()
+            .is_some_and(|it| CANNOT_RUN.contains(&it));
+        anyhow::ensure!(
+            has_run,
+            "the command of --verify fails: {}",
+            output.failure()
+        );
+        Ok(Some(output.status.success()))
     }
 
     async fn undo(&mut self, _: Fault) -> anyhow::Result<()> {

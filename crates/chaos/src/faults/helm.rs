@@ -363,8 +363,8 @@ impl Injector for Release {
         }
     }
 
-    async fn took_effect(&mut self, fault: Fault) -> Option<bool> {
-        Some(match (fault, &self.victim) {
+    async fn took_effect(&mut self, fault: Fault) -> anyhow::Result<Option<bool>> {
+        Ok(Some(match (fault, &self.victim) {
             (Fault::Kill, Some(victim)) => self
                 .restarts(&victim.pod)
                 .await
@@ -379,7 +379,7 @@ impl Injector for Release {
             }
             // `kubectl delete` has waited until the pod was gone.
             _ => true,
-        })
+        }))
     }
 
     async fn undo(&mut self, fault: Fault) -> anyhow::Result<()> {

@@ -28,7 +28,7 @@ pub trait Injector {
     async fn inject(&mut self, fault: Fault) -> anyhow::Result<()>;
 
     /// Whether the fault has had its effect yet; `None` if only the clients can notice.
-    async fn took_effect(&mut self, fault: Fault) -> Option<bool>;
+    async fn took_effect(&mut self, fault: Fault) -> anyhow::Result<Option<bool>>;
 
     async fn undo(&mut self, fault: Fault) -> anyhow::Result<()>;
 }

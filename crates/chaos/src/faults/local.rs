@@ -22,6 +22,9 @@ use crate::ports::hold_port;
 /// How long a command of the CLI may take.
 const COMMAND_LIMIT: Duration = Duration::from_secs(30);
 
+/// A cluster remembers at most 4,096 nodes, including decommissioned ones.
+const WIPES_MAX: usize = 4_000;
+
 /// The tenants and the ids of their access keys.
 const TENANTS: [(&str, &str); 2] = [
     ("111111111111", "AKIDCHAOS1"),
@@ -55,6 +58,7 @@ pub struct LocalCluster {
     direction: Direction,
     /// The ids of wiped nodes that are not being decommissioned yet.
     lost: Vec<String>,
+    wipes: usize,
     directory: TempDir,
 }
 
@@ -154,6 +158,7 @@ impl LocalCluster {
             leader: None,
             direction: Direction::Both,
             lost: Vec::new(),
+            wipes: 0,
             directory,
         };
         cluster.start_nodes()?;
@@ -327,6 +332,11 @@ impl Injector for LocalCluster {
             text += &format!(", and {}", self.nodes[second].server.name);
         }
         if fault == Fault::Wipe {
+            self.wipes += self.victims.len();
+            anyhow::ensure!(
+                self.wipes <= WIPES_MAX,
+                "a cluster cannot replace more than {WIPES_MAX} nodes"
+            );
             let is_victim = |address: &str| {
                 self.victims
                     .iter()
@@ -369,12 +379,12 @@ impl Injector for LocalCluster {
         Ok(())
     }
 
-    async fn took_effect(&mut self, fault: Fault) -> Option<bool> {
+    async fn took_effect(&mut self, fault: Fault) -> anyhow::Result<Option<bool>> {
         // Signals cannot miss. A proxy can, if it does not recognize a node's connections.
-        Some(match (fault, &self.leader) {
+        Ok(Some(match (fault, &self.leader) {
             (Fault::Partition, Some(leader)) => status::is_replaced(self, leader).await,
             _ => true,
-        })
+        }))
     }
 
     async fn undo(&mut self, _: Fault) -> anyhow::Result<()> {

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::schedule::NOTICEABLE;
 use crate::plan::Fault;
 use crate::report::{FaultLog, FaultRecord};
 use crate::session::{OUTAGE_LIMIT, Session, millis};
@@ -22,7 +21,7 @@ pub async fn run(session: &Session<'_>) -> FaultLog {
         let (window, now_ms) = (session.meter.take_window(), session.now_ms());
         let wait = window.longest_wait;
         let normal: &mut Duration = usual.get_or_insert(wait.min(WINDOW / 2));
-        if window.errors > 0 || wait >= NOTICEABLE.max(4 * *normal) {
+        if window.shows_fault(*normal) {
             let record = current.get_or_insert_with(|| FaultRecord {
                 fault: Fault::External,
                 victims: "sends were interrupted".to_owned(),

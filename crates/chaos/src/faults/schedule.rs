@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use tokio::time::{Instant, sleep};
 
 use super::injector::{Injector, POLL_INTERVAL, wait_for_recovery, wait_until_ready};
@@ -20,8 +20,8 @@ const LENGTH_MS: std::ops::Range<u64> = 3_000..6_000;
 /// How much longer it is kept up if it has had no effect yet.
 const EFFECT_LIMIT: Duration = Duration::from_secs(15);
 
-/// A shorter wait does not show that clients noticed a fault.
-pub const NOTICEABLE: Duration = Duration::from_millis(100);
+/// The time between two checks of the producers.
+const PRODUCER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a cluster may be unhealthy at the start.
 const START_LIMIT: Duration = Duration::from_secs(10);
@@ -32,7 +32,7 @@ pub async fn preflight(injector: &mut impl Injector) -> anyhow::Result<()> {
     ready.context("no fault was injected, because the target is not ready")
 }
 
-/// Runs until the time is up and each kind of fault has run once, or until the run is stopped. Leaves no fault in place.
+/// Runs until the time is up and each kind of fault has run once, or until the run is stopped. Undoes each fault.
 pub async fn run(session: &Session<'_>, injector: &mut impl Injector) -> FaultLog {
     let plan = session.plan;
     let mut log = FaultLog::default();
@@ -93,13 +93,16 @@ async fn run_one(
     let rest = end_rest(session, log);
     let began_ms = session.now_ms();
     let effect = session.unless_stopped(hold(injector, fault, length)).await;
-    let undone = injector.undo(fault).await;
+    let undone = tokio::select! {
+        undone = injector.undo(fault) => undone,
+        () = session.interrupted(3) => Err(anyhow!("interrupted; it may still be in place")),
+    };
     let ended_ms = session.now_ms();
     if let Err(error) = undone {
         log.doubts
             .push(format!("cannot undo the fault {name}: {error:#}"));
     }
-    let Some(effect) = effect else { return Ok(()) };
+    let effect = effect.unwrap_or(Ok(None));
     let effect = effect.with_context(|| format!("cannot inject the fault {name}"))?;
     if log.doubts.is_empty()
         && let Some(Err(error)) = session.unless_stopped(recover(session, injector)).await
@@ -115,7 +118,8 @@ async fn run_one(
         victims,
         began_ms,
         ended_ms,
-        took_effect: effect.unwrap_or_else(|| is_noticed(window, rest)),
+        took_effect: effect
+            .unwrap_or_else(|| rest.failures == 0 && window.shows_fault(rest.longest_wait)),
         gap_ms: millis(window.longest_wait),
     };
     let is_recovered =
@@ -146,7 +150,7 @@ async fn hold(
     }
     let deadline = Instant::now() + EFFECT_LIMIT;
     loop {
-        let effect = injector.took_effect(fault).await;
+        let effect = injector.took_effect(fault).await?;
         if effect != Some(false) || Instant::now() >= deadline {
             return Ok(effect);
         }
@@ -171,13 +175,7 @@ pub async fn wait_for_producers(session: &Session<'_>, limit: Duration) -> anyho
             limit.as_secs(),
             meter.last_error()
         );
-        sleep(NOTICEABLE).await;
+        sleep(PRODUCER_POLL_INTERVAL).await;
     }
     Ok(())
-}
-
-/// Whether clients fared clearly worse during a fault than before it.
-fn is_noticed(during: Window, before: Window) -> bool {
-    (during.errors > 0 && before.errors == 0)
-        || during.longest_wait >= NOTICEABLE.max(4 * before.longest_wait)
 }

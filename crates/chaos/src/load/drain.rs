@@ -26,6 +26,9 @@ const QUIET_IF_EMPTY: Duration = Duration::from_secs(15);
 /// The quiet period otherwise. The counts of Amazon SQS lag by up to a minute.
 const QUIET_MAX: Duration = Duration::from_secs(60);
 
+/// How long requests may keep failing once the run has ended, and its faults with it.
+const FINAL_OUTAGE_LIMIT: Duration = Duration::from_secs(45);
+
 const WANTED: Wanted = Wanted {
     max: MAX_BATCH as u32,
     visibility_timeout: None,
@@ -55,6 +58,7 @@ pub async fn drain(session: &Session<'_>, queue: &Queue) -> anyhow::Result<()> {
         quiet_since: Instant::now(),
         progress_at: Instant::now(),
     };
+    let mut failing_since = None;
     loop {
         ensure!(
             !session.is_interrupted(2),
@@ -62,15 +66,21 @@ pub async fn drain(session: &Session<'_>, queue: &Queue) -> anyhow::Result<()> {
         );
         let cause = match drain.step().await {
             Ok(true) => break,
-            Ok(false) => "messages keep arriving".to_owned(),
+            Ok(false) => {
+                failing_since = None;
+                "messages keep arriving".to_owned()
+            }
             Err(error) => {
                 sleep(RETRY_PAUSE).await;
                 drain.quiet_since = Instant::now();
+                failing_since.get_or_insert(drain.quiet_since);
                 error.to_string()
             }
         };
+        let is_down = *session.halt.borrow()
+            && failing_since.is_some_and(|it| it.elapsed() >= FINAL_OUTAGE_LIMIT);
         ensure!(
-            drain.progress_at.elapsed() < OUTAGE_LIMIT,
+            !is_down && drain.progress_at.elapsed() < OUTAGE_LIMIT,
             "the queues could not be drained, so losses were not checked: {cause}"
         );
     }

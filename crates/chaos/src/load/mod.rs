@@ -115,7 +115,9 @@ impl<'a> Load<'a> {
                 }
             }
         }
-        self.queues.delete(&names).await;
+        if !*self.session.halt.borrow() {
+            self.queues.delete(&names).await;
+        }
     }
 
     fn give_up(&mut self, reason: String) {

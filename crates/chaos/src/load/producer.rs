@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::queues::RETRY_PAUSE;
+use super::queues::{RETRY_PAUSE, is_rejection, is_throttling};
 use crate::client::{Connection, Outgoing};
 use crate::meter::Meter;
 use crate::recorder::Target;
@@ -91,12 +91,16 @@ impl Producer {
             match self.target.send(&mut self.connection, &left).await {
                 Ok(entries) => {
                     if let Some(error) = entries.iter().find_map(|it| it.as_ref().err()) {
-                        meter.count_error(&error.code, error.to_string());
+                        let is_rejection = error.sender_fault || is_throttling(&error.code);
+                        meter.count_error(&error.code, error.to_string(), is_rejection);
                     }
                     let failed = left.into_iter().zip(entries).filter(|(_, it)| it.is_err());
                     left = failed.map(|(message, _)| message).collect();
                 }
-                Err(error) => meter.count_error(error.code(), error.to_string()),
+                Err(error) => {
+                    let is_rejection = is_rejection(&error) || is_throttling(error.code());
+                    meter.count_error(error.code(), error.to_string(), is_rejection);
+                }
             }
             if left.is_empty() || self.is_stopped() {
                 break;

@@ -22,7 +22,7 @@ pub const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(5);
 pub const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long the deletion of a queue is attempted.
-const DELETE_LIMIT: Duration = Duration::from_secs(15);
+const DELETE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The queues of each tenant: the end of the name, and the attributes.
 const KINDS: [(&str, &[(&str, &str)]); 3] = [
@@ -86,7 +86,9 @@ impl Queues {
                 let target = self
                     .create_one(tenant, &recorder, (&name, attributes), limit)
                     .await;
-                let target = target.with_context(|| format!("cannot create the queue {name}"))?;
+                let target = target.with_context(|| {
+                    format!("{} cannot create the queue {name}", recorder.tenant())
+                })?;
                 ensure!(
                     queues
                         .iter()
@@ -124,9 +126,8 @@ impl Queues {
             if is_first && error.had_no_effect() {
                 self.existing.remove(&key);
             }
-            let is_throttled = error.code().contains("Throttl");
-            let is_rejected = matches!(error, CallError::Refused { status: ..500, .. });
-            if (is_rejected && !is_throttled) || Instant::now() >= deadline {
+            if (is_rejection(&error) && !is_throttling(error.code())) || Instant::now() >= deadline
+            {
                 return Err(error);
             }
             sleep(4 * RETRY_PAUSE).await;
@@ -162,6 +163,16 @@ impl Queues {
     fn names(&self) -> BTreeSet<String> {
         self.existing.iter().map(|(name, _)| name.clone()).collect()
     }
+}
+
+/// Whether the endpoint blames the client.
+pub fn is_rejection(error: &CallError) -> bool {
+    matches!(error, CallError::Refused { status: ..500, .. })
+}
+
+/// Whether an error code is `ThrottlingException`, `RequestThrottled` or the like.
+pub fn is_throttling(code: &str) -> bool {
+    code.contains("Throttl")
 }
 
 async fn delete(connection: &mut Connection, name: &str) -> Result<(), CallError> {

@@ -10,7 +10,7 @@ use super::gaps::Percentiles;
 use super::rules::NAMED_RULES;
 use super::timeline::{Timeline, has_failed};
 use crate::history::{Action, History};
-use crate::history_checker::check;
+use crate::history_checker::{Rule, check};
 use crate::plan::Rules;
 
 /// The violations of one rule that are kept with their evidence, and the operations of each.
@@ -123,13 +123,17 @@ impl Findings {
     }
 
     /// Checks the history of a round, and returns it with the number of its violations.
-    pub async fn check(&mut self, mut history: History) -> (History, u64) {
+    pub async fn check(&mut self, history: History) -> (History, u64) {
         let rules = self.rules;
-        let checked = tokio::task::spawn_blocking(move || {
-            rules.weaken(&mut history);
-            (check(&history), history)
-        });
-        let (verdict, history) = checked.await.expect("the checker does not panic");
+        let checked =
+            tokio::task::spawn_blocking(move || (check(&rules.weaken(&history)), history));
+        let (mut verdict, history) = checked.await.expect("the checker does not panic");
+        if verdict.broken().contains(&Rule::Sequence) {
+            // These two rules take the order of a group from its sequence numbers.
+            verdict
+                .violations
+                .retain(|it| !matches!(it.rule, Rule::GroupOrder | Rule::GroupInFlight));
+        }
         let mut found = 0;
         for (rule, check) in NAMED_RULES.iter().zip(&mut self.checks) {
             if rules.promise(rule.parts[0], true) {
@@ -186,5 +190,71 @@ impl Findings {
             },
             ..self.traffic
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{Content, Delivery, Operation, Outcome, Receive, SendEntry, Sent};
+
+    /// Messages of one group with these sequence numbers, sent one after the other and then received in that order.
+    fn history(sequences: [u128; 2]) -> History {
+        let group = Some("g".to_owned());
+        let sends = sequences.map(|sequence| Action::Send {
+            entries: vec![SendEntry {
+                content: Content::of(&sequence.to_string()),
+                group: group.clone(),
+                deduplication_id: Some(sequence.to_string()),
+                delay_ms: None,
+                outcome: Outcome::Ok(Sent {
+                    message_id: sequence.to_string(),
+                    sequence: Some(sequence),
+                }),
+                mentions: None,
+            }],
+        });
+        let deliveries = sequences.map(|sequence| Delivery {
+            message_id: sequence.to_string(),
+            content: Content::of(&sequence.to_string()),
+            receipt: sequence as u64,
+            receive_count: 1,
+            sent_ms: None,
+            sequence: Some(sequence),
+            group: group.clone(),
+        });
+        let receive = Action::Receive(Receive {
+            max: 10,
+            wait_ms: None,
+            visibility_timeout_ms: None,
+            attempt_id: None,
+            outcome: Outcome::Ok(deliveries.to_vec()),
+        });
+        let operations = (0..)
+            .zip(sends.into_iter().chain([receive]))
+            .map(|(step, action)| Operation {
+                client: 0,
+                tenant: "t".to_owned(),
+                queue: "q.fifo".to_owned(),
+                invoked_us: 10 * step,
+                returned_us: 10 * step + 5,
+                action,
+            });
+        History {
+            operations: operations.collect(),
+            ..History::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn falling_sequence_numbers_are_not_reported_as_deliveries_out_of_order() {
+        let mut findings = Findings::new(Rules::Sqs);
+        assert_eq!(findings.check(history([1, 2])).await.1, 0);
+        assert_eq!(findings.check(history([2, 1])).await.1, 1);
+        assert!(
+            findings.violations[0]
+                .message
+                .contains("lower sequence number")
+        );
     }
 }

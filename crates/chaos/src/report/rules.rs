@@ -1,5 +1,6 @@
 //! The rules that a report names, and which rules of the history checker each consists of.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 use crate::history::{Action, History, Outcome};
@@ -78,11 +79,12 @@ impl Rules {
         }
     }
 
-    /// Removes what these rules do not promise from a history.
-    pub(crate) fn weaken(self, history: &mut History) {
+    /// A history without what these rules do not promise.
+    pub(crate) fn weaken(self, history: &History) -> Cow<'_, History> {
         if self == Self::Hikyaku {
-            return;
+            return Cow::Borrowed(history);
         }
+        let mut history = history.clone();
         // Amazon SQS does not document which message id it returns for a duplicate.
         let mut attempted = HashSet::new();
         for operation in &mut history.operations {
@@ -95,5 +97,6 @@ impl Rules {
                 }
             }
         }
+        Cow::Owned(history)
     }
 }

@@ -74,9 +74,18 @@ impl Report {
         let gaps = Gaps::of(&plan.faults, &log.records);
         let mut reasons = failures(plan, &findings.checks, &log);
         let has_failed = !reasons.is_empty();
-        reasons.extend(findings.doubts.into_iter().chain(log.doubts));
+        let mut checks = findings.checks;
+        checks.extend(availability_checks(plan, &log));
+        let doubts = findings.doubts.into_iter().chain(log.doubts);
+        reasons.extend(doubts.map(|it| {
+            if has_failed {
+                format!("(also, {it})")
+            } else {
+                it
+            }
+        }));
         if reasons.is_empty() {
-            reasons = weaknesses(traffic.sent, &findings.checks, &gaps);
+            reasons = weaknesses(traffic.sent, &checks, &gaps);
         }
         let verdict = match (has_failed, reasons.is_empty()) {
             (true, _) => Verdict::Fail,
@@ -92,7 +101,7 @@ impl Report {
             duration_ms: session.now_ms(),
             max_gap_ms: plan.max_gap.map(millis),
             traffic,
-            checks: findings.checks,
+            checks,
             violations: findings.violations,
             gaps,
             faults: log.records,
@@ -153,6 +162,31 @@ fn failures(plan: &Plan, checks: &[Check], log: &FaultLog) -> Vec<String> {
         .as_ref()
         .map(|cause| format!("recovery: {cause}"));
     violated.chain(exceeded).chain(unrecovered).collect()
+}
+
+/// The rules that are not about the history, where they apply.
+fn availability_checks(plan: &Plan, log: &FaultLog) -> impl Iterator<Item = Check> {
+    let faults = log.records.len() as u64;
+    let max_gap = plan.max_gap.map(millis).map(|limit| {
+        let gaps = log
+            .records
+            .iter()
+            .map(|it| it.gap_ms)
+            .chain([log.longest_other_wait_ms]);
+        Check {
+            rule: "max-gap",
+            guarantee: "no producer waits longer than the limit",
+            checked: faults.max(1),
+            violations: gaps.filter(|gap| *gap > limit).count() as u64,
+        }
+    });
+    let recovery = Check {
+        rule: "recovery",
+        guarantee: "the cluster recovers from every fault",
+        checked: faults,
+        violations: log.unrecovered.is_some().into(),
+    };
+    max_gap.into_iter().chain([recovery])
 }
 
 /// Why a complete run without violations proves too little.

@@ -63,7 +63,14 @@ pub(super) fn deduplication(index: &Index<'_>, verdict: &mut Verdict) {
                     "the deduplication id {id} made two messages, {} and {}",
                     one.id, other.id
                 );
-                let evidence: Vec<usize> = sends.iter().map(|send| send.operation).collect();
+                let seen = [one, other]
+                    .into_iter()
+                    .filter_map(|it| Some(it.seen.first()?.operation));
+                let evidence: Vec<usize> = sends
+                    .iter()
+                    .map(|send| send.operation)
+                    .chain(seen)
+                    .collect();
                 verdict.find(Rule::Deduplication, text, &evidence);
             }
         }

@@ -1,5 +1,6 @@
 //! The flags of `hikyaku chaos`, and the plan that they describe.
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueEnum, value_parser};
 use hikyaku_chaos::{Commands, Fault, Plan, Rules};
 use std::fmt;
@@ -59,7 +60,7 @@ pub struct Flags {
 
     /// Test this SQS endpoint instead of a local cluster. Credentials come from `AWS_ACCESS_KEY_ID` and
     /// `AWS_SECRET_ACCESS_KEY`, or from the profile named by `AWS_PROFILE`.
-    #[arg(long, help_heading = ENDPOINT, value_name = "URL")]
+    #[arg(long, help_heading = ENDPOINT, value_name = "URL", value_parser = NonEmptyStringValueParser::new())]
     pub endpoint_url: Option<String>,
 
     /// Trust the CA certificates in this PEM file instead of the system's.

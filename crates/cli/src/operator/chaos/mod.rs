@@ -198,8 +198,11 @@ async fn execute(plan: &Plan, target: Target) -> anyhow::Result<Report> {
         }
         interrupts.send_modify(|times| *times += 1);
         let text = match *interrupts.borrow() {
-            1 => "Undoing faults and draining the queues; interrupt again to skip the drain",
-            _ => "Undoing faults and deleting the queues",
+            1 => "Stopping; interrupt again to skip the drain of the queues",
+            2 => {
+                "Skipping the drain; interrupt again to stop waiting until the current fault is undone"
+            }
+            _ => "Deleting the queues",
         };
         output(Event::Note(text.to_owned()));
     }
