@@ -204,10 +204,13 @@ fn duplicates(content: usize, messages: &[usize], index: &Index<'_>, verdict: &m
         return;
     }
     verdict.exercise(Rule::Deduplication);
+    // A message that was sent with another content is corrupted, not duplicated.
+    let mut messages = messages.to_vec();
+    messages.retain(|message| index.messages[*message].content == content);
     if messages.len() <= sends {
         return;
     }
-    let (ids, evidence) = names_and_evidence(messages, index);
+    let (ids, evidence) = names_and_evidence(&messages, index);
     let text = format!(
         "{sends} send(s) of one body made the messages {}",
         ids.join(", ")
