@@ -65,6 +65,8 @@ pub struct Machine {
     image: Mutex<Option<SimDisk>>,
     clocks: Arc<MachineClocks>,
     notes: Arc<Notes>,
+    /// The stored copy of the catalogue, which a storage node's next process starts from.
+    catalogue: Arc<MemoryCopy>,
     stop: watch::Sender<bool>,
     /// Whether the node may start; a machine that joins later waits for it.
     admitted: watch::Sender<bool>,
@@ -130,6 +132,7 @@ impl Machine {
             image: Mutex::default(),
             clocks: Arc::new(clocks),
             notes: Arc::default(),
+            catalogue: Arc::default(),
             stop: watch::Sender::new(false),
             admitted: watch::Sender::new(is_founder),
             founded: AtomicBool::new(!is_founder),
@@ -277,12 +280,16 @@ impl Machine {
             replicas = Some(Arc::new(raft));
         }
         let settings = self.settings(founders, founds_groups);
+        let catalogue = match log {
+            Some(_) => Arc::clone(&self.catalogue),
+            None => Arc::default(),
+        };
         let parts = NodeParts {
             peers,
             replicas,
             clock,
             entropy: Arc::new(SystemEntropy),
-            catalogue: Arc::new(MemoryCopy::default()),
+            catalogue,
             time_notes: log.is_some().then(|| Arc::clone(&self.notes) as _),
             observer: Some(Arc::new(self.site.applied.clone())),
         };

@@ -48,7 +48,7 @@ use fake_server::Mistake;
 use queue_owners::DeadLetterOwner;
 use queues::Kind;
 use runner::{Case, Expected, Outcome};
-use scenarios::{connectivity, large_state, recovery, slowness};
+use scenarios::{connectivity, large_state, power, recovery, slowness};
 use site::Topology;
 
 const THREE: Topology = Topology::THREE_REPLICAS;
@@ -145,6 +145,16 @@ const CASES: &[Case] = &[
     Case {
         name: "scenario_a_leader_is_elected_on_slow_disks",
         run: slowness::election_on_slow_disks,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_acknowledged_messages_survive_a_power_cut_of_all_nodes",
+        run: power::all_nodes_lose_power,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_a_stale_volume_does_not_elect_a_node_that_lacks_messages",
+        run: power::a_node_returns_stale,
         expected: Expected::Kept,
     },
     Case {

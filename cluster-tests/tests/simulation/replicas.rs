@@ -60,6 +60,26 @@ pub fn compare(machines: &[&Machine]) -> usize {
     compared
 }
 
+/// The readable bodies of a node's messages, by partition, log index and ordinal.
+pub async fn bodies(node: &Node) -> BTreeMap<(u32, u64, u32), Vec<u8>> {
+    let mut bodies = BTreeMap::new();
+    for handle in node.partitions() {
+        let mut names = Vec::new();
+        for run in handle.group().with_machine(|machine| machine.live_runs()) {
+            for index in run.first_index..run.first_index + run.entries {
+                names.extend((run.ordinal..run.ordinal + run.count).map(|it| (index, it)));
+            }
+        }
+        let read = handle.group().read_bodies(&names).await;
+        for ((index, ordinal), body) in names.into_iter().zip(read) {
+            if let Ok(body) = body {
+                bodies.insert((handle.partition().0, index, ordinal), body.to_vec());
+            }
+        }
+    }
+    bodies
+}
+
 /// What is missing until the cluster is whole: all nodes up, nothing damaged or moving, each group on
 /// enough nodes that stay, and all of its replicas at the same index.
 pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {

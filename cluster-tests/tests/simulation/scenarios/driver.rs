@@ -250,6 +250,25 @@ impl Driver {
         replicas::compare(&self.storage_nodes());
     }
 
+    /// Two nodes have to store the same bodies, at least `messages` of them. Receives read only the leader's.
+    #[track_caller]
+    pub fn expect_equal_bodies(&mut self, one: u64, other: u64, messages: usize) {
+        let [ours, theirs] = [one, other]
+            .map(|number| self.call(number, async |node, _| Some(replicas::bodies(&node).await)));
+        let mut compared = 0;
+        for (name, body) in ours.iter().filter(|(name, _)| theirs.contains_key(name)) {
+            assert!(
+                *body == theirs[name],
+                "body {name:?} differs on {one} and {other}"
+            );
+            compared += 1;
+        }
+        assert!(
+            compared >= messages,
+            "only {compared} bodies are on both nodes"
+        );
+    }
+
     /// The final checks: every process serves, no acknowledged message is lost, replicas and catalogues agree, and
     /// health conditions have cleared.
     pub fn finish(mut self) -> Outcome {

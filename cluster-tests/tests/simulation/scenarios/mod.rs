@@ -7,5 +7,6 @@
 pub mod connectivity;
 mod driver;
 pub mod large_state;
+pub mod power;
 pub mod recovery;
 pub mod slowness;

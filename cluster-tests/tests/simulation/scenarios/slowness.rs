@@ -71,6 +71,7 @@ pub fn catch_up_on_slow_links(seed: u64) -> Outcome {
         (backlog..backlog * 3 / 2).contains(&sent),
         "sent {sent} bytes for {backlog}"
     );
+    cluster.expect_equal_bodies(behind, others[0], BACKLOG_MESSAGES);
     cluster.drain(others[0], BACKLOG);
     cluster.finish()
 }
