@@ -1,4 +1,4 @@
-//! Single calls of the SQS API with access keys, to any endpoint: for commands that act on queues.
+//! Single calls of the SQS and SNS APIs with access keys, to any endpoint: for commands that act on queues.
 
 use std::fmt;
 use std::path::Path;
@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::connection::{CallError, Client};
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::signer::{Credentials, HashedBody};
-use crate::wire::Action;
+use crate::wire::{Action, Api};
 
 /// A signing client with one connection, which it opens again when it broke.
 pub struct SqsClient {
@@ -110,7 +110,15 @@ impl SqsClient {
     /// As [`SqsClient::call`].
     pub async fn post(&mut self, action: &str, input: HashedBody) -> Result<Bytes, CallError> {
         let action = Action::named(action).expect("the caller asked whether it is known");
-        self.client.call_hashed(action, input).await
+        self.client.call_hashed(action.into(), input).await
+    }
+
+    /// Runs an SNS action, once. The input is a [`Form`](crate::query::Form), and the output is XML.
+    ///
+    /// # Errors
+    /// As [`SqsClient::call`].
+    pub async fn post_sns(&mut self, form: impl Into<Bytes>) -> Result<Bytes, CallError> {
+        self.client.call(Api::Sns, form.into()).await
     }
 
     /// The host and port of the endpoint, as in the `Host` header.

@@ -16,8 +16,9 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use crate::endpoint::{Endpoint, Stream};
+use crate::query;
 use crate::signer::{Credentials, HashedBody, Signer};
-use crate::wire::{Action, CONTENT_TYPE};
+use crate::wire::Api;
 
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -41,7 +42,7 @@ pub enum CallError {
     /// The time is over.
     #[error("no response within {0:?}")]
     TooSlow(Duration),
-    /// The answer is not one of SQS.
+    /// The answer is not one of SQS or SNS.
     #[error("invalid response: {0}")]
     NotUnderstood(String),
 }
@@ -50,7 +51,7 @@ impl CallError {
     /// The refusal in an answer.
     #[must_use]
     pub fn refused(head: &response::Parts, body: &[u8]) -> Self {
-        let body: ErrorBody = serde_json::from_slice(body).unwrap_or_default();
+        let body = serde_json::from_slice(body).unwrap_or_else(|_| ErrorBody::from_xml(body));
         let header = head.headers.get("x-amzn-query-error");
         let query_code = header.and_then(|v| v.to_str().ok()?.split(';').next());
         let code = query_code.unwrap_or_else(|| body.__type.rsplit('#').next().unwrap_or_default());
@@ -148,17 +149,21 @@ impl Client {
     }
 
     /// Makes one call and gives back the answer's body.
-    pub(crate) async fn call(&mut self, action: Action, body: Bytes) -> Result<Bytes, CallError> {
-        self.call_hashed(action, HashedBody::new(body)).await
+    pub(crate) async fn call(
+        &mut self,
+        api: impl Into<Api>,
+        body: Bytes,
+    ) -> Result<Bytes, CallError> {
+        self.call_hashed(api.into(), HashedBody::new(body)).await
     }
 
     /// The same with a body that is already hashed.
     pub(crate) async fn call_hashed(
         &mut self,
-        action: Action,
+        api: Api,
         body: HashedBody,
     ) -> Result<Bytes, CallError> {
-        let request = self.request(action, body);
+        let request = self.request(api, body);
         match timeout(self.timeout, self.exchange(request)).await {
             Ok(Ok((head, body))) if head.status.is_success() => Ok(body),
             Ok(Ok((head, body))) => Err(CallError::refused(&head, &body)),
@@ -171,16 +176,19 @@ impl Client {
         }
     }
 
-    fn request(&mut self, action: Action, body: HashedBody) -> Request<Full<Bytes>> {
+    fn request(&mut self, api: Api, body: HashedBody) -> Request<Full<Bytes>> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let second = now.expect("the clock is past 1970").as_secs();
-        let signed = self.signer.sign(action, &body, second);
+        let signed = self.signer.sign(api, &body, second);
         let mut request = Request::new(Full::from(body.bytes));
         *request.method_mut() = http::Method::POST;
         let headers = request.headers_mut();
         headers.insert(header::HOST, self.host.clone());
-        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
-        headers.insert("x-amz-target", HeaderValue::from_static(action.target()));
+        let content_type = HeaderValue::from_static(api.content_type());
+        headers.insert(header::CONTENT_TYPE, content_type);
+        if let Some(target) = api.target() {
+            headers.insert("x-amz-target", HeaderValue::from_static(target));
+        }
         headers.insert("x-amz-date", signed.date);
         headers.insert(header::AUTHORIZATION, signed.authorization);
         if let Some(token) = &self.session_token {
@@ -292,6 +300,18 @@ struct ErrorBody {
     __type: String,
     #[serde(alias = "Message")]
     message: String,
+}
+
+impl ErrorBody {
+    /// Reads an error of the Query protocol; what is missing stays empty.
+    fn from_xml(body: &[u8]) -> Self {
+        let xml = String::from_utf8_lossy(body);
+        let text = |name| query::text(&xml, name).unwrap_or_default().into_owned();
+        Self {
+            __type: text("Code"),
+            message: text("Message"),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -139,7 +139,7 @@ impl Consumer {
         let mut entries = Entries::new(url, is_batch, capacity);
         let mut check = self.shared.check();
         for message in found {
-            let stamp = match self.shared.bodies.read(message.body.as_bytes()) {
+            let stamp = match self.shared.read(queue, &message.body) {
                 Ok(stamp) => stamp,
                 Err(fault) => {
                     check.stranger(queue, fault);

@@ -6,6 +6,9 @@
 //! the run, its stream and its place there (`stamp`), and `check` finds loss, foreign messages, wrong order
 //! and what came back. A run that saw any of it ends with an error.
 //!
+//! With `--topic`, producers publish to a topic that all queues subscribe to, and each queue's copy of a
+//! stream is checked as a stream of its own.
+//!
 //! One clock, this process's, stamps and measures everything. With a rate, sends are due at instants
 //! fixed beforehand and their latency counts from there, however late a connection was free: an
 //! endpoint that stalls cannot hide it by being asked less (no coordinated omission).
@@ -33,11 +36,13 @@ mod options;
 mod pace;
 mod plan;
 mod producer;
+pub mod query;
 mod report;
 mod run;
 mod shared;
 mod signer;
 mod stamp;
+mod topic;
 mod wire;
 
 pub use client::{SqsClient, SqsConnector};

@@ -45,6 +45,9 @@ pub struct Options {
     /// The number of queues to create.
     #[arg(long, default_value_t = 1)]
     pub(crate) queues: u32,
+    /// Publish to an SNS topic that every queue subscribes to. --rate and --preload then count published messages.
+    #[arg(long, value_enum, value_name = "DELIVERY")]
+    pub(crate) topic: Option<Delivery>,
     /// Use FIFO queues.
     #[arg(long)]
     pub(crate) fifo: bool,
@@ -132,6 +135,24 @@ impl Phase {
 
     pub(crate) fn consumes(self) -> bool {
         self != Self::Sends
+    }
+}
+
+/// The form in which a topic delivers messages to its queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Delivery {
+    /// Deliver the message as published.
+    Raw,
+    /// Deliver a JSON envelope, signed unless the topic is FIFO.
+    Envelope,
+}
+
+impl Delivery {
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Raw => "raw",
+            Self::Envelope => "envelope",
+        }
     }
 }
 

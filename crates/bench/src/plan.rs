@@ -18,6 +18,9 @@ const DEFAULT_GROUPS: u32 = 100;
 /// AWS's limit of a message, and of all bodies of a call, in bytes.
 const CALL_BYTES_LIMIT: u32 = 1_048_576;
 
+/// The same for a topic with the default `MaximumMessageSize`.
+const PUBLISH_BYTES_LIMIT: u32 = 262_144;
+
 /// Connections of one kind: what one process can reasonably drive.
 const CONNECTIONS_LIMIT: u32 = 10_000;
 
@@ -61,13 +64,15 @@ pub enum PlanError {
     },
     /// More than AWS takes in one call.
     #[error(
-        "--batch {batch} × --body-bytes {body_bytes} exceeds the limit of {CALL_BYTES_LIMIT} bytes per request"
+        "--batch {batch} × --body-bytes {body_bytes} exceeds the limit of {limit} bytes per request"
     )]
     CallTooLong {
         /// Messages of a call.
         batch: u32,
         /// Bytes of each.
         body_bytes: u32,
+        /// The most bytes of a call.
+        limit: u32,
     },
     /// Two flags that exclude each other, or one that needs another.
     #[error("{0}")]
@@ -99,7 +104,7 @@ pub(crate) struct Plan {
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) groups: u32,
     pub(crate) timeout: Duration,
-    /// The queue of each stream.
+    /// The queue of each stream. With a topic, the producers' streams are repeated for each queue.
     pub(crate) stream_queues: Vec<u32>,
     /// For each producer, the streams that are its own, by queue.
     pub(crate) producers: Vec<Vec<Share>>,
@@ -127,7 +132,10 @@ impl Plan {
             true => options.groups.unwrap_or(DEFAULT_GROUPS),
             false => 0,
         };
-        let (producers, stream_queues) = shares(options.queues, options.producers, groups)?;
+        let (producers, stream_queues) = match options.topic {
+            Some(_) => topic_shares(options.queues, options.producers, groups)?,
+            None => shares(options.queues, options.producers, groups)?,
+        };
         let consumers = (0..options.consumers)
             .map(|consumer| queues_of(consumer, options.consumers, options.queues).collect())
             .collect();
@@ -146,8 +154,16 @@ impl Plan {
 
     /// The name of a queue.
     pub(crate) fn queue_name(&self, number: u32) -> String {
+        self.name(&number.to_string())
+    }
+
+    pub(crate) fn topic_name(&self) -> String {
+        self.name("topic")
+    }
+
+    fn name(&self, part: &str) -> String {
         let suffix = if self.options.fifo { ".fifo" } else { "" };
-        format!("hikyaku-bench-{:012x}-{number}{suffix}", self.run)
+        format!("hikyaku-bench-{:012x}-{part}{suffix}", self.run)
     }
 
     /// A client with a connection of its own.
@@ -158,8 +174,15 @@ impl Plan {
 
     /// How many messages the preload sends a call: as many as go.
     pub(crate) fn preload_batch(&self) -> usize {
-        let fit = (CALL_BYTES_LIMIT / self.options.body_bytes) as usize;
+        let fit = (call_bytes_limit(&self.options) / self.options.body_bytes) as usize;
         fit.clamp(1, BATCH_LIMIT)
+    }
+}
+
+fn call_bytes_limit(options: &Options) -> u32 {
+    match options.topic {
+        Some(_) => PUBLISH_BYTES_LIMIT,
+        None => CALL_BYTES_LIMIT,
     }
 }
 
@@ -220,8 +243,13 @@ fn check_body(options: &Options) -> Result<(), PlanError> {
     if (body_bytes as usize) < STAMP_BYTES {
         return Err(PlanError::BodyTooShort { given: body_bytes });
     }
-    if u64::from(batch) * u64::from(body_bytes) > u64::from(CALL_BYTES_LIMIT) {
-        return Err(PlanError::CallTooLong { batch, body_bytes });
+    let limit = call_bytes_limit(options);
+    if u64::from(batch) * u64::from(body_bytes) > u64::from(limit) {
+        return Err(PlanError::CallTooLong {
+            batch,
+            body_bytes,
+            limit,
+        });
     }
     Ok(())
 }
@@ -252,6 +280,10 @@ fn check_together(options: &Options) -> Result<(), PlanError> {
         (
             options.keep_depth && options.rate.is_some(),
             "--keep-depth cannot be used with --rate: it sends one message for each one deleted",
+        ),
+        (
+            options.keep_depth && options.topic.is_some(),
+            "--keep-depth cannot be used with --topic: each message is deleted from every queue",
         ),
     ];
     match rules.into_iter().find(|(broken, _)| *broken) {
@@ -328,6 +360,21 @@ fn shares(
         stream_queues.extend((0..streams).map(|_| queue));
     }
     Ok((shares, stream_queues))
+}
+
+/// The same for a topic: producers share it as they would one queue, and each queue has a copy of every stream.
+fn topic_shares(
+    queues: u32,
+    producers: u32,
+    groups: u32,
+) -> Result<(Vec<Vec<Share>>, Vec<u32>), PlanError> {
+    let (shares, streams) = shares(1, producers, groups)?;
+    let all = u64::from(queues) * streams.len() as u64;
+    if all > u64::from(STREAM_LIMIT) {
+        return Err(PlanError::TooManyStreams(all));
+    }
+    let copies = (0..queues).flat_map(|queue| std::iter::repeat_n(queue, streams.len()));
+    Ok((shares, copies.collect()))
 }
 
 #[cfg(test)]

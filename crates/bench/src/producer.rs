@@ -16,13 +16,17 @@ use crate::pace::{Pace, Stop, Turn};
 use crate::plan::Share;
 use crate::shared::Shared;
 use crate::stamp::{Stamp, put_hex};
-use crate::wire::{Action, Entries, EntryOutcome, batch_outcomes};
+use crate::topic::{self, Publication, Topic};
+use crate::wire::{self, Action, Api, Entries, EntryOutcome};
 
 /// After an error, for the service to get better.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 
 /// Bytes of an entry besides its body, about.
 const ENTRY_BYTES: usize = 128;
+
+/// Appends the value of a parameter to a request.
+type WriteValue<'a> = dyn Fn(&mut Vec<u8>) + 'a;
 
 /// One producer.
 pub(crate) struct Producer {
@@ -63,10 +67,10 @@ impl Producer {
     /// Makes one call; how many of the messages the service has, or may have.
     async fn send(&mut self, turn: Turn) -> usize {
         let begun = turn.due.unwrap_or_else(|| self.shared.clock.now());
-        let (action, body) = self.write(turn.messages, begun);
-        let answer = self.client.call(action, body).await;
+        let (api, body) = self.write(turn.messages, begun);
+        let answer = self.client.call(api, body).await;
         let ended = self.shared.clock.now();
-        let outcomes = self.outcomes(action, answer.as_deref(), ended);
+        let outcomes = self.outcomes(api, answer.as_deref(), ended);
         let count = |wanted| {
             outcomes
                 .iter()
@@ -84,14 +88,16 @@ impl Producer {
             Err(error) => self.shared.meter.failed(call, error),
         }
         let mut check = self.shared.check();
-        for (key, outcome) in self.keys.iter().zip(&outcomes) {
-            check.end_send(*key, *outcome);
+        for ((stream, sequence), outcome) in self.keys.iter().zip(&outcomes) {
+            for copy in self.shared.copies_of(*stream) {
+                check.end_send((copy, *sequence), *outcome);
+            }
         }
         outcomes.len() - count(SendOutcome::Refused)
     }
 
     /// Begins messages in the next streams of the next share, and writes the call that sends them.
-    fn write(&mut self, messages: usize, begun: u64) -> (Action, Bytes) {
+    fn write(&mut self, messages: usize, begun: u64) -> (Api, Bytes) {
         let share = &self.shares[self.next_share];
         let next_stream = &mut self.next_streams[self.next_share];
         self.next_share = (self.next_share + 1) % self.shares.len();
@@ -101,45 +107,80 @@ impl Producer {
         for _ in 0..messages {
             let stream = share.streams[*next_stream];
             *next_stream = (*next_stream + 1) % share.streams.len();
-            self.keys.push((stream, check.begin_send(stream)));
+            // The copies of a stream advance together, so they give the same number.
+            let mut sequence = 0;
+            for copy in self.shared.copies_of(stream) {
+                sequence = check.begin_send(copy);
+            }
+            self.keys.push((stream, sequence));
         }
         drop(check);
 
-        let is_batch = messages > 1;
+        match &self.shared.topic {
+            Some(topic) => (Api::Sns, self.write_publish(topic, begun)),
+            None => self.write_send(share.queue, begun),
+        }
+    }
+
+    fn write_send(&self, queue: u32, begun: u64) -> (Api, Bytes) {
+        let is_batch = self.keys.len() > 1;
         let body_bytes = self.shared.options.body_bytes as usize;
-        let url = &self.shared.queues[share.queue as usize].url_json;
-        let capacity = url.len() + messages * (body_bytes + ENTRY_BYTES) + ENTRY_BYTES;
+        let url = &self.shared.queues[queue as usize].url_json;
+        let capacity = url.len() + self.keys.len() * (body_bytes + ENTRY_BYTES) + ENTRY_BYTES;
         let mut entries = Entries::new(url, is_batch, capacity);
-        for (stream, sequence) in self.keys.iter().copied() {
-            let stamp = Stamp {
-                stream,
-                sequence,
-                sent_at: begun,
-            };
-            let bodies = &self.shared.bodies;
-            let entry = entries.entry();
-            entry.plain("MessageBody", |out| bodies.write(&stamp, out));
-            if self.shared.groups > 0 {
-                let group = stream % self.shared.groups;
-                entry.plain("MessageGroupId", |out| put_hex(out, group.into(), 8));
-                entry.plain("MessageDeduplicationId", |out| {
-                    put_hex(out, stream.into(), 8);
-                    put_hex(out, sequence, 12);
-                });
-            }
+        for key in &self.keys {
+            entries.entry();
+            self.write_message(*key, begun, "MessageBody", |name, write| {
+                entries.plain(name, write);
+            });
         }
         let action = if is_batch {
             Action::SendMessageBatch
         } else {
             Action::SendMessage
         };
-        (action, entries.finish().into())
+        (action.into(), entries.finish().into())
+    }
+
+    fn write_publish(&self, topic: &Topic, begun: u64) -> Bytes {
+        let mut publication = Publication::new(topic, self.keys.len() > 1);
+        for key in &self.keys {
+            publication.entry();
+            self.write_message(*key, begun, "Message", |name, write| {
+                publication.plain(name, write);
+            });
+        }
+        publication.finish().into()
+    }
+
+    /// Passes each parameter of a message to `add`: its name, and a function that writes its value.
+    fn write_message(
+        &self,
+        (stream, sequence): MessageKey,
+        begun: u64,
+        body_name: &str,
+        mut add: impl FnMut(&str, &WriteValue<'_>),
+    ) {
+        let stamp = Stamp {
+            stream,
+            sequence,
+            sent_at: begun,
+        };
+        add(body_name, &|out| self.shared.bodies.write(&stamp, out));
+        if self.shared.groups > 0 {
+            let group = stream % self.shared.groups;
+            add("MessageGroupId", &|out| put_hex(out, group.into(), 8));
+            add("MessageDeduplicationId", &|out| {
+                put_hex(out, stream.into(), 8);
+                put_hex(out, sequence, 12);
+            });
+        }
     }
 
     /// What became of each message; errors of entries are counted.
     fn outcomes(
         &self,
-        action: Action,
+        api: Api,
         answer: Result<&[u8], &CallError>,
         ended: u64,
     ) -> Vec<SendOutcome> {
@@ -149,11 +190,15 @@ impl Producer {
             Err(error) if error.had_no_effect() => return vec![SendOutcome::Refused; count],
             Err(_) => return vec![SendOutcome::Unknown; count],
         };
-        if action == Action::SendMessage {
+        if count == 1 {
             return vec![SendOutcome::Acknowledged; count];
         }
         let unanswered = || vec![EntryOutcome::Unanswered; count];
-        let entries = batch_outcomes(answer, count).unwrap_or_else(unanswered);
+        let entries = match api {
+            Api::Sqs(_) => wire::batch_outcomes(answer, count),
+            Api::Sns => topic::batch_outcomes(answer, count),
+        };
+        let entries = entries.unwrap_or_else(unanswered);
         let outcome = |entry: &EntryOutcome| match entry {
             EntryOutcome::Done => SendOutcome::Acknowledged,
             EntryOutcome::Unanswered => SendOutcome::Unknown,

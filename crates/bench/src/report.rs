@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::check::{Fault, Tally};
 use crate::meter::{Deed, Errors, Figures, Measured};
-use crate::options::Options;
+use crate::options::{Delivery, Options};
 use crate::plan::Plan;
 
 /// The form of the JSON.
@@ -211,8 +211,12 @@ impl Report {
             None if options.keep_depth => "constant backlog".to_owned(),
             None => "closed loop".to_owned(),
         };
+        let topic = match options.topic {
+            Some(delivery) => format!("a topic with {} delivery to ", delivery.word()),
+            None => String::new(),
+        };
         format!(
-            "{} × {kind} at {}, batches of {}, bodies of {} bytes, {} producers, {} consumers, {pace}",
+            "{topic}{} × {kind} at {}, batches of {}, bodies of {} bytes, {} producers, {} consumers, {pace}",
             options.queues,
             options.endpoint,
             options.batch,
@@ -269,6 +273,7 @@ impl Report {
             "region": options.region,
             "phase": options.phase.word(),
             "queues": options.queues,
+            "topic": options.topic.map(Delivery::word),
             "fifo": options.fifo,
             "high_throughput": options.high_throughput,
             "groups": self.summary.groups,

@@ -21,6 +21,7 @@ use crate::plan::{Plan, PlanError, Share};
 use crate::producer::Producer;
 use crate::report::{DrainEnd, Outcome, Preloaded, Report, Summary};
 use crate::shared::{Queue, Shared};
+use crate::topic::Topic;
 use crate::wire::{self, Action};
 
 /// Between two looks at how far a stage has got.
@@ -53,6 +54,14 @@ pub enum BenchError {
         /// The queue's name.
         name: String,
         /// What the service said.
+        error: String,
+    },
+    /// The topic cannot be created, or a queue cannot subscribe to it.
+    #[error("cannot set up topic {name}: {error}")]
+    Topic {
+        /// The topic's name.
+        name: String,
+        /// The endpoint's error.
         error: String,
     },
     /// The preload gets nowhere.
@@ -96,35 +105,34 @@ pub fn run(options: Options) -> Result<(), BenchError> {
     }
 }
 
-/// Creates the queues, does all between, and deletes them, whatever happened between.
+/// What a run has created and must delete.
+#[derive(Default)]
+struct Created {
+    topic: Option<Topic>,
+    queues: Vec<Queue>,
+}
+
+/// Creates the topic and the queues, does all between, and deletes them, whatever happened between.
 async fn bench(mut plan: Plan) -> Result<Report, BenchError> {
     let mut interrupts = listen_for_interrupts()?;
     let summary = Summary::of(&plan);
     let mut client = plan.client();
-    let (is_kept, batch) = (plan.options.keep, plan.options.batch);
-    let mut queues = Vec::new();
-    let mut result = Ok(());
-    for number in 0..plan.options.queues {
-        match create(&mut client, &plan.queue_name(number), &plan.options).await {
-            Ok(url) => queues.push(Queue::new(url, batch)),
-            Err(error) => {
-                result = Err(error);
-                break;
-            }
-        }
-    }
+    let is_kept = plan.options.keep;
+    let mut created = Created::default();
+    let result = create(&mut client, &plan, &mut created).await;
     let producers = std::mem::take(&mut plan.producers);
     let consumers = std::mem::take(&mut plan.consumers);
     let result = match result {
         Ok(()) => {
-            let shared = Arc::new(Shared::new(plan, Clock::start(), queues.clone()));
+            let (queues, topic) = (created.queues.clone(), created.topic.clone());
+            let shared = Arc::new(Shared::new(plan, Clock::start(), queues, topic));
             let stages = Stages { shared, consumers };
             stages.all(producers, &mut interrupts).await
         }
         Err(error) => Err(error),
     };
     if !is_kept {
-        delete(&mut client, &queues).await;
+        delete(&mut client, &created).await;
     }
     Ok(Report {
         summary,
@@ -148,9 +156,39 @@ fn listen_for_interrupts() -> io::Result<mpsc::Receiver<()>> {
     Ok(receiver)
 }
 
-async fn create(client: &mut Client, name: &str, options: &Options) -> Result<String, BenchError> {
+async fn create(client: &mut Client, plan: &Plan, created: &mut Created) -> Result<(), BenchError> {
+    let options = &plan.options;
+    let failed = |error: CallError| BenchError::Topic {
+        name: plan.topic_name(),
+        error: error.to_string(),
+    };
+    if let Some(delivery) = options.topic {
+        let topic = Topic::create(client, &plan.topic_name(), delivery, options).await;
+        created.topic = Some(topic.map_err(failed)?);
+    }
+    let policy = created.topic.as_ref().map(Topic::queue_policy);
+    for number in 0..options.queues {
+        let url =
+            create_queue(client, &plan.queue_name(number), policy.as_deref(), options).await?;
+        created.queues.push(Queue::new(url, options.batch));
+    }
+    if let Some(topic) = &created.topic {
+        for queue in &created.queues {
+            topic.subscribe(client, &queue.url).await.map_err(failed)?;
+        }
+    }
+    Ok(())
+}
+
+async fn create_queue(
+    client: &mut Client,
+    name: &str,
+    policy: Option<&str>,
+    options: &Options,
+) -> Result<String, BenchError> {
     let visibility_timeout = options.visibility_timeout.to_string();
     let mut attributes = vec![("VisibilityTimeout", visibility_timeout.as_str())];
+    attributes.extend(policy.map(|policy| ("Policy", policy)));
     if options.fifo {
         attributes.push(("FifoQueue", "true"));
     }
@@ -170,8 +208,13 @@ async fn create(client: &mut Client, name: &str, options: &Options) -> Result<St
     url.ok_or_else(|| failed(CallError::NotUnderstood(not_understood())))
 }
 
-async fn delete(client: &mut Client, queues: &[Queue]) {
-    for queue in queues {
+async fn delete(client: &mut Client, created: &Created) {
+    if let Some(topic) = &created.topic
+        && let Err(error) = topic.delete(client).await
+    {
+        note(&format!("cannot delete {}: {error}", topic.arn));
+    }
+    for queue in &created.queues {
         let body = wire::delete_queue(&queue.url);
         if let Err(error) = client.call(Action::DeleteQueue, body.into()).await {
             note(&format!("cannot delete {}: {error}", queue.url));
@@ -371,7 +414,7 @@ impl Stages {
             }
         }
         let preloaded = Preloaded {
-            messages: self.shared.check().result().acknowledged,
+            messages: self.shared.check().result().acknowledged / u64::from(self.shared.copies),
             took: begun.elapsed(),
         };
         Ok((back, Some(preloaded)))

@@ -12,7 +12,8 @@ use crate::meter::{Clock, Meter, locked};
 use crate::options::Options;
 use crate::plan::Plan;
 use crate::signer::Credentials;
-use crate::stamp::Bodies;
+use crate::stamp::{Bodies, BodyFault, Stamp};
+use crate::topic::Topic;
 use crate::wire;
 
 /// How long a receive waits for messages, in seconds: few calls while there are none, and an end in
@@ -30,6 +31,11 @@ pub(crate) struct Shared {
     pub(crate) bodies: Bodies,
     pub(crate) meter: Meter,
     pub(crate) queues: Vec<Queue>,
+    pub(crate) topic: Option<Topic>,
+    /// The queues that receive each message: all with a topic, otherwise one.
+    pub(crate) copies: u32,
+    /// The streams that producers send. The checker has `copies` times as many.
+    streams: u32,
     endpoint: Arc<Endpoint>,
     credentials: Arc<Credentials>,
     timeout: Duration,
@@ -60,11 +66,13 @@ impl Queue {
 }
 
 impl Shared {
-    pub(crate) fn new(plan: Plan, clock: Clock, queues: Vec<Queue>) -> Self {
+    pub(crate) fn new(plan: Plan, clock: Clock, queues: Vec<Queue>, topic: Option<Topic>) -> Self {
         let preload_batch = plan.preload_batch();
         let options = plan.options;
         let visibility_timeout = options.visibility_timeout * 1_000_000_000;
         let consumers = options.consumers as usize;
+        let copies = if topic.is_some() { options.queues } else { 1 };
+        let checked_streams = u32::try_from(plan.stream_queues.len()).expect("below the limit");
         let check = Check::new(
             plan.stream_queues,
             options.fifo,
@@ -78,12 +86,33 @@ impl Shared {
             bodies: Bodies::new(plan.run, options.body_bytes as usize),
             meter: Meter::new(),
             queues,
+            topic,
+            copies,
+            streams: checked_streams / copies,
             endpoint: plan.endpoint,
             credentials: plan.credentials,
             timeout: plan.timeout,
             check: Mutex::new(check),
             options,
         }
+    }
+
+    /// The checker's streams for a stream that is sent, one for each queue that receives it.
+    pub(crate) fn copies_of(&self, stream: u32) -> impl Iterator<Item = u32> {
+        (0..self.copies).map(move |copy| copy * self.streams + stream)
+    }
+
+    /// Verifies a body received from a queue. The stamp has the checker's stream.
+    pub(crate) fn read(&self, queue: u32, body: &str) -> Result<Stamp, BodyFault> {
+        let Some(topic) = &self.topic else {
+            return self.bodies.read(body.as_bytes());
+        };
+        let message = topic.message(body).ok_or(BodyFault::Envelope)?;
+        let stamp = self.bodies.read(message.as_bytes())?;
+        Ok(Stamp {
+            stream: queue * self.streams + stamp.stream,
+            ..stamp
+        })
     }
 
     /// The checker. Its lock is never held while waiting.

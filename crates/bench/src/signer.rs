@@ -1,6 +1,6 @@
-//! AWS Signature Version 4 in the `Authorization` header, for requests of one shape.
+//! AWS Signature Version 4 in the `Authorization` header, for SQS and SNS requests.
 //!
-//! Every request is a POST to `/` with the same headers, so that what can be prepared is: the day's
+//! Every request is a POST to `/` with fixed headers, so that what can be prepared is: the day's
 //! key, the second's date, and the canonical request up to its date.
 
 use std::fmt::{self, Write};
@@ -13,7 +13,7 @@ use http::HeaderValue;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::wire::{Action, CONTENT_TYPE};
+use crate::wire::Api;
 
 /// The key that signs, and the region. Never shown.
 pub struct Credentials {
@@ -87,9 +87,9 @@ pub struct HashedBody {
 }
 
 impl HashedBody {
-    /// Hashes the JSON input of an action.
-    pub fn new(json: impl Into<Bytes>) -> Self {
-        let bytes = json.into();
+    /// Hashes the input of an action: JSON, or a form.
+    pub fn new(input: impl Into<Bytes>) -> Self {
+        let bytes = input.into();
         let hash = Sha256::digest(&bytes).into();
         Self { bytes, hash }
     }
@@ -112,12 +112,13 @@ pub(crate) struct Signer {
     scratch: String,
 }
 
-/// What is the same for all requests of a second.
+/// What is the same for all requests of a second to one API.
 struct Moment {
     second: u64,
+    signing_name: &'static str,
     /// `YYYYMMDDTHHMMSSZ`.
     date: HeaderValue,
-    /// `YYYYMMDD/region/sqs/aws4_request`.
+    /// `YYYYMMDD/region/service/aws4_request`.
     scope: String,
     key: Zeroizing<[u8; 32]>,
 }
@@ -142,25 +143,28 @@ impl Signer {
     }
 
     /// Signs a request of this second since the epoch.
-    pub(crate) fn sign(&mut self, action: Action, body: &HashedBody, second: u64) -> Signed {
-        if self.moment.as_ref().is_none_or(|m| m.second != second) {
-            self.moment = Some(Moment::new(&self.credentials, second, self.moment.as_ref()));
+    pub(crate) fn sign(&mut self, api: Api, body: &HashedBody, second: u64) -> Signed {
+        let (name, before) = (api.signing_name(), self.moment.as_ref());
+        if before.is_none_or(|m| m.second != second || m.signing_name != name) {
+            self.moment = Some(Moment::new(&self.credentials, name, second, before));
         }
         let moment = self.moment.as_ref().expect("it was just made");
         let date = moment.date.to_str().expect("digits and two letters");
         let token = self.credentials.session_token.as_deref();
-        let signed_headers = match token {
-            Some(_) => "content-type;host;x-amz-date;x-amz-security-token;x-amz-target",
-            None => "content-type;host;x-amz-date;x-amz-target",
+        let signed_headers = match (token, api.target()) {
+            (Some(_), Some(_)) => "content-type;host;x-amz-date;x-amz-security-token;x-amz-target",
+            (Some(_), None) => "content-type;host;x-amz-date;x-amz-security-token",
+            (None, Some(_)) => "content-type;host;x-amz-date;x-amz-target",
+            (None, None) => "content-type;host;x-amz-date",
         };
 
         let text = &mut self.scratch;
         text.clear();
-        let host = &self.host;
+        let (host, content_type) = (&self.host, api.content_type());
         write_to(
             text,
             format_args!(
-                "POST\n/\n\ncontent-type:{CONTENT_TYPE}\nhost:{host}\nx-amz-date:{date}\n"
+                "POST\n/\n\ncontent-type:{content_type}\nhost:{host}\nx-amz-date:{date}\n"
             ),
         );
         if let Some(token) = token {
@@ -169,14 +173,13 @@ impl Signer {
                 format_args!("x-amz-security-token:{}\n", token.as_str()),
             );
         }
-        let target = action.target();
+        if let Some(target) = api.target() {
+            write_to(text, format_args!("x-amz-target:{target}\n"));
+        }
         let body_hash = digits(&body.hash);
         write_to(
             text,
-            format_args!(
-                "x-amz-target:{target}\n\n{signed_headers}\n{}",
-                ascii(&body_hash)
-            ),
+            format_args!("\n{signed_headers}\n{}", ascii(&body_hash)),
         );
         let request_hash = digits(&Sha256::digest(text.as_bytes()).into());
 
@@ -206,19 +209,25 @@ impl Signer {
 }
 
 impl Moment {
-    fn new(credentials: &Credentials, second: u64, before: Option<&Self>) -> Self {
+    fn new(
+        credentials: &Credentials,
+        signing_name: &'static str,
+        second: u64,
+        before: Option<&Self>,
+    ) -> Self {
         let moment = DateTime::from_timestamp(second.cast_signed(), 0);
         let moment = moment.expect("the clock is not thousands of years ahead");
         let date = moment.format("%Y%m%dT%H%M%SZ").to_string();
         let region = &credentials.region;
-        let scope = format!("{}/{region}/sqs/aws4_request", &date[..8]);
+        let scope = format!("{}/{region}/{signing_name}/aws4_request", &date[..8]);
         let key = match before.filter(|before| before.scope == scope) {
             Some(before) => before.key.clone(),
-            None => day_key(credentials, &date[..8]),
+            None => day_key(credentials, signing_name, &date[..8]),
         };
         let date = HeaderValue::from_str(&date).expect("digits and two letters");
         Self {
             second,
+            signing_name,
             date,
             scope,
             key,
@@ -226,10 +235,10 @@ impl Moment {
     }
 }
 
-fn day_key(credentials: &Credentials, day: &str) -> Zeroizing<[u8; 32]> {
+fn day_key(credentials: &Credentials, signing_name: &str, day: &str) -> Zeroizing<[u8; 32]> {
     let initial = Zeroizing::new([b"AWS4", credentials.secret.as_bytes()].concat());
     let mut key = Zeroizing::new(mac(&initial, day.as_bytes()));
-    for part in [credentials.region.as_str(), "sqs", "aws4_request"] {
+    for part in [credentials.region.as_str(), signing_name, "aws4_request"] {
         key = Zeroizing::new(mac(&*key, part.as_bytes()));
     }
     key
@@ -263,6 +272,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::wire::Action;
 
     const ID: &str = "AKIAIOSFODNN7EXAMPLE";
     const SECRET: &str = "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";
@@ -279,23 +289,20 @@ mod tests {
     }
 
     /// What AWS's own signer gives the same request.
-    fn of_aws(action: Action, token: Option<&str>, body: &[u8], second: u64) -> [String; 2] {
+    fn of_aws(api: Api, token: Option<&str>, body: &[u8], second: u64) -> [String; 2] {
         let token = token.map(str::to_owned);
         let identity = aws_credential_types::Credentials::new(ID, SECRET, token, None, "tests");
         let identity = identity.into();
         let parameters = SigningParams::builder()
             .identity(&identity)
             .region("eu-north-1")
-            .name("sqs")
+            .name(api.signing_name())
             .time(UNIX_EPOCH + Duration::from_secs(second))
             .settings(SigningSettings::default())
             .build()
             .unwrap();
-        let headers = [
-            ("host", HOST),
-            ("content-type", CONTENT_TYPE),
-            ("x-amz-target", action.target()),
-        ];
+        let mut headers = vec![("host", HOST), ("content-type", api.content_type())];
+        headers.extend(api.target().map(|target| ("x-amz-target", target)));
         let uri = format!("http://{HOST}/");
         let body = SignableBody::Bytes(body);
         let request = SignableRequest::new("POST", uri, headers.into_iter(), body).unwrap();
@@ -320,10 +327,11 @@ mod tests {
             seconds in (0..4_000_000_000_u64, prop_oneof![0..3_u64, Just(86_400), 0..1_u64 << 31]),
         ) {
             let mut signer = signer(token.as_deref());
-            for second in [seconds.0, seconds.0 + seconds.1] {
-                let signed = signer.sign(Action::SendMessageBatch, &HashedBody::new(body.clone()), second);
+            let (sqs, later) = (Api::Sqs(Action::SendMessageBatch), seconds.0 + seconds.1);
+            for (api, second) in [(sqs, seconds.0), (sqs, later), (Api::Sns, later)] {
+                let signed = signer.sign(api, &HashedBody::new(body.clone()), second);
                 let ours = [&signed.date, &signed.authorization].map(|v| v.to_str().unwrap());
-                let theirs = of_aws(Action::SendMessageBatch, token.as_deref(), &body, second);
+                let theirs = of_aws(api, token.as_deref(), &body, second);
                 prop_assert_eq!(ours, [theirs[0].as_str(), theirs[1].as_str()]);
             }
         }
@@ -332,7 +340,7 @@ mod tests {
     #[test]
     fn shows_no_secrets() {
         let mut signer = signer(Some("the-token"));
-        signer.sign(Action::SendMessage, &HashedBody::new("{}"), 1);
+        signer.sign(Api::Sns, &HashedBody::new("{}"), 1);
         let shown = format!("{signer:?}");
         assert!(shown.contains(ID), "{shown}");
         assert!(!shown.contains(SECRET), "{shown}");

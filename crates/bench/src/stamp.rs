@@ -49,6 +49,8 @@ pub(crate) enum BodyFault {
     Stamp,
     #[error("has a body that differs from the one sent")]
     Rest,
+    #[error("is not in an SNS envelope")]
+    Envelope,
 }
 
 /// Writes and reads the bodies of one run.

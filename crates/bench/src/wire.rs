@@ -5,11 +5,51 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use crate::query;
+
 /// Names the dialect.
-pub(crate) const CONTENT_TYPE: &str = "application/x-amz-json-1.0";
+const CONTENT_TYPE: &str = "application/x-amz-json-1.0";
 
 /// The most messages of one call.
 pub(crate) const BATCH_LIMIT: usize = 10;
+
+/// The API that a request calls, which decides its headers and its signing name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Api {
+    Sqs(Action),
+    /// The action is in the form.
+    Sns,
+}
+
+impl Api {
+    pub(crate) fn signing_name(self) -> &'static str {
+        match self {
+            Self::Sqs(_) => "sqs",
+            Self::Sns => "sns",
+        }
+    }
+
+    pub(crate) fn content_type(self) -> &'static str {
+        match self {
+            Self::Sqs(_) => CONTENT_TYPE,
+            Self::Sns => query::CONTENT_TYPE,
+        }
+    }
+
+    /// The `X-Amz-Target` header, if the API has one.
+    pub(crate) fn target(self) -> Option<&'static str> {
+        match self {
+            Self::Sqs(action) => Some(action.target()),
+            Self::Sns => None,
+        }
+    }
+}
+
+impl From<Action> for Api {
+    fn from(action: Action) -> Self {
+        Self::Sqs(action)
+    }
+}
 
 /// Makes the type from the actions' names, which are in the `X-Amz-Target` header too.
 macro_rules! actions {
@@ -22,7 +62,7 @@ macro_rules! actions {
 
         impl Action {
             /// The `X-Amz-Target` header.
-            pub(crate) fn target(self) -> &'static str {
+            fn target(self) -> &'static str {
                 match self {
                     $(Self::$name => concat!("AmazonSQS.", stringify!($name)),)+
                 }

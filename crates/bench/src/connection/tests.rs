@@ -5,6 +5,7 @@ use tokio::net::{TcpListener, TcpStream};
 use zeroize::Zeroizing;
 
 use super::*;
+use crate::wire::Action;
 
 const BODY: &str = r#"{"QueueName":"q"}"#;
 

@@ -28,6 +28,10 @@ fn refusal(flags: &str) -> String {
 fn refuses_each_flag_out_of_its_range_by_name() {
     for (flags, words) in [
         ("--batch 11", "--batch must be between 1 and 10, got 11"),
+        (
+            "--topic raw --body-bytes 30000",
+            "--batch 10 × --body-bytes 30000 exceeds the limit of 262144 bytes per request",
+        ),
         ("--batch 0", "--batch must be between 1 and 10, got 0"),
         ("--queues 0", "--queues must be between 1 and 10000, got 0"),
         (
@@ -171,4 +175,15 @@ proptest! {
             prop_assert_eq!(stream_queues.len(), (queues * groups) as usize);
         }
     }
+}
+
+#[test]
+fn each_queue_of_a_topic_has_a_copy_of_every_stream() {
+    let flags = "--topic raw --queues 2 --producers 2 --fifo --groups 3";
+    let plan = Plan::new(options(flags), 1).ok().unwrap();
+    assert_eq!(plan.stream_queues, [0, 0, 0, 1, 1, 1]);
+    let shares = plan.producers.iter().flatten();
+    let streams: Vec<&[u32]> = shares.map(|share| &share.streams[..]).collect();
+    assert_eq!(streams, [&[0, 2][..], &[1]]);
+    assert!(refusal("--topic raw --preload 1 --keep-depth").contains("--topic"));
 }
