@@ -317,3 +317,37 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, namespace: n, release: q, tenant: "2", limit: connections}
             exp_annotations: {summary: Requests of tenant 2 are being rejected by its connections limit}
+
+  - name: a subscription's backlog is stuck across a failover, and then full
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_topic_backlog_oldest_seconds{namespace="n", release="q", pod="q-0"}', values: 0+60x12 0x17}
+      - {series: 'hikyaku_topic_backlog_oldest_seconds{namespace="n", release="q", pod="q-1"}', values: 0x12 780+60x17}
+      - {series: 'hikyaku_topic_throttled_total{namespace="n", release="q", pod="q-1"}', values: 0x20 60+60x9}
+    alert_rule_test:
+      - alertname: HikyakuTopicBacklog
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q}
+            exp_annotations: {summary: A message published to a topic of q has been waiting for delivery for 20m 0s}
+      - {alertname: HikyakuTopicThrottled, eval_time: 20m, exp_alerts: []}
+      - alertname: HikyakuTopicThrottled
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: n, release: q}
+            exp_annotations: {summary: "q is rejecting publishes: the backlog of a subscription is full"}
+
+  - name: a backlog drains after a short outage, and a single delivery is dropped
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_topic_backlog_oldest_seconds{namespace="n", release="q", pod="q-0"}', values: 0+60x12 1x30}
+      - {series: 'hikyaku_topic_dropped_total{namespace="n", release="q", pod="q-0"}', values: 0x10 1x30}
+    alert_rule_test:
+      - {alertname: HikyakuTopicBacklog, eval_time: 12m, exp_alerts: []}
+      - {alertname: HikyakuTopicBacklog, eval_time: 20m, exp_alerts: []}
+      - alertname: HikyakuTopicDeliveriesDropped
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q}
+            exp_annotations: {summary: q has dropped published messages that it could not deliver to a subscriber}
+      - {alertname: HikyakuTopicDeliveriesDropped, eval_time: 30m, exp_alerts: []}

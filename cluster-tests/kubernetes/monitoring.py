@@ -20,7 +20,7 @@ from typing import Any
 import yaml
 
 from exported import free_ports
-from processes import expect, run, running, sqs
+from processes import aws_client, expect, run, running, sqs
 
 CHART = Path(__file__).resolve().parents[2] / "helm/hikyaku"
 NODES = ["q-0", "q-1", "q-2"]
@@ -227,6 +227,25 @@ def check_dashboards(release: Release) -> None:
     expect("no alert on a cluster in use", release.alerts, [])
 
 
+def check_topics(release: Release) -> None:
+    """The panels count each publish and each delivery once, whichever process handled it."""
+    endpoint = f"http://{release.address('q-router', 'clients')}"
+    queues, topics = sqs(endpoint), aws_client("sns", endpoint)
+    topic = topics.create_topic(Name="events")["TopicArn"]
+    for name, attributes in (("all", {}), ("none", {"FilterPolicy": '{"kind": ["other"]}'})):
+        url = queues.create_queue(QueueName=name)["QueueUrl"]
+        arn = queues.get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
+        topics.subscribe(
+            TopicArn=topic, Protocol="sqs", Endpoint=arn, Attributes=attributes | {"RawMessageDelivery": "true"}
+        )
+    for _ in range(3):
+        topics.publish(TopicArn=topic, Message="12345")
+    wanted = {"published": 3, "throttled": 0, "{{outcome}}": 6, "dropped": 0, "Topics: backlog": 0}
+    panels = release.panels()
+    exact = {name: panels[f"queues/{name}"].replace("rate(", "last_over_time(") for name in wanted}
+    expect("topic panels count once", lambda: {name: release.total(it) for name, it in exact.items()}, wanted)
+
+
 def counts_leader_changes_once(release: Release) -> bool:
     """Compares the panel with the terms that each partition went through."""
     at = time.time() - 1
@@ -250,6 +269,7 @@ def main(tools: str, binary: str, *helm_flags: str) -> None:
         }
         check_idle(release)
         check_dashboards(release)
+        check_topics(release)
 
         first = release.query("topk(1, sum by (pod) (last_over_time(hikyaku_raft_leader[1m])))")[0]["metric"]["pod"]
         second, last = (pod for pod in NODES if pod != first)

@@ -51,8 +51,13 @@ def expect(what: str, observe: Callable[[], object], wanted: object = True) -> N
         time.sleep(0.25)
 
 
-def sqs(endpoint: str) -> Any:
+def aws_client(service: str, endpoint: str) -> Any:
     """A client for a server that accepts any credentials."""
     return boto3.client(
-        "sqs", endpoint_url=endpoint, region_name="us-east-1", aws_access_key_id="any", aws_secret_access_key="any"
+        service, endpoint_url=endpoint, region_name="us-east-1", aws_access_key_id="any", aws_secret_access_key="any"
     )
+
+
+def sqs(endpoint: str) -> Any:
+    """The SQS client of `aws_client`."""
+    return aws_client("sqs", endpoint)

@@ -173,6 +173,26 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue {{ $labels.queue }} of tenant {{ $labels.tenant }} has a message that has been waiting for {{ $value | humanizeDuration }}"
+      # The age covers both a backlog that is stuck and one that grows; a large one that drains quickly is harmless.
+      - alert: HikyakuTopicBacklog
+        expr: max by (namespace, release) (hikyaku_topic_backlog_oldest_seconds) > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message published to a topic of {{ $labels.release }} has been waiting for delivery for {{ $value | humanizeDuration }}"
+      - alert: HikyakuTopicThrottled
+        expr: sum by (namespace, release) (rate(hikyaku_topic_throttled_total[5m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.release }} is rejecting publishes: the backlog of a subscription is full"
+      # The window is longer than `for`, so that a single dropped delivery fires the alert.
+      - alert: HikyakuTopicDeliveriesDropped
+        expr: sum by (namespace, release) (increase(hikyaku_topic_dropped_total[15m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.release }} has dropped published messages that it could not deliver to a subscriber"
       - alert: HikyakuReplicasMoveLong
         expr: max by (namespace, release) (hikyaku_moves) > 0
         for: 2h
