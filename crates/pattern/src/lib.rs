@@ -1,0 +1,31 @@
+//! Matches JSON events against patterns in the grammar of SNS filter policies.
+//!
+//! A [`Pattern`] is parsed under a service's [`Rules`]. An [`Event`] is parsed once and matched
+//! against any number of patterns.
+//!
+//! Users write both, so the costs are bounded. Parsing `n` bytes takes `O(n log n)` time and `O(n)`
+//! memory. Matching allocates nothing and takes time proportional to the size of the event times
+//! the complexity of the pattern, which the rules limit. The stack does not grow with the nesting of
+//! an event.
+//!
+//! The crate is pure: no clock, randomness or I/O.
+
+mod cidr;
+mod condition;
+mod error;
+mod event;
+mod json;
+mod numeric;
+mod pattern;
+mod rules;
+mod syntax;
+mod wildcard;
+
+pub use error::PatternError;
+pub use event::{Event, FieldValue};
+pub use json::compact;
+pub use pattern::Pattern;
+pub use rules::Rules;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,20 @@
+//! What differs between the services that use patterns.
+
+/// The limits and options of a service's patterns.
+#[derive(Clone, Copy, Debug)]
+pub struct Rules {
+    /// The longest pattern, in bytes.
+    pub max_bytes: usize,
+    /// The most leaf keys in one `$or` alternative.
+    pub max_keys: usize,
+    /// The limit of the product over leaves of (conditions × depth), summed over `$or` alternatives.
+    pub max_complexity: usize,
+    /// The most stars in one wildcard.
+    pub max_stars: usize,
+    /// The limit of the sum over leaves of (points of its wildcards and `anything-but`s × their number).
+    pub max_wildcard_points: usize,
+    /// Whether the value of a key may be an object.
+    pub allows_nesting: bool,
+    /// Whether null and the empty string satisfy `"exists":true`.
+    pub empty_values_exist: bool,
+}

@@ -1,0 +1,8 @@
+//! Tests of the crate, under the limits of SNS.
+
+mod bounds;
+mod errors;
+mod json;
+mod matching;
+mod reference;
+mod support;
