@@ -66,6 +66,10 @@ impl Machine for PartitionMachine {
         self.0 = Partition::decode(state).map_err(unreadable)?;
         Ok(())
     }
+
+    fn begin_incarnation(&mut self) {
+        self.0.begin_incarnation();
+    }
 }
 
 /// The state machine of the metadata. Its entries have no bodies: everything is state.

@@ -5,7 +5,7 @@
 //! no clock, no randomness, no hash order, no I/O. Time comes with the entries, queue ids are
 //! counted, and the partitions of a queue follow from the state and a fixed hash.
 //!
-//! It has a record for every queue, tenant, plan, token and node, and for the [`Replicas`] of every Raft group.
+//! It has a record for every queue, topic, subscription, tenant, plan, token and node, and for the [`Replicas`] of every Raft group.
 //! [`plan`] says which replicas and leaders should move; the metadata leader carries that out.
 //! Secrets of access keys are [encrypted](SealedSecret) with a key that is not part of the metadata.
 //!
@@ -81,6 +81,12 @@ pub use command::tenant::tokens::{CreateToken, DeleteToken, TokenError};
 pub use command::tenant::update_tenant::{
     ProvisionTenant, SettingsPatch, UpdateTenant, UpdateTenantError,
 };
+pub use command::topic::add_certificate::AddCertificate;
+pub use command::topic::change_subscription::{ChangeSubscription, SubscriptionChange};
+pub use command::topic::create_topic::CreateTopic;
+pub use command::topic::error::TopicError;
+pub use command::topic::subscribe::Subscribe;
+pub use command::topic::update_topic::UpdateTopic;
 pub use command::{Command, TypedCommand};
 pub use entry::{Envelope, decode_entry, encode_entry};
 pub use hikyaku_queue::{Feature, FormatLevel};
@@ -97,8 +103,10 @@ pub use placement::spread::{
 };
 pub use reconcile::LOST_AND_FOUND;
 pub use record::attributes::{AttributeError, AttributeName, Attributes};
+pub use record::certificate::CertificateRecord;
 pub use record::cluster::{ClusterRecord, ClusterSettings};
 pub use record::fingerprint::Fingerprint;
+pub use record::hidden::{BUFFER_PREFIX, TOPIC_PREFIX, is_hidden_name};
 pub use record::limits::{DEFAULT_WEIGHT, LIMIT_MAX, Limit, Limits, UNLIMITED, WEIGHT_MAX};
 pub use record::move_task::{
     MOVE_TASK_LIFE_MS, MOVE_TASKS_LISTED, MOVE_TASKS_MAX, MoveFailure, MoveProgress, MoveStatus,
@@ -116,6 +124,7 @@ pub use record::replicas::{
 pub use record::sealed_secret::{
     SEALING_KEY_BYTES, SealedSecret, SealingKey, SealingKeys, StaysSealed,
 };
+pub use record::subscription::{Endpoint, SubscriptionKey, SubscriptionRecord, SubscriptionState};
 pub use record::tenant::{
     ACCESS_KEYS_MAX, ACCESS_KEYS_PER_TENANT_MAX, AccessKeyRecord, AccessKeyState,
     DEFAULT_TENANT_NAME, DESCRIPTION_BYTES_MAX, TENANT_NAME_BYTES_MAX, TENANTS_MAX,

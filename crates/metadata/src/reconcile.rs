@@ -16,6 +16,7 @@ use crate::command::queue::set_attributes::SetAttributes;
 use crate::command::tenant::create_tenant::CreateTenant;
 use crate::command::tenant::set_tenant_state::SetTenantState;
 use crate::record::attributes::{Attributes, INTERNAL_VISIBILITY_TIMEOUT_MS};
+use crate::record::hidden::{BUFFER_PREFIX, SUBSCRIPTIONS_REVISION};
 use crate::record::queue::QueueRecord;
 use crate::record::tenant::TenantState;
 use crate::record::tenant_id::TenantId;
@@ -115,6 +116,8 @@ impl ClusterState {
     /// Recreates a queue from a catalogue copy. `None` unless its id is the next one and its owner can have it.
     pub fn plan_restore(&self, lost: &QueueRecord) -> Option<Command> {
         let is_possible = lost.descriptor.id == self.next_queue()
+            // The subscription of a buffer is lost too.
+            && !lost.name.starts_with(BUFFER_PREFIX)
             && self.takes_queues(lost.tenant)
             && self.queue_by_name(lost.tenant, &lost.name).is_none()
             && self.name_taken_for(lost.tenant, &lost.name).is_none();
@@ -138,10 +141,11 @@ impl ClusterState {
         })
     }
 
-    /// Recreates an internal queue whose name is unknown or taken, so that its entries expire without becoming visible
+    /// Recreates an internal or hidden queue whose name is unknown or taken, so that its entries expire without becoming visible
     /// in [`LOST_AND_FOUND`]. `None` for any other queue.
     pub fn plan_internal_adoption(&self, held: &Descriptor) -> Option<Command> {
-        (held.visibility_timeout_ms >= INTERNAL_VISIBILITY_TIMEOUT_MS).then(|| {
+        let is_hidden = held.extensions.get(SUBSCRIPTIONS_REVISION).is_some();
+        (is_hidden || held.visibility_timeout_ms >= INTERNAL_VISIBILITY_TIMEOUT_MS).then(|| {
             Command::CreateQueue(CreateQueue {
                 tenant: TenantId::SYSTEM,
                 name: format!("recovered-{}", self.next_queue),

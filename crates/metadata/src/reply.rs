@@ -25,9 +25,11 @@ use crate::command::tenant::set_plan::SetPlanError;
 use crate::command::tenant::set_tenant_state::SetTenantStateError;
 use crate::command::tenant::tokens::TokenError;
 use crate::command::tenant::update_tenant::UpdateTenantError;
+use crate::command::topic::error::TopicError;
 use crate::record::node::NodeState;
 use crate::record::replicas::MoveStepError;
 use crate::record::tenant::TenantState;
+use hikyaku_queue::QueueId;
 
 /// The answer to a command. A number inside is the version with the change: of the queue's
 /// descriptor, or of the group's replicas.
@@ -105,6 +107,12 @@ pub enum Reply {
     KeyUseRecorded,
     /// To `CreateToken` and `DeleteToken`.
     TokenChanged(Result<(), TokenError>),
+    /// To `CreateTopic`.
+    TopicCreated(Result<QueueId, TopicError>),
+    /// To `UpdateTopic`, `Subscribe` and `ChangeSubscription`.
+    TopicChanged(Result<u64, TopicError>),
+    /// To `AddCertificate`.
+    CertificateAdded(Result<(), TopicError>),
 }
 
 versioned!(Reply, 1);
@@ -146,4 +154,7 @@ variants!(Reply, "reply", {
     37 => AccessKeyRestricted(result),
     38 => KeyUseRecorded,
     39 => TokenChanged(result),
+    40 => TopicCreated(result),
+    41 => TopicChanged(result),
+    42 => CertificateAdded(result),
 });

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId};
+use crate::ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
 
 /// A value with one encoding. Forms that differ by version are written by hand.
 pub(crate) trait Coded: Sized {
@@ -18,7 +18,7 @@ pub(crate) trait Coded: Sized {
 /// `fields! { Type { one, other } }` encodes a struct as its fields, in this order. Fields after a semicolon are not
 /// encoded, and read as their defaults.
 macro_rules! fields {
-    ($type:ident { $($field:ident),+ $(; $absent:ident)? }) => {
+    ($type:ident { $($field:ident),+ $(; $($absent:ident),+)? }) => {
         impl $crate::coded::Coded for $type {
             fn write(&self, writer: &mut $crate::codec::Writer) {
                 $($crate::coded::Coded::write(&self.$field, writer);)+
@@ -30,7 +30,7 @@ macro_rules! fields {
             ) -> Result<Self, $crate::codec::DecodeError> {
                 Ok(Self {
                     $($field: $crate::coded::Coded::read(reader, stringify!($field))?,)+
-                    $($absent: Default::default(),)?
+                    $($($absent: Default::default(),)+)?
                 })
             }
         }
@@ -109,6 +109,7 @@ values! {
     RequestId: |it, writer| writer.request_id(*it), |reader, _what| reader.request_id();
     MoveTaskId: |it, writer| writer.move_task(*it), |reader, _what| reader.move_task();
     MessageId: |it, writer| writer.message_id(*it), |reader, _what| reader.message_id();
+    SubscriptionId: |it, writer| writer.message_id(MessageId(it.0)), |reader, _what| reader.message_id().map(|it| Self(it.0));
     Name: |it, writer| writer.name(*it), |reader, _what| reader.name();
     (): |_it, _writer| (), |_reader, _what| Ok(());
 }

@@ -8,7 +8,9 @@ use crate::coded::{Coded, fields, variants};
 use crate::descriptor::Descriptor;
 use crate::format::{Feature, FormatLevel};
 use crate::handle::ReceiptHandle;
-use crate::ids::{MessageId, MoveTaskId, Name, ORDINAL_LIMIT, QueueId, RequestId};
+use crate::ids::{MoveTaskId, Name, ORDINAL_LIMIT, QueueId, RequestId, SubscriptionId};
+use crate::outbox::commands::{Deliver, Destination, Publish, Report};
+use crate::send_message::SendMessage;
 
 const COMMAND_VERSION: u8 = 1;
 const HEAD_VERSION: u8 = 1;
@@ -108,6 +110,62 @@ pub enum Operation {
         /// The other queue, of the same kind.
         target: QueueId,
     },
+    /// Appends messages of a topic to the outboxes of its subscribers.
+    Publish(Publish),
+    /// Inserts outbox items into the queue, each at most once.
+    Deliver(Deliver),
+    /// Removes outbox items that their destinations have taken.
+    Trim {
+        /// Outboxes with the highest number taken.
+        taken: Vec<(Destination, u64)>,
+    },
+    /// Gives up a bounded number of the items for a deleted queue.
+    Abandon {
+        /// The outbox.
+        destination: Destination,
+        /// The highest number that the queue had taken.
+        taken: u64,
+    },
+    /// Adds to the statistics of one of the topic's subscriptions.
+    Report(Report),
+    /// Reads a page of the topic's statistics. A leader responds without a log entry.
+    ReadStatistics {
+        /// The last subscription of the previous page.
+        after: Option<SubscriptionId>,
+    },
+}
+
+impl Operation {
+    /// Whether it requires [`Feature::Topics`].
+    pub fn is_for_topics(&self) -> bool {
+        matches!(
+            self,
+            Self::Publish(_)
+                | Self::Deliver(_)
+                | Self::Trim { .. }
+                | Self::Abandon { .. }
+                | Self::Report(_)
+                | Self::ReadStatistics { .. }
+        )
+    }
+
+    /// An upper bound for the encoded size of its lists, in bytes, if these are not limited to ten entries.
+    pub fn list_bytes(&self) -> usize {
+        match self {
+            Self::Publish(publish) => {
+                let subscribers = publish.subscribers.iter();
+                subscribers.map(|it| 20 + 96 * it.routes.len()).sum()
+            }
+            Self::Deliver(deliver) => {
+                let groups = deliver.messages.iter().map(|(_, it)| &it.message_group);
+                groups
+                    .map(|it| 40 + it.as_ref().map_or(0, String::len))
+                    .sum()
+            }
+            Self::Trim { taken } => 24 * taken.len(),
+            _ => 0,
+        }
+    }
 }
 
 /// A message that an operator has chosen.
@@ -117,22 +175,6 @@ pub struct ChosenMessage {
     pub name: Name,
     /// The message group that it was sent with. No message of another group has this name.
     pub message_group: Option<String>,
-}
-
-/// What the state machine knows of a sent message.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SendMessage {
-    /// The message id that the sender gets, unless the message is a duplicate.
-    pub id: MessageId,
-    /// The size that counts towards the owner's stored bytes: body and attributes, as SQS measures a
-    /// message. Entries of releases that did not count it have the length of the stored body.
-    pub size_bytes: u32,
-    /// Overrides the queue's delay; standard queues only, in milliseconds.
-    pub delay_ms: Option<u64>,
-    /// `MessageGroupId`. FIFO queues need one; standard queues use it for fairness.
-    pub message_group: Option<String>,
-    /// `MessageDeduplicationId`, or the hash of the content; FIFO queues need one.
-    pub deduplication_id: Option<String>,
 }
 
 /// One entry of a `ChangeMessageVisibility`.
@@ -163,7 +205,10 @@ impl Command {
     /// How many message bodies travel with the command.
     pub fn message_count(&self) -> usize {
         match &self.operation {
-            Operation::Send { messages } => messages.len(),
+            Operation::Send { messages } | Operation::Publish(Publish { messages, .. }) => {
+                messages.len()
+            }
+            Operation::Deliver(deliver) => deliver.messages.len(),
             _ => 0,
         }
     }
@@ -183,9 +228,14 @@ variants!(Operation {
     9 => MoveBack { task, max },
     10 => Remove { messages },
     11 => Move { target, messages },
+    12 => Publish(publish),
+    13 => Deliver(deliver),
+    14 => Trim { taken },
+    15 => Abandon { destination, taken },
+    16 => Report(report),
+    17 => ReadStatistics { after },
 });
 
-fields! { SendMessage { id, size_bytes, delay_ms, message_group, deduplication_id } }
 fields! { ChosenMessage { name, message_group } }
 fields! { VisibilityChange { handle, timeout_ms } }
 

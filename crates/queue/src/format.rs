@@ -65,6 +65,7 @@ features! {
     6 AdminTokens: "The admin port accepts named tokens with roles.",
     6 Journals: "Usage and the audit log are stored in internal queues.",
     7 SharedPartitions: "New queues share few partitions, about one per node, and avoid crowded ones.",
+    8 Topics: "The metadata stores topics, subscriptions and signing certificates; partitions have outboxes.",
 }
 
 impl FormatLevel {
@@ -90,6 +91,7 @@ impl FormatLevel {
             5 => Some("0.2.0"),
             6 => Some("0.4.0"),
             7 => Some("0.5.0"),
+            8 => Some("0.7.0"),
             _ => None,
         }
     }

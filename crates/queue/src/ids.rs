@@ -18,6 +18,10 @@ pub struct RequestId(pub u128);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageId(pub [u8; 16]);
 
+/// A subscription of a topic: a random UUID, which ends its ARN.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SubscriptionId(pub [u8; 16]);
+
 /// One message move task: dead letters on their way back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MoveTaskId(pub u128);
@@ -64,6 +68,12 @@ impl fmt::Display for MoveTaskId {
     }
 }
 
+impl fmt::Display for SubscriptionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        MessageId(self.0).fmt(f)
+    }
+}
+
 impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.index, self.ordinal)
@@ -91,7 +101,17 @@ impl MessageId {
     /// finalizer of SplitMix64.
     #[must_use]
     pub fn redriven(self, partition: PartitionId, name: Name) -> Self {
-        let place = mix(u64::from(partition.0)) ^ name.index << 16 ^ u64::from(name.ordinal);
+        self.derive(mix(u64::from(partition.0)) ^ name.index << 16 ^ u64::from(name.ordinal))
+    }
+
+    /// The id that a published message has in a queue, from the number of its outbox item. It is the same on every
+    /// attempt to deliver the item.
+    #[must_use]
+    pub fn delivered(self, item_number: u64) -> Self {
+        self.derive(item_number)
+    }
+
+    fn derive(self, place: u64) -> Self {
         let bits = u128::from_be_bytes(self.0);
         let (high, low) = ((bits >> 64) as u64, bits as u64);
         let (high, low) = (mix(high ^ mix(place)), mix(low ^ mix(!place)));

@@ -8,7 +8,8 @@
 //!
 //! Start with [`Partition::apply_entry`]. `partition/` has the state machine, `operation/` one file
 //! per operation, `slice/` the state of one queue with its two kinds `standard.rs` and `fifo/`, and
-//! `messages/` the compact tables of messages that both kinds use.
+//! `messages/` the compact tables of messages that both kinds use. `outbox/` carries the messages of
+//! topics to other partitions.
 
 mod applied;
 mod codec;
@@ -21,15 +22,17 @@ mod handle;
 mod ids;
 mod messages;
 mod operation;
+mod outbox;
 mod partition;
 mod reply;
 mod requests;
+mod send_message;
 mod slice;
 
 pub use applied::Applied;
 pub use codec::DecodeError;
 pub use command::{
-    ChosenMessage, Command, LATEST_LOG_TIME, Operation, SendMessage, VisibilityChange, decode_head,
+    ChosenMessage, Command, LATEST_LOG_TIME, Operation, VisibilityChange, decode_head,
     encode_dated_head, encode_head, encode_head_with_level, is_dated_head,
 };
 pub use descriptor::{
@@ -38,12 +41,18 @@ pub use descriptor::{
 pub use extensions::{ExtensionTag, Extensions};
 pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
-pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId};
+pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
 pub use messages::live_run::LiveRun;
+pub use outbox::commands::{
+    Deliver, Destination, Failure, Publish, Purpose, Report, Route, Subscriber, Target,
+};
+pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
+pub use outbox::{Item, Outboxes};
 pub use partition::Partition;
 pub use reply::{
     ChangeVisibilityError, DeleteError, Delivery, Effects, MoveObstacle, Origin, Outcome, Reply,
     SendError, Sent,
 };
+pub use send_message::SendMessage;
 pub use slice::counts::{Counts, QuietCounts};
 pub use slice::peek::{BlockedGroup, Look, PeekFilter, PeekPage, Peeked, Place, WaitsFor};

@@ -5,7 +5,8 @@
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::handle::ReceiptHandle;
-use crate::ids::{MessageId, Name, QueueId};
+use crate::ids::{MessageId, Name, QueueId, SubscriptionId};
+use crate::outbox::statistics::StatisticsPage;
 use std::sync::Arc;
 
 const VERSION: u8 = 1;
@@ -105,6 +106,28 @@ pub enum Reply {
     Removed(Vec<bool>),
     /// Which of the chosen messages were moved; the others are in flight, or gone.
     Moved(Vec<bool>),
+    /// The publish was matched against older subscriptions: no effect. Match it again.
+    Outdated,
+    /// A subscription has no room for the publish: no effect.
+    BacklogFull(SubscriptionId),
+    /// The queue has all items of the delivery.
+    Delivered {
+        /// How many of them it did not have before.
+        inserted: u32,
+    },
+    /// The queue is at the capacity that the delivery names: no effect.
+    AtCapacity,
+    /// Items for a deleted queue were given up.
+    Abandoned {
+        /// How many deliveries failed.
+        failed: u32,
+        /// How many items had no dead-letter queue to go to.
+        dropped: u32,
+    },
+    /// A trim or a report is applied.
+    Recorded,
+    /// A page of a topic's statistics.
+    Statistics(StatisticsPage),
 }
 
 /// Why a dead letter cannot move back yet, or ever.
@@ -299,6 +322,13 @@ variants!(Reply {
     21 => AttemptSpent,
     22 => Removed(found),
     23 => Moved(found),
+    24 => Outdated,
+    25 => BacklogFull(subscription),
+    26 => Delivered { inserted },
+    27 => AtCapacity,
+    28 => Abandoned { failed, dropped },
+    29 => Recorded,
+    30 => Statistics(page),
     else Received, MoveBlocked
 });
 

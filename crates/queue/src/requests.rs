@@ -12,9 +12,10 @@
 use std::collections::BTreeMap;
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::command::{Command, Operation, SendMessage};
+use crate::command::{Command, Operation};
 use crate::ids::RequestId;
 use crate::reply::{Delivery, Reply, Sent};
+use crate::send_message::SendMessage;
 
 #[derive(Debug)]
 struct Answered {
@@ -53,6 +54,7 @@ const REQUEST_BYTES: usize = (48 + 16) * 3 / 2 + 16;
 fn sent_as_asked(command: &Command) -> impl Iterator<Item = Sent> {
     let messages: &[SendMessage] = match &command.operation {
         Operation::Send { messages } => messages,
+        Operation::Publish(publish) => &publish.messages,
         _ => &[],
     };
     messages.iter().map(|message| Sent {

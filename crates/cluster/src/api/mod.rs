@@ -9,3 +9,4 @@ pub mod status;
 pub mod storage_quota;
 pub mod tenant_limits;
 pub mod tenants;
+pub mod topics;

@@ -80,7 +80,7 @@ impl Node {
                 (Limit::RequestsPerSecond, load.requests_per_second),
                 (Limit::BytesPerSecond, load.bytes_per_second),
                 (Limit::StoredBytes, stored_bytes as f64),
-                (Limit::Queues, catalogue.queue_count_of(tenant) as f64),
+                (Limit::Queues, catalogue.limited_count_of(tenant) as f64),
                 (Limit::Connections, load.connections as f64),
             ];
             used.into_iter().filter_map(move |(limit, used)| {

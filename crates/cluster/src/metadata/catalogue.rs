@@ -5,6 +5,7 @@
 //! store may be deleted at any time: the copy is then fetched as a whole.
 
 mod tenants;
+mod topics;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use hikyaku_metadata::{
     ClusterRecord, Command, FormatLevel, GroupKey, Metadata, QueueRecord, RecordChange, ReplicaId,
-    Replicas, Role, TenantId, TenantRecord, Update,
+    Replicas, Role, TenantId, TenantRecord, Update, is_hidden_name,
 };
 use hikyaku_queue::{Descriptor, HandleSealer, QueueId};
 use hikyaku_raft::Group;
@@ -92,14 +93,14 @@ impl Catalogue {
         self.read().records.queues.by_key().get(&queue).cloned()
     }
 
-    /// Every queue except the internal ones. For metrics.
+    /// Every queue except the internal and hidden ones. For metrics.
     pub fn all(&self) -> Vec<Arc<QueueRecord>> {
         self.read()
             .records
             .queues
             .by_key()
             .values()
-            .filter(|it| it.tenant != TenantId::SYSTEM)
+            .filter(|it| it.tenant != TenantId::SYSTEM && !is_hidden_name(&it.name))
             .cloned()
             .collect()
     }
@@ -218,11 +219,14 @@ impl Catalogue {
         state.records.tenants.by_key().get(owner).cloned()
     }
 
-    /// How many queues there are, not counting the internal ones.
+    /// How many queues there are, not counting the internal and hidden ones.
     pub fn queue_count(&self) -> usize {
         let state = self.read();
-        let internal = state.names.get(&TenantId::SYSTEM).map_or(0, BTreeMap::len);
-        state.records.queues.by_key().len() - internal
+        let of_tenants = state
+            .names
+            .iter()
+            .filter(|(tenant, _)| **tenant != TenantId::SYSTEM);
+        of_tenants.map(|(_, names)| names.len()).sum()
     }
 
     /// Watches the log index of the metadata up to which the copy is complete.

@@ -2,15 +2,16 @@
 //!
 //! A key of the store is the byte of the record's kind, followed by the record's key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    ClusterRecord, DecodeError, QueueRecord, RecordChange, RecordKind, Records, TenantId,
-    TenantRecord, TenantState, Update,
+    ClusterRecord, DecodeError, Endpoint, QueueRecord, RecordChange, RecordKind, Records,
+    SubscriptionKey, SubscriptionRecord, TenantId, TenantRecord, TenantState, Update,
+    is_hidden_name,
 };
-use hikyaku_queue::{HandleKey, HandleSealer, QueueId};
+use hikyaku_queue::{HandleKey, HandleSealer, QueueId, SubscriptionId};
 
 use super::catalogue_store::{CatalogueCopy, CopyUpdate};
 
@@ -34,6 +35,14 @@ pub struct CatalogueState {
     pub records: Records,
     pub sealer: Option<Arc<HandleSealer>>,
     pub names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
+    /// Like `names`, for topics and the buffers of HTTP subscriptions.
+    pub hidden_names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
+    pub subscription_topics: BTreeMap<SubscriptionId, QueueId>,
+    /// Subscriptions by the tenant that made them.
+    pub subscribers: BTreeSet<(TenantId, SubscriptionId)>,
+    pub url_subscriptions: BTreeSet<SubscriptionKey>,
+    /// The XOR over the random ids of `url_subscriptions`.
+    pub url_digest: u64,
     /// The tenants that are not deleted.
     pub tenant_names: BTreeMap<String, TenantId>,
     /// The tenant of each access key.
@@ -80,6 +89,7 @@ impl CatalogueState {
             RecordChange::Cluster(cluster) => self.sealer = sealer(cluster),
             RecordChange::Tenant(update) => self.index_tenant(update),
             RecordChange::Queue(update) => self.index_queue(update),
+            RecordChange::Subscription(update) => self.index_subscription(update),
             _ => {}
         }
         self.records.apply(change);
@@ -87,15 +97,44 @@ impl CatalogueState {
 
     fn index_queue(&mut self, update: &Update<QueueRecord>) {
         let queue = update.key();
-        if let Some(before) = self.records.queues.get(&queue)
-            && let Some(names) = self.names.get_mut(&before.tenant)
-            && names.get(&before.name) == Some(&queue)
-        {
-            names.remove(&before.name);
+        if let Some(before) = self.records.queues.by_key().get(&queue).cloned() {
+            let names = self.names_for(&before);
+            if names.get(&before.name) == Some(&queue) {
+                names.remove(&before.name);
+            }
         }
         if let Update::Put(record) = update {
-            let names = self.names.entry(record.tenant).or_default();
-            names.insert(record.name.clone(), queue);
+            self.names_for(record).insert(record.name.clone(), queue);
+        }
+    }
+
+    fn names_for(&mut self, record: &QueueRecord) -> &mut BTreeMap<String, QueueId> {
+        let names = match is_hidden_name(&record.name) {
+            true => &mut self.hidden_names,
+            false => &mut self.names,
+        };
+        names.entry(record.tenant).or_default()
+    }
+
+    /// The owner and the endpoint of a subscription never change.
+    fn index_subscription(&mut self, update: &Update<SubscriptionRecord>) {
+        let key = update.key();
+        let is_url_change = match update {
+            Update::Put(record) => {
+                self.subscription_topics.insert(key.id, key.topic);
+                self.subscribers.insert((record.owner, key.id));
+                matches!(record.endpoint, Endpoint::Url(_)) && self.url_subscriptions.insert(key)
+            }
+            Update::Remove(_) => {
+                self.subscription_topics.remove(&key.id);
+                if let Some(before) = self.records.subscriptions.get(&key) {
+                    self.subscribers.remove(&(before.owner, key.id));
+                }
+                self.url_subscriptions.remove(&key)
+            }
+        };
+        if is_url_change {
+            self.url_digest ^= u128::from_be_bytes(key.id.0) as u64;
         }
     }
 

@@ -46,7 +46,7 @@ impl QueueIdFence {
     /// Whether the command has to wait.
     pub fn holds_back(&self, metadata: &Metadata, command: &Command) -> bool {
         let Some(create) = command.new_queue() else {
-            return false;
+            return command.takes_queue_id() && !self.is_open(metadata);
         };
         !self.is_open(metadata)
             && metadata

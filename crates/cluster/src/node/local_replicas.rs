@@ -33,6 +33,7 @@ use crate::metadata::dissemination::Dissemination;
 use crate::node::settings::{NodeSettings, StartError};
 use crate::partition::{BusyQueue, LeaderTask, LeaderTaskParts};
 use crate::ports::{ApplyObserver, Entropy};
+use crate::relay::shared::Relays;
 use crate::state_machines::{
     METADATA_GROUP, MetadataMachine, PartitionMachine, group_number, group_with_number,
 };
@@ -58,6 +59,8 @@ pub struct LocalReplicas {
     pub refusals: Arc<Refusals>,
     /// Receives the queues that are too busy for their partition.
     pub busy: mpsc::Sender<BusyQueue>,
+    /// Woken by the leaders of partitions.
+    pub relays: Arc<Relays>,
     /// Observes what the partitions apply.
     pub observer: Option<Arc<dyn ApplyObserver>>,
     /// The open replicas. A damaged one is kept here without tasks.
@@ -462,6 +465,7 @@ impl LocalReplicas {
             memory: self.memory.share(),
             refusals: Arc::clone(&self.refusals),
             busy: self.busy.clone(),
+            relay: Arc::clone(&self.relays.of(partition).wake),
         };
         let (handle, serve) = LeaderTask::start(parts, open.stop.subscribe());
         open.tasks.spawn(serve);

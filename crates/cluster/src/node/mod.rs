@@ -45,6 +45,7 @@ use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
 use crate::partition::PartitionHandle;
 use crate::ports::{Clock, Entropy};
+use crate::relay::shared::Relays;
 use crate::router::Router;
 use crate::router::stored_bytes::StoredBytes;
 use crate::usage::history::History;
@@ -71,6 +72,7 @@ pub struct Node {
     refusals: Arc<Refusals>,
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
+    relays: Arc<Relays>,
     audit_buffer: Arc<AuditBuffer>,
     demand: Arc<DemandReports>,
     limit_rejections: LimitRejections,
@@ -151,6 +153,11 @@ impl Node {
     /// The bytes that tenants have stored.
     pub(crate) fn stored_bytes(&self) -> &StoredBytes {
         &self.stored_bytes
+    }
+
+    /// The relays of this node, and its counts of published messages.
+    pub(crate) fn relays(&self) -> &Relays {
+        &self.relays
     }
 
     /// Counts the billed requests of this process.

@@ -19,7 +19,7 @@ use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::{ControlUnavailable, NotHere};
 use crate::metadata::dissemination::Dissemination;
-use crate::partition::{NoRoom, SubmitError};
+use crate::partition::{DELIVERED_MAX, NoRoom, SubmitError};
 use crate::router::counts::counts_to_wire;
 use crate::router::peek::{look_from_wire, messages_to_wire};
 use crate::router::queue_numbers::{QueueSet, numbers_to_wire};
@@ -31,9 +31,6 @@ const WAIT_MAX: Duration = Duration::from_secs(25);
 
 /// The longest time limit that another node may set.
 const BUDGET_MAX: Duration = Duration::from_secs(60);
-
-/// Most messages of one command: an SQS batch.
-const MESSAGES_MAX: usize = 10;
 
 /// Most bytes of bodies in one command: a mebibyte of messages, with room for what is stored beside them. An
 /// entry that the log refused would stop the group.
@@ -66,7 +63,7 @@ impl PeerRequestHandler {
             return retry(None, true);
         };
         let body_bytes: usize = bodies.iter().map(Bytes::len).sum();
-        if bodies.len() > MESSAGES_MAX || body_bytes > BODY_BYTES_MAX {
+        if bodies.len() > DELIVERED_MAX || body_bytes > BODY_BYTES_MAX {
             return malformed("the command is too large for one log entry");
         }
         let command = match Command::decode(command) {

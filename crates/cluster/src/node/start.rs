@@ -36,6 +36,8 @@ use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
 use crate::metadata::notifier::ChangeNotifier;
 use crate::ports::ApplyObserver;
+use crate::relay::relay;
+use crate::relay::shared::{RelaySettings, Relays};
 use crate::router::Router;
 use crate::router::leader_table::GroupRoute;
 use crate::router::return_unread::return_unread;
@@ -119,6 +121,7 @@ impl Node {
         let mut node = Self {
             memory: MemoryBudget::new(settings.memory_bytes),
             settings_sync: Arc::new(SettingsSync::new(settings.cooldown_ms)),
+            relays: Arc::new(Relays::new(settings.partitions)),
             settings,
             raft: parts.replicas,
             local_replicas: None,
@@ -157,6 +160,21 @@ impl Node {
         Ok(node)
     }
 
+    /// Starts to deliver published messages from the partitions that this node leads. Only the first call has an effect.
+    pub fn start_relays(&self, settings: RelaySettings) {
+        if self.raft.is_none() || !self.relays.claim_start() {
+            return;
+        }
+        let mut tasks = self.tasks.lock().expect("no panic under this lock");
+        for partition in (0..self.settings.partitions).map(PartitionId) {
+            let (view, relays) = (Arc::clone(&self.view), Arc::clone(&self.relays));
+            tasks.spawn(until(
+                self.stop.subscribe(),
+                relay(view, relays, settings, partition),
+            ));
+        }
+    }
+
     /// Opens the replicas of a storage node, and spawns the tasks that maintain and monitor them.
     async fn start_replicas(
         &self,
@@ -175,6 +193,7 @@ impl Node {
             memory: self.memory.clone(),
             refusals: Arc::clone(&self.refusals),
             busy,
+            relays: Arc::clone(&self.relays),
             observer,
             open: tokio::sync::Mutex::default(),
         });

@@ -9,6 +9,9 @@ use super::waiting_calls::WaitingCalls;
 /// Most commands in one entry, so that applying it stays short.
 pub const COMMANDS_MAX: usize = 256;
 
+/// Most outbox items in one command. An entry full of them has half as many messages as it can name.
+pub const DELIVERED_MAX: usize = 128;
+
 /// The size of a large command without its bodies: ten FIFO messages with the longest ids.
 const COMMAND_BYTES: usize = 4 << 10;
 
@@ -83,7 +86,7 @@ pub fn next_batch(
             waiting.pop_front();
             continue;
         }
-        let more: usize = next.bodies.iter().map(Bytes::len).sum();
+        let more = next.bytes();
         let closed = calls.len() >= commands_max || bytes + more > bytes_max;
         if closed && !calls.is_empty() {
             break;

@@ -33,6 +33,11 @@ impl Call {
         self.answer.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
+    /// The bytes that it adds to an entry, beyond those of an ordinary command.
+    pub fn bytes(&self) -> usize {
+        self.bodies.iter().map(Bytes::len).sum::<usize>() + self.command.operation.list_bytes()
+    }
+
     /// Whether it only asks if its queue has something to hand out. See [`is_probe`].
     pub fn is_probe(&self) -> bool {
         is_probe(&self.command.operation)

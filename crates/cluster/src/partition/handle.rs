@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use hikyaku_queue::{Command, Counts, Delivery, PartitionId, QueueId};
+use hikyaku_queue::{Command, Counts, Delivery, Name, Outboxes, PartitionId, QueueId};
 use hikyaku_raft::{Group, Leadership, ReadError};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -207,6 +207,27 @@ impl PartitionHandle {
         }
     }
 
+    /// Reads the published bodies of outbox items, up to the first that cannot be read.
+    pub async fn read_published(&self, names: impl Iterator<Item = Name>) -> Vec<Bytes> {
+        let names: Vec<(u64, u32)> = names.map(|it| (it.index, it.ordinal)).collect();
+        let read = self.group.read_bodies_while(&names, |_| Some(())).await;
+        let bodies = read.bodies.into_iter().map_while(|body| match body {
+            Ok((body, ())) => unstamp(body),
+            Err(ReadError::Gone { .. }) => None,
+            Err(error) => {
+                tracing::error!(partition = self.partition.0, %error, "failed to read a published message");
+                None
+            }
+        });
+        bodies.map(|(_, body)| body).collect()
+    }
+
+    /// Reads the outboxes of this replica.
+    pub fn with_outboxes<T>(&self, read: impl FnOnce(&Outboxes) -> T) -> T {
+        self.group
+            .with_machine(|machine| read(machine.0.outboxes()))
+    }
+
     /// The partition's Raft group.
     pub fn group(&self) -> &Group<PartitionMachine> {
         &self.group
@@ -221,12 +242,13 @@ impl PartitionHandle {
         counts.unwrap_or_default()
     }
 
-    /// The bytes that each queue has stored here.
+    /// The bytes that each queue has stored here. A topic may also appear with none.
     pub fn stored_bytes(&self) -> Vec<(QueueId, u64)> {
         self.group.with_machine(|machine| {
             let machine = &machine.0;
             let queues = machine.queues();
-            queues.map(|it| (it, machine.stored_bytes(it))).collect()
+            let queues = queues.map(|it| (it, machine.stored_bytes(it)));
+            queues.chain(machine.outboxes().stored_bytes()).collect()
         })
     }
 

@@ -19,7 +19,7 @@ use hikyaku_queue::{
     Command, Descriptor, Feature, FormatLevel, Operation, Outcome, PartitionId, QueueId, RequestId,
 };
 use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
 use super::batch::EntryTime;
@@ -130,6 +130,7 @@ pub struct LeaderTask {
     message_rates: RateCounter,
     crowded: Arc<AtomicBool>,
     busy: mpsc::Sender<BusyQueue>,
+    relay: Arc<Notify>,
     last_housekeeping: Instant,
     housekeeping_at: Instant,
     /// When memory is reported ahead of the next housekeeping.
@@ -162,6 +163,8 @@ pub struct LeaderTaskParts {
     pub refusals: Arc<Refusals>,
     /// Receives the queues that are too busy for the partition.
     pub busy: mpsc::Sender<BusyQueue>,
+    /// Notified when the outboxes may have items to send.
+    pub relay: Arc<Notify>,
 }
 
 impl LeaderTask {
@@ -219,6 +222,7 @@ impl LeaderTask {
             message_rates,
             crowded,
             busy: parts.busy,
+            relay: parts.relay,
             last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
             memory_report_at: None,
@@ -303,11 +307,23 @@ impl LeaderTask {
             self.holders.clear();
             self.lead_by = None;
             self.serving = true;
+            self.wake_relay_if_needed();
             tracing::info!(
                 partition = self.partition.0,
                 term = self.term,
                 "became leader"
             );
+        }
+    }
+
+    /// Covers the items of entries whose outcome this task did not see.
+    fn wake_relay_if_needed(&self) {
+        if self.serving
+            && !self
+                .group
+                .with_machine(|machine| machine.0.outboxes().is_empty())
+        {
+            self.relay.notify_one();
         }
     }
 
@@ -429,6 +445,7 @@ impl LeaderTask {
             let since = now - std::mem::replace(&mut self.last_housekeeping, now);
             self.housekeeping_at = now + until_tick(HOUSEKEEPING_INTERVAL);
             self.long_polls.remove_abandoned();
+            self.wake_relay_if_needed();
             self.pending_deliveries.prune(now);
             self.report_busy_queues(since, now_ms);
             self.message_rates.close_period(since);

@@ -29,6 +29,7 @@ mod return_path;
 mod unconfirmed_deliveries;
 mod waiting_calls;
 
+pub use batch::DELIVERED_MAX;
 pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};
 pub use handle::{Delivered, NoRoom, PartitionHandle};

@@ -140,7 +140,7 @@ impl WaitingCalls {
 }
 
 fn cost(call: &Call) -> usize {
-    COMMAND_COST + call.bodies.iter().map(|body| body.len()).sum::<usize>()
+    COMMAND_COST + call.bytes()
 }
 
 #[cfg(test)]

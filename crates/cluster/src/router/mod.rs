@@ -11,20 +11,21 @@ mod load;
 mod pages;
 pub mod peek;
 pub mod queue_numbers;
+mod request;
 pub mod return_unread;
 pub mod stored_bytes;
 mod unread_receives;
 
 pub use in_flight::MAX_AGE as IN_FLIGHT_MAX_AGE;
+pub use request::Request;
 pub use unread_receives::UnreadReceive;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::submit_response::Result as WireResult;
-use hikyaku_queue::{Command, FormatLevel, Operation, PartitionId, QueueId, Reply, RequestId};
+use hikyaku_queue::{Command, FormatLevel, Operation, PartitionId, Reply, RequestId};
 use hikyaku_raft::Peers;
 use opentelemetry::Context;
 use tokio::sync::mpsc;
@@ -88,28 +89,6 @@ pub struct Routed {
     pub delivered: Vec<Delivered>,
     /// Names the receive, to return messages that no client will see.
     pub receive: UnreadReceive,
-}
-
-/// A command to a partition.
-pub struct Request {
-    /// The partition.
-    pub partition: PartitionId,
-    /// The queue.
-    pub queue: QueueId,
-    /// The version of the queue's descriptor that the caller knows.
-    pub descriptor_version: u64,
-    /// The operation.
-    pub operation: Operation,
-    /// One per message of a send.
-    pub bodies: Vec<Bytes>,
-    /// How long a receive may wait for a message.
-    pub wait: Duration,
-    /// Memory that the caller has reserved for the messages of a receive, in bytes.
-    pub room_bytes: usize,
-    /// The client of a receive, for operators.
-    pub consumer: Option<Consumer>,
-    /// Whether it is a release or a forced move.
-    pub forced: bool,
 }
 
 /// What is known of one partition.

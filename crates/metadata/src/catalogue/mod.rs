@@ -16,12 +16,14 @@ use std::collections::BTreeMap;
 use hikyaku_queue::{Feature, FormatLevel};
 
 use crate::codec::DecodeError;
+use crate::record::certificate::CertificateRecord;
 use crate::record::cluster::ClusterRecord;
 use crate::record::fingerprint::placement_fingerprint;
 use crate::record::limits::Limits;
 use crate::record::plan::{DEFAULT_PLAN_NAME, PlanRecord};
 use crate::record::queue::QueueRecord;
 use crate::record::replicas::{GroupKey, Replicas};
+use crate::record::subscription::SubscriptionRecord;
 use crate::record::tenant::TenantRecord;
 use crate::record::tenant_id::TenantId;
 use crate::record::token::TokenRecord;
@@ -145,6 +147,8 @@ kinds! {
     b'q' Queue(QueueRecord) in queues since FormatLevel::FIRST,
     b'l' Plan(PlanRecord) in plans since Feature::TenantLimits.level(),
     b'k' Token(TokenRecord) in tokens since Feature::AdminTokens.level(),
+    b's' Subscription(SubscriptionRecord) in subscriptions since Feature::Topics.level(),
+    b'x' Certificate(CertificateRecord) in certificates since Feature::Topics.level(),
     #[cfg(test)]
     b'~' Note(note::Note) in notes since FormatLevel::LATEST,
 }

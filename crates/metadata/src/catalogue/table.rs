@@ -26,6 +26,8 @@ pub struct Table<R: Record> {
     /// The XOR of the fingerprints of `records`.
     fingerprints: u64,
     extended_fingerprints: u64,
+    /// The part of `fingerprints` that is of hidden records.
+    hidden_fingerprints: u64,
     /// Removals by revision, as long as they are remembered. A copy has none.
     pub(crate) removals: BTreeMap<u64, Removal<R::Key, R::Remains>>,
 }
@@ -96,6 +98,7 @@ impl<R: Record> Default for Table<R> {
             revisions: BTreeMap::new(),
             fingerprints: 0,
             extended_fingerprints: 0,
+            hidden_fingerprints: 0,
             removals: BTreeMap::new(),
         }
     }
@@ -137,8 +140,7 @@ impl<R: Record> Table<R> {
     pub(crate) fn put(&mut self, record: impl Into<Arc<R>>) -> Option<Arc<R>> {
         let record: Arc<R> = record.into();
         let replaced = self.remove(&record.key());
-        self.fingerprints ^= record.fingerprint();
-        self.extended_fingerprints ^= record.extended_fingerprint();
+        self.toggle_fingerprints(&record);
         self.revisions.insert(record.revision(), record.key());
         self.records.insert(record.key(), record);
         replaced
@@ -147,10 +149,18 @@ impl<R: Record> Table<R> {
     /// Removes a record. The state machine also adds an entry to `removals`, with a new revision.
     pub(crate) fn remove(&mut self, key: &R::Key) -> Option<Arc<R>> {
         let record = self.records.remove(key)?;
-        self.fingerprints ^= record.fingerprint();
-        self.extended_fingerprints ^= record.extended_fingerprint();
+        self.toggle_fingerprints(&record);
         self.revisions.remove(&record.revision());
         Some(record)
+    }
+
+    fn toggle_fingerprints(&mut self, record: &R) {
+        let fingerprint = record.fingerprint();
+        self.fingerprints ^= fingerprint;
+        self.extended_fingerprints ^= record.extended_fingerprint();
+        if record.is_hidden() {
+            self.hidden_fingerprints ^= fingerprint;
+        }
     }
 
     pub(super) fn apply(&mut self, update: Update<R>) {
@@ -175,9 +185,13 @@ impl<R: Kind + Checkpointed> AnyTable<R::Change> for Table<R> {
     }
 
     fn fingerprints(&self, level: FormatLevel) -> u64 {
+        let visible = match level.supports(Feature::Topics) {
+            true => self.fingerprints,
+            false => self.fingerprints ^ self.hidden_fingerprints,
+        };
         match level.supports(Feature::TenantLimits) {
-            true => self.fingerprints ^ self.extended_fingerprints,
-            false => self.fingerprints,
+            true => visible ^ self.extended_fingerprints,
+            false => visible,
         }
     }
 

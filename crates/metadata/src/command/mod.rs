@@ -7,25 +7,29 @@ pub(crate) mod move_task;
 pub(crate) mod queue;
 pub(crate) mod replica;
 pub(crate) mod tenant;
+pub(crate) mod topic;
+
+use hikyaku_queue::QueueId;
 
 use crate::codec::{DecodeError, Reader};
 use crate::coded::variants;
 use crate::reply::Reply;
 use crate::state::ClusterState;
 use crate::{
-    AbandonMove, AcceptTransfers, CancelMoveTask, CancelMoveTaskError, ChangeAccessKey,
-    ChangeAccessKeyError, ChangeSettings, ChangeSettingsError, CreateAccessKey,
-    CreateAccessKeyError, CreateQueue, CreateQueueError, CreateQueueWithin, CreateRestrictedKey,
-    CreateTenant, CreateTenantError, CreateToken, Created, DeleteQueue, DeleteQueueError,
-    DeleteToken, DescriptorDelivered, Found, FoundError, JoinNode, JoinNodeError, Joined,
-    MoveStepError, MoveTaskBlocked, MoveTaskReported, NodeState, PartitionEmptied, PauseQueue,
-    PauseQueueError, PlaceQueue, ProvisionTenant, PurgeQueue, PurgeQueueError, RaiseFormats,
-    RecordKeyUse, ReplacePolicy, ReplacePolicyError, ReplicaDamaged, ReplicaPromoted,
-    ReplicaRemoved, RestrictAccessKey, RestrictAccessKeyError, SetAttributes, SetAttributesError,
-    SetNodeState, SetNodeStateError, SetPlan, SetPlanError, SetReplication, SetReplicationError,
-    SetTenantState, SetTenantStateError, SetTimeOfDay, StartMove, StartMoveError, StartMoveTask,
-    StartMoveTaskError, TagQueue, TagQueueError, TenantState, TokenError, UntagQueue,
-    UntagQueueError, UpdateTenant, UpdateTenantError, WidenSpread,
+    AbandonMove, AcceptTransfers, AddCertificate, CancelMoveTask, CancelMoveTaskError,
+    ChangeAccessKey, ChangeAccessKeyError, ChangeSettings, ChangeSettingsError, ChangeSubscription,
+    CreateAccessKey, CreateAccessKeyError, CreateQueue, CreateQueueError, CreateQueueWithin,
+    CreateRestrictedKey, CreateTenant, CreateTenantError, CreateToken, CreateTopic, Created,
+    DeleteQueue, DeleteQueueError, DeleteToken, DescriptorDelivered, Found, FoundError, JoinNode,
+    JoinNodeError, Joined, MoveStepError, MoveTaskBlocked, MoveTaskReported, NodeState,
+    PartitionEmptied, PauseQueue, PauseQueueError, PlaceQueue, ProvisionTenant, PurgeQueue,
+    PurgeQueueError, RaiseFormats, RecordKeyUse, ReplacePolicy, ReplacePolicyError, ReplicaDamaged,
+    ReplicaPromoted, ReplicaRemoved, RestrictAccessKey, RestrictAccessKeyError, SetAttributes,
+    SetAttributesError, SetNodeState, SetNodeStateError, SetPlan, SetPlanError, SetReplication,
+    SetReplicationError, SetTenantState, SetTenantStateError, SetTimeOfDay, StartMove,
+    StartMoveError, StartMoveTask, StartMoveTaskError, Subscribe, TagQueue, TagQueueError,
+    TenantState, TokenError, TopicError, UntagQueue, UntagQueueError, UpdateTenant,
+    UpdateTenantError, UpdateTopic, WidenSpread,
 };
 
 /// A command together with the type of its reply.
@@ -184,6 +188,16 @@ commands! {
     43 CreateQueueWithin -> QueueCreated(Result<Created, CreateQueueError>),
     /// Creates a queue with a hint for its placement.
     44 PlaceQueue -> QueueCreated(Result<Created, CreateQueueError>),
+    /// Creates a topic.
+    45 CreateTopic -> TopicCreated(Result<QueueId, TopicError>),
+    /// Sets attributes of a topic.
+    46 UpdateTopic -> TopicChanged(Result<u64, TopicError>),
+    /// Adds a subscription.
+    47 Subscribe -> TopicChanged(Result<u64, TopicError>),
+    /// Changes or removes a subscription.
+    48 ChangeSubscription -> TopicChanged(Result<u64, TopicError>),
+    /// Adds a signing certificate.
+    49 AddCertificate -> CertificateAdded(Result<(), TopicError>),
 }
 
 /// For callers that choose the command at run time.
@@ -204,6 +218,11 @@ impl Command {
             | Self::PlaceQueue(PlaceQueue { create, .. }) => Some(create),
             _ => None,
         }
+    }
+
+    /// Whether it may take a queue id.
+    pub fn takes_queue_id(&self) -> bool {
+        self.new_queue().is_some() || matches!(self, Self::CreateTopic(_) | Self::Subscribe(_))
     }
 
     /// Whether the reply is kept for retries. The other commands can be applied twice without harm.

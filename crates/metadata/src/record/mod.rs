@@ -1,8 +1,10 @@
 //! The records that the metadata keep: each with its limits and its stored form.
 
 pub(crate) mod attributes;
+pub(crate) mod certificate;
 pub(crate) mod cluster;
 pub(crate) mod fingerprint;
+pub(crate) mod hidden;
 pub(crate) mod limits;
 pub(crate) mod move_task;
 pub(crate) mod node;
@@ -11,6 +13,7 @@ pub(crate) mod queue;
 pub(crate) mod redrive_permission;
 pub(crate) mod replicas;
 pub(crate) mod sealed_secret;
+pub(crate) mod subscription;
 pub(crate) mod tenant;
 pub(crate) mod tenant_id;
 pub(crate) mod tenant_settings;

@@ -6,6 +6,7 @@ use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::record::fingerprint::{Fingerprint, Fnv};
+use crate::record::hidden::{TOPIC_PREFIX, is_hidden_name};
 use crate::record::move_task::{MoveStatus, MoveTask};
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{
@@ -137,6 +138,11 @@ impl QueueRecord {
         matches!(self.descriptor.kind, QueueKind::Fifo { .. })
     }
 
+    /// The name of the topic, if it is the record of one.
+    pub fn topic_name(&self) -> Option<&str> {
+        self.name.strip_prefix(TOPIC_PREFIX)
+    }
+
     /// Writes the record in its versioned form, for catalogue copies.
     pub fn encode(&self) -> Vec<u8> {
         let version = version_of([self], WITHOUT_MOVE_TASKS);
@@ -218,6 +224,10 @@ impl Record for QueueRecord {
 
     fn downgrade(&mut self, level: FormatLevel) {
         self.descriptor.downgrade(level);
+    }
+
+    fn is_hidden(&self) -> bool {
+        is_hidden_name(&self.name)
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Indexes are not written but made again on reading.
 
+use super::queues::count_topic;
 use super::{ClusterState, DeletedQueue};
 use crate::catalogue::record::Layout;
 use crate::codec::{DecodeError, Reader, Writer};
@@ -116,6 +117,9 @@ impl ClusterState {
         for record in self.records.tenants.values() {
             self.tenants.restore(record)?;
         }
+        for record in self.records.subscriptions.values() {
+            self.subscription_index.index(record);
+        }
         for token in self.records.tokens.values() {
             self.tenants.index_token(token, true);
         }
@@ -133,6 +137,7 @@ impl ClusterState {
             }
             self.sources.index(record);
             self.occupancy.index(record);
+            count_topic(&mut self.topic_counts, record, 1);
         }
         Ok(())
     }

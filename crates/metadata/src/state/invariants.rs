@@ -29,6 +29,7 @@ impl ClusterState {
         self.check_counters()?;
         self.check_nodes()?;
         self.check_tenants()?;
+        self.check_subscriptions()?;
         for replicas in self.records.groups.values() {
             self.check_replicas(replicas)?;
         }

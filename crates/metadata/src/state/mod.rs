@@ -14,6 +14,8 @@ mod occupancy;
 mod queues;
 pub(crate) mod redrive;
 mod removals;
+pub(crate) mod subscription_index;
+mod subscriptions;
 mod tenant_index;
 mod tenants;
 
@@ -24,6 +26,7 @@ use hikyaku_queue::{Descriptor, FormatLevel, PartitionId, QueueId};
 use occupancy::Occupancy;
 use redrive::sources::Sources;
 use std::collections::{BTreeMap, BTreeSet};
+use subscription_index::SubscriptionIndex;
 use tenant_index::Tenants;
 
 /// How long a removal is remembered, in ms: as long as partitions keep the tombstone of a queue. A
@@ -52,6 +55,9 @@ pub struct ClusterState {
     /// The time of day minus `now`, in ms; 0 up to the first entry that says it.
     pub(crate) day_offset_ms: i64,
     pub(crate) tenants: Tenants,
+    pub(crate) subscription_index: SubscriptionIndex,
+    /// How many live topics there are, by owner and by whether they are FIFO.
+    pub(crate) topic_counts: BTreeMap<(TenantId, bool), u32>,
     /// Live queues by owner and name.
     pub(crate) names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
     /// Live queues with a redrive policy.
@@ -97,6 +103,8 @@ impl ClusterState {
             formats: FormatLevel::FIRST,
             day_offset_ms: 0,
             tenants: Tenants::default(),
+            subscription_index: SubscriptionIndex::default(),
+            topic_counts: BTreeMap::new(),
             names: BTreeMap::new(),
             sources: Sources::default(),
             occupancy: Occupancy::default(),
@@ -196,6 +204,9 @@ impl ClusterState {
 
     /// Whether a housekeeping entry at `now` would find something to do in this state.
     pub(crate) fn housekeeping_due(&self, now: u64) -> bool {
-        self.removal_due(now) || self.tenants.is_deleting() || !self.outdated.is_empty()
+        self.removal_due(now)
+            || self.tenants.is_deleting()
+            || !self.outdated.is_empty()
+            || self.expired_subscription(now).is_some()
     }
 }

@@ -6,9 +6,11 @@ use super::{ClusterState, DeletedQueue};
 use crate::catalogue::table::Removal;
 use crate::placement::rows::Rows;
 use crate::placement::spread::{respread, spread_from};
+use crate::record::hidden::is_hidden_name;
 use crate::record::queue::QueueRecord;
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Descriptor, PartitionId, QueueId, QueueState};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -69,8 +71,11 @@ impl ClusterState {
         queue
     }
 
-    /// How much longer the name of a removed queue cannot be used, in ms.
+    /// How much longer the name of a removed queue cannot be used, in ms. That of a topic is free at once.
     pub(crate) fn name_taken_for(&self, tenant: TenantId, name: &str) -> Option<u64> {
+        if is_hidden_name(name) {
+            return None;
+        }
         let revision = self.freed_names.get(&(tenant, name.to_owned()))?;
         let removal = self
             .records
@@ -106,6 +111,7 @@ impl ClusterState {
             .insert(record.name.clone(), queue);
         self.sources.index(&record);
         self.occupancy.index(&record);
+        count_topic(&mut self.topic_counts, &record, 1);
         let replaced = self.records.queues.put(record);
         assert!(replaced.is_none(), "a queue id is given once");
         self.update_sources_of(tenant, &name);
@@ -179,6 +185,7 @@ impl ClusterState {
 
     /// Removes a live queue and returns the version of the descriptor that marks it as deleted.
     pub(crate) fn remove(&mut self, queue: QueueId) -> Option<u64> {
+        self.remove_subscriptions_of(queue);
         let record = self.records.queues.remove(&queue)?;
         self.draining.remove(&queue);
         self.moving.remove(&(record.tenant, queue));
@@ -192,6 +199,7 @@ impl ClusterState {
         }
         self.sources.unindex(&record);
         self.occupancy.unindex(&record);
+        count_topic(&mut self.topic_counts, &record, -1);
         self.outdated.remove(&queue);
         self.source_changed(&record);
         self.update_sources_of(record.tenant, &record.name);
@@ -228,5 +236,20 @@ impl ClusterState {
             },
         );
         Some(version)
+    }
+}
+
+/// Changes the count of its owner's topics, if the record is that of a topic.
+pub(super) fn count_topic(
+    counts: &mut BTreeMap<(TenantId, bool), u32>,
+    record: &QueueRecord,
+    change: i32,
+) {
+    if record.topic_name().is_some() {
+        let key = (record.tenant, record.is_fifo());
+        match counts.get(&key).unwrap_or(&0).saturating_add_signed(change) {
+            0 => counts.remove(&key),
+            count => counts.insert(key, count),
+        };
     }
 }

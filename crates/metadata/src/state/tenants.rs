@@ -77,6 +77,10 @@ impl ClusterState {
         let Some(tenant) = self.tenants.deleting.first().copied() else {
             return;
         };
+        // Its subscriptions may be to the topics of others.
+        if self.remove_subscriptions_by(tenant, limit) > 0 {
+            return;
+        }
         let queues = self.names.get(&tenant).into_iter();
         let queues = queues.flat_map(BTreeMap::values).copied();
         let queues: Vec<QueueId> = queues.take(limit).collect();

@@ -20,6 +20,7 @@ use crate::slice::dead_lettering::DeadLettering;
 use context::Context;
 
 pub(crate) use receive::{is_refused, repeated_receive};
+pub(crate) use send::deduplicate;
 
 /// Applies one operation; `None` if it is not an operation on a slice. `requests` is for the
 /// operation that takes an answer back, `dead_lettering` for the one that finds dead letters.
@@ -59,6 +60,12 @@ pub(crate) fn apply(
         Operation::PutDescriptor(_)
         | Operation::Housekeep
         | Operation::MoveBack { .. }
-        | Operation::Move { .. } => return None,
+        | Operation::Move { .. }
+        | Operation::Publish(_)
+        | Operation::Deliver(_)
+        | Operation::Trim { .. }
+        | Operation::Abandon { .. }
+        | Operation::Report(_)
+        | Operation::ReadStatistics { .. } => return None,
     })
 }

@@ -4,9 +4,9 @@
 //! would never be received.
 
 use super::context::Context;
-use crate::command::SendMessage;
 use crate::ids::PackedName;
 use crate::reply::{Reply, SendError, Sent};
+use crate::send_message::SendMessage;
 use crate::slice::deduplication::{self, First};
 use crate::slice::fifo::Fifo;
 use crate::slice::{Messages, Slice};
@@ -48,6 +48,20 @@ fn send_fifo(
     name: PackedName,
     message: &SendMessage,
 ) -> Result<Sent, SendError> {
+    let sent = deduplicate(fifo, context, name, message)?;
+    if let (false, Some(group)) = (sent.duplicate, &message.message_group) {
+        fifo.send(name, context.applied.now, group, message.size_bytes);
+    }
+    Ok(sent)
+}
+
+/// Checks a message for a FIFO queue or topic, and remembers its deduplication id.
+pub(crate) fn deduplicate(
+    fifo: &mut Fifo,
+    context: &Context,
+    name: PackedName,
+    message: &SendMessage,
+) -> Result<Sent, SendError> {
     let message_group = message
         .message_group
         .as_deref()
@@ -78,7 +92,6 @@ fn send_fifo(
             name,
         },
     );
-    fifo.send(name, now, message_group, message.size_bytes);
     Ok(Sent {
         id: message.id,
         sequence: Some(name.sequence(context.epoch)),

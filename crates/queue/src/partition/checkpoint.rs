@@ -11,11 +11,12 @@ use crate::applied::Applied;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
 use crate::command::LATEST_LOG_TIME;
-use crate::format::FormatLevel;
+use crate::format::{Feature, FormatLevel};
 use crate::ids::{INDEX_LIMIT, QueueId};
 use crate::messages::live_run::LiveRun;
 use crate::messages::sizes::Sizes;
 use crate::messages::transferred::TransferredMessages;
+use crate::outbox::Outboxes;
 use crate::requests::Requests;
 use crate::slice::fair::FairGroups;
 use crate::slice::{Slice, TaskProgress};
@@ -122,6 +123,9 @@ impl Partition {
         if version >= DAY_VERSION {
             self.time_of_day.write(&mut writer);
         }
+        if self.format_level().supports(Feature::Topics) {
+            self.outboxes.write(&mut writer);
+        }
         writer.finish()
     }
 
@@ -177,6 +181,9 @@ impl Partition {
         if version >= DAY_VERSION {
             partition.time_of_day = TimeOfDay::read(&mut reader)?;
         }
+        if partition.format_level().supports(Feature::Topics) {
+            partition.outboxes = Outboxes::read(&mut reader)?;
+        }
         for (queue, slice) in slices {
             partition.host(queue, slice);
         }
@@ -204,6 +211,7 @@ impl Partition {
 
     fn check(&self) -> Result<(), &'static str> {
         self.requests.check()?;
+        self.outboxes.check(self.applied.index)?;
         if !self.transfers.is_empty() {
             return Err("no transfer is pending after an entry");
         }
@@ -249,7 +257,9 @@ impl Partition {
     /// Each message exists once, and none is of an entry that was not applied yet.
     fn check_names(&self) -> Result<(), &'static str> {
         let live = self.live_runs();
-        let mut held = 0;
+        let mut published = Vec::new();
+        self.outboxes.collect_live_runs(&mut published);
+        let mut held: u64 = published.iter().map(|run| u64::from(run.count)).sum();
         for Hosted { slice, .. } in self.slices.values() {
             let counts = slice.counts(slice.tracked().advanced_to());
             held += counts.visible + counts.in_flight + counts.delayed;
@@ -259,7 +269,7 @@ impl Partition {
             .map(|run| run.entries * u64::from(run.count))
             .sum();
         if messages != held {
-            return Err("the live runs are the slices' messages");
+            return Err("the live runs are the messages of slices and outboxes");
         }
         if !are_distinct(&live) {
             return Err("a message exists once");

@@ -16,6 +16,7 @@ mod housekeeping;
 mod lost_handles;
 mod redrive;
 mod time_of_day;
+mod topics;
 mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +29,7 @@ use crate::format::{Feature, FormatLevel};
 use crate::ids::{FIRST_EPOCH, INDEX_LIMIT, Name, PackedName, PartitionId, QueueId, RequestId};
 use crate::messages::live_run::LiveRun;
 use crate::operation::{self, context::Context};
+use crate::outbox::Outboxes;
 use crate::reply::{Effects, Outcome, Reply};
 use crate::requests::Requests;
 use crate::slice::Slice;
@@ -76,6 +78,7 @@ pub struct Partition {
     slice_bytes: usize,
     /// Messages that the entry being applied moves from one slice to another.
     transfers: Transfers,
+    outboxes: Outboxes,
 }
 
 impl Partition {
@@ -93,6 +96,7 @@ impl Partition {
             due_queues: BTreeSet::new(),
             slice_bytes: 0,
             transfers: Transfers::default(),
+            outboxes: Outboxes::default(),
         }
     }
 
@@ -152,6 +156,9 @@ impl Partition {
                 Some(reply) => without_effect(reply),
                 None => self.move_chosen(&command),
             },
+            _ if command.operation.is_for_topics() => {
+                self.apply_for_topics(&command, first_ordinal)
+            }
             _ => self.apply_once(&command, first_ordinal),
         }
     }
@@ -185,22 +192,13 @@ impl Partition {
             Ok(dead_lettering) => dead_lettering,
             Err(target) => return without_effect(Reply::TargetNeeded { target }),
         };
-        let level = self.format_level();
+        let context = self.context(command, first_ordinal);
         let hosted = self.slices.get_mut(&command.queue);
         let hosted = hosted.expect("a queue with a descriptor has a slice");
         let slice = &mut hosted.slice;
         let deadline_before = slice.next_deadline(now);
         slice.advance_to(now);
         slice.used_at = now;
-        let context = Context {
-            partition: self.id,
-            epoch: self.epoch,
-            queue: command.queue,
-            request: command.request_id,
-            applied: self.applied,
-            first_ordinal,
-            level,
-        };
         let repeated = repeated_receive(slice, &command.operation, now);
         let requests = &mut self.requests;
         let reply = operation::apply(
@@ -230,6 +228,18 @@ impl Partition {
         Outcome { reply, effects }
     }
 
+    fn context(&self, command: &Command, first_ordinal: u32) -> Context {
+        Context {
+            partition: self.id,
+            epoch: self.epoch,
+            queue: command.queue,
+            request: command.request_id,
+            applied: self.applied,
+            first_ordinal,
+            level: self.format_level(),
+        }
+    }
+
     fn put_descriptor(&mut self, descriptor: Descriptor) -> Outcome {
         let (queue, now) = (descriptor.id, self.applied.now);
         let is_newer = match (self.descriptor(queue), self.tombstones.get(&queue)) {
@@ -247,6 +257,7 @@ impl Partition {
         match (descriptor.state, self.slices.get_mut(&queue)) {
             (QueueState::Deleted, _) => {
                 self.remove_slice(queue);
+                self.outboxes.forget(queue);
                 self.add_tombstone(queue, descriptor.version);
             }
             (QueueState::Active, Some(Hosted { slice, .. })) => {
@@ -455,12 +466,13 @@ impl Partition {
 
     /// The bytes of memory the partition holds, estimated.
     pub fn state_bytes(&self) -> usize {
-        self.slice_bytes + self.requests.bytes()
+        self.slice_bytes + self.requests.bytes() + self.outboxes.bytes()
     }
 
-    /// The part of [`Partition::state_bytes`] that each queue holds.
+    /// The part of [`Partition::state_bytes`] that each queue holds. A topic may appear twice.
     pub fn state_bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
-        self.slices.iter().map(|(queue, it)| (*queue, it.bytes))
+        let slices = self.slices.iter().map(|(queue, it)| (*queue, it.bytes));
+        slices.chain(self.outboxes.bytes_by_topic())
     }
 
     /// Where the bodies of all existing messages are, ordered by first index and ordinal. Runs of
@@ -470,6 +482,7 @@ impl Partition {
         for Hosted { slice, .. } in self.slices.values() {
             slice.collect_live_runs(&mut live);
         }
+        self.outboxes.collect_live_runs(&mut live);
         live.sort_unstable_by_key(|run| (run.first_index, run.ordinal));
         live
     }

@@ -300,6 +300,14 @@ impl Slice {
         })
     }
 
+    /// How many messages it holds, in any state.
+    pub fn len(&self) -> u64 {
+        match &self.messages {
+            Messages::Standard(standard) => standard.messages(),
+            Messages::Fifo(fifo) => fifo.messages(),
+        }
+    }
+
     /// Whether the slice can be dropped without losing anything.
     pub fn is_empty(&self) -> bool {
         self.moving.is_none() && self.holds_nothing()

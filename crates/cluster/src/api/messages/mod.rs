@@ -146,15 +146,8 @@ impl Node {
         operation: Operation,
     ) -> Request {
         Request {
-            partition,
-            queue: queue.descriptor.id,
             descriptor_version: queue.descriptor.version,
-            operation,
-            bodies: Vec::new(),
-            wait: Duration::ZERO,
-            room_bytes: 0,
-            consumer: None,
-            forced: false,
+            ..Request::new(partition, queue.descriptor.id, operation)
         }
     }
 }

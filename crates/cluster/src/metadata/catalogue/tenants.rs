@@ -48,7 +48,11 @@ impl Catalogue {
     /// The default tenant, and all others that have a name or queues. Those of the configuration have no record.
     pub fn tenant_ids(&self) -> BTreeSet<TenantId> {
         let state = self.read();
-        let ids = state.tenant_names.values().chain(state.names.keys());
+        let ids = state
+            .tenant_names
+            .values()
+            .chain(state.names.keys())
+            .chain(state.hidden_names.keys());
         ids.copied().chain([TenantId::DEFAULT]).collect()
     }
 

@@ -1,13 +1,17 @@
 //! Decides about each call that arrives: refused, proposed, parked or answered at once.
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Operation, QueueId, QueueKind, Reply};
+use hikyaku_queue::{Counts, Feature, Operation, QueueId, QueueKind, Reply};
 use tokio::time::Instant;
 
 use super::LeaderTask;
 use crate::limits::refusals::Shortage;
 use crate::partition::call::{Call, SubmitError};
 use crate::partition::waiting_calls::is_within_share;
+use crate::state_machines::PartitionMachine;
+
+/// A queue with fewer messages in a partition takes deliveries even when memory is short.
+const SHORT_QUEUE_MESSAGES: u64 = 1_000;
 
 /// How long the notified probes have to receive before others are notified, in log time.
 const NOTIFY_AGAIN_MS: u64 = 20;
@@ -28,15 +32,26 @@ impl LeaderTask {
             return call.refuse(SubmitError::Overloaded);
         }
         // A retry of a send that was applied gets its answer even without space for new messages.
-        if matches!(call.command.operation, Operation::Send { .. })
-            && let Some(shortage) = self.shortage(call.command.queue)
+        if call.command.message_count() > 0
+            && let Some(shortage) = self.shortage(&call)
             && !self.has_answer(&call)
         {
             return self.refuse_send(call, shortage);
         }
+        if call.command.operation.is_for_topics() {
+            // The command proves the level, which its entry may have to log.
+            self.catalogue.formats_raised(Feature::Topics.level().0);
+        }
         match call.command.operation {
+            Operation::ReadStatistics { after } => {
+                let topic = call.command.queue;
+                let page = self
+                    .group
+                    .with_machine(|machine| machine.0.outboxes().statistics_page(topic, after));
+                call.answer(Reply::Statistics(page), self.now_ms());
+            }
             _ if call.forced => self.enqueue(call),
-            Operation::Send { .. } => self.admit_send(call),
+            Operation::Send { .. } | Operation::Deliver(_) => self.admit_send(call),
             Operation::Receive { .. } if call.is_probe() => self.admit_probe(call),
             Operation::Receive { .. } => self.admit_receive(call),
             // The receive has handed nothing out, so nothing has to return.
@@ -100,9 +115,6 @@ impl LeaderTask {
     /// How many messages of a send can certainly be received as soon as it is applied. In a FIFO queue none
     /// is certain, since its message group may be locked. In a paused queue there is none.
     fn visible_at_once(&self, call: &Call) -> usize {
-        let Operation::Send { messages } = &call.command.operation else {
-            return 0;
-        };
         let delay_ms = self.group.with_machine(|machine| {
             let descriptor = machine
                 .0
@@ -111,21 +123,35 @@ impl LeaderTask {
             descriptor.map(|it| it.delay_ms)
         });
         // Without a descriptor the send itself has to wait.
-        delay_ms.map_or(0, |delay_ms| {
-            let delays = messages.iter().map(|it| it.delay_ms.unwrap_or(delay_ms));
-            delays.filter(|delay_ms| *delay_ms == 0).count()
-        })
+        match (&call.command.operation, delay_ms) {
+            (Operation::Send { messages }, Some(delay_ms)) => {
+                let delays = messages.iter().map(|it| it.delay_ms.unwrap_or(delay_ms));
+                delays.filter(|delay_ms| *delay_ms == 0).count()
+            }
+            (Operation::Deliver(deliver), Some(0)) => deliver.messages.len(),
+            _ => 0,
+        }
     }
 
-    /// What is too scarce for new messages of a queue, if anything.
-    fn shortage(&self, queue: QueueId) -> Option<Shortage> {
+    /// What is too scarce for the messages of a call, if anything.
+    fn shortage(&self, call: &Call) -> Option<Shortage> {
         if !self.raft.has_room() || self.group.refuses_messages() {
             Some(Shortage::Disk)
-        } else if self.is_out_of_memory_for(queue) {
+        } else if self.is_out_of_memory_for(call.command.queue) && !self.feeds_short_queue(call) {
             Some(Shortage::Memory)
         } else {
             None
         }
+    }
+
+    /// Whether a call moves outbox items to a queue with few messages. It must not wait for memory, which may be held by
+    /// those very items: consumers can free it only through the queue.
+    fn feeds_short_queue(&self, call: &Call) -> bool {
+        let counts =
+            |machine: &PartitionMachine| machine.0.counts(call.command.queue, self.now_ms());
+        let is_short = |it: Counts| it.visible + it.in_flight + it.delayed < SHORT_QUEUE_MESSAGES;
+        matches!(call.command.operation, Operation::Deliver(_))
+            && self.group.with_machine(counts).is_none_or(is_short)
     }
 
     fn refuse_send(&self, call: Call, shortage: Shortage) {

@@ -23,14 +23,22 @@ impl LeaderTask {
                 let sent = results.iter().flatten().filter(is_new).count();
                 self.message_rates.count_sent(queue, sent);
             }
+            Reply::Delivered { inserted } => {
+                self.rates.count(queue, *inserted as usize);
+                self.message_rates.count_sent(queue, *inserted as usize);
+            }
             Reply::Deleted(results) => {
                 let deleted = results.iter().flatten().count();
                 self.message_rates.count_deleted(queue, deleted);
             }
             _ => {}
         }
-        if let Operation::ReturnUnread { receive, .. } = call.command.operation {
-            self.pending_deliveries.returned(queue, receive);
+        match call.command.operation {
+            Operation::ReturnUnread { receive, .. } => {
+                self.pending_deliveries.returned(queue, receive)
+            }
+            Operation::Publish(_) | Operation::Abandon { .. } => self.relay.notify_one(),
+            _ => {}
         }
         match reply {
             Reply::DescriptorNeeded { .. } => self.wait_for_descriptor(call, queue),

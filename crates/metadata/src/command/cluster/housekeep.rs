@@ -28,5 +28,6 @@ fn part(state: &ClusterState) -> usize {
 /// Drops expired parts of the state. The caller drops expired answers to requests.
 pub(crate) fn apply(state: &mut ClusterState) {
     state.drop_expired(item_limit(state));
+    state.drop_expired_subscriptions(QUEUES_DROPPED_LIMIT / part(state));
     state.drop_queues_of_deleted(QUEUES_DROPPED_LIMIT / part(state));
 }

@@ -53,7 +53,13 @@ impl SetTenantState {
         if self.state.is_gone() {
             record.keys.clear();
             state.remove_tokens_of(self.tenant);
-            record.state = match state.names.contains_key(&self.tenant) {
+            record.state = match state.names.contains_key(&self.tenant)
+                || state
+                    .subscription_index
+                    .of_tenant(self.tenant)
+                    .subscriptions
+                    > 0
+            {
                 true => TenantState::Deleting,
                 false => TenantState::Deleted,
             };

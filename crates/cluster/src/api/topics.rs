@@ -1,0 +1,262 @@
+//! Topics, for the gateway: their records, publishes and statistics.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use hikyaku_metadata::{
+    AddCertificate, CreateTopic, Feature, QueueRecord, TenantId, TopicError, TypedCommand,
+    message_group_partition,
+};
+use hikyaku_queue::{
+    Failure, Operation, PartitionId, Publish, QueueId, Reply, Report, Sent, SubscriptionId,
+    SubscriptionStatus,
+};
+
+use super::messages::unexpected;
+use super::queues::ControlError;
+use crate::metadata::control_plane::ControlUnavailable;
+use crate::node::Node;
+use crate::relay::shared::TopicCounts;
+use crate::router::queue_numbers::{AllQueueNumbers, QueueSet};
+use crate::router::{CallError, Request};
+
+/// The longest that a publish waits for its deliveries, if it is to.
+const DELIVERY_WAIT: Duration = Duration::from_millis(500);
+
+/// How long a partition may take for the statistics of a topic.
+const STATISTICS_LIMIT: Duration = Duration::from_secs(3);
+
+/// Why messages were not published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PublishError {
+    /// They were matched against older subscriptions. No effect.
+    #[error("the topic's subscriptions have changed")]
+    Outdated,
+    /// This subscription has no room for them. No effect.
+    #[error("the backlog of subscription {0} is full")]
+    BacklogFull(SubscriptionId),
+    /// The partition did not respond.
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
+/// The statistics of a topic over its partitions.
+#[derive(Clone, Debug, Default)]
+pub struct TopicStatistics {
+    /// Messages published, without duplicates.
+    pub published: u64,
+    /// The subscriptions that anything is known of.
+    pub subscriptions: BTreeMap<SubscriptionId, SubscriptionStatus>,
+    /// Whether every partition responded.
+    pub is_complete: bool,
+}
+
+impl Node {
+    /// The topic of that name. The metadata leader is consulted only when this node's copy lacks it.
+    pub async fn find_topic(
+        &self,
+        tenant: TenantId,
+        name: &str,
+    ) -> Result<Option<Arc<QueueRecord>>, ControlUnavailable> {
+        if let Some(topic) = self.catalogue().topic(tenant, name) {
+            return Ok(Some(topic));
+        }
+        self.control().barrier().await?;
+        Ok(self.catalogue().topic(tenant, name))
+    }
+
+    /// Creates a topic.
+    pub async fn create_topic(
+        &self,
+        create: CreateTopic,
+    ) -> Result<QueueId, ControlError<TopicError>> {
+        match self.wait_for_level(Feature::Topics.level()).await {
+            true => self.execute(create).await,
+            false => Err(ControlError::Refused(TopicError::NotFinalized)),
+        }
+    }
+
+    /// Changes an existing topic or its subscriptions. Returns when the change applies to every later publish.
+    pub async fn change_topic(
+        &self,
+        topic: QueueId,
+        command: impl TypedCommand<Reply = Result<u64, TopicError>>,
+    ) -> Result<(), ControlError<TopicError>> {
+        let version = self.execute(command).await?;
+        Ok(self.control().wait_delivered(topic, version).await?)
+    }
+
+    /// Stores a signing certificate. Only a cluster with topics can.
+    pub async fn add_certificate(
+        &self,
+        add: AddCertificate,
+    ) -> Result<(), ControlError<TopicError>> {
+        self.execute(add).await
+    }
+
+    /// The partition of a queue or topic for a message of this group.
+    pub fn partition_for(&self, queue: &QueueRecord, group: Option<&str>) -> PartitionId {
+        let descriptor = &queue.descriptor;
+        match queue.is_fifo() {
+            true => message_group_partition(
+                descriptor.id,
+                &descriptor.spread,
+                group.unwrap_or_default(),
+            ),
+            false => self.router().choose(&descriptor.spread).0,
+        }
+    }
+
+    /// Stores messages for their subscribers, all or none. With `awaits_delivery`, on the partition's leader, it then waits
+    /// briefly until they are in their queues.
+    pub async fn publish(
+        &self,
+        topic: &QueueRecord,
+        partition: PartitionId,
+        (publish, bodies): (Publish, Vec<Bytes>),
+        awaits_delivery: bool,
+    ) -> Result<Vec<Sent>, PublishError> {
+        let request = Request {
+            bodies,
+            ..self.request(topic, partition, Operation::Publish(publish))
+        };
+        let sent: Vec<Sent> = match self.router().call(&request).await?.reply {
+            Reply::Sent(results) if results.iter().all(Result::is_ok) => {
+                results.into_iter().flatten().collect()
+            }
+            Reply::Outdated => return Err(PublishError::Outdated),
+            Reply::BacklogFull(subscription) => {
+                self.relays().counts().throttled += 1;
+                return Err(PublishError::BacklogFull(subscription));
+            }
+            reply => return Err(unexpected(&reply).into()),
+        };
+        if let Operation::Publish(publish) = &request.operation {
+            count(&mut self.relays().counts(), publish, &sent);
+            if awaits_delivery {
+                Box::pin(self.wait_for_delivery(partition, publish)).await;
+            }
+        }
+        Ok(sent)
+    }
+
+    async fn wait_for_delivery(&self, partition: PartitionId, publish: &Publish) {
+        let Some(source) = self
+            .router()
+            .partition(partition)
+            .filter(|it| it.leadership().serving)
+        else {
+            return;
+        };
+        let routes = publish.subscribers.iter().flat_map(|it| &it.routes);
+        let targets = routes.filter_map(|it| it.target.as_ref().ok().or(it.dead_letter.as_ref()));
+        let queues: Vec<_> = targets
+            .filter(|it| !it.is_buffer)
+            .map(|it| it.destination)
+            .collect();
+        let taken = self
+            .relays()
+            .of(partition)
+            .wait_until_taken(&source, &queues);
+        // The publish has succeeded either way.
+        tokio::time::timeout(DELIVERY_WAIT, taken).await.ok();
+    }
+
+    /// Adds deliveries over HTTP to the statistics of their subscription, and to the counts of this process.
+    pub async fn report_deliveries(
+        &self,
+        topic: &QueueRecord,
+        report: Report,
+    ) -> Result<(), CallError> {
+        {
+            let mut counts = self.relays().counts();
+            counts.deliveries.delivered += u64::from(report.delivered);
+            counts.deliveries.failed += u64::from(report.failed);
+            counts.deliveries.dead_lettered += u64::from(report.dead_lettered);
+            counts.dropped += u64::from(report.failed.saturating_sub(report.dead_lettered));
+        }
+        let request = self.request(topic, topic.descriptor.spread[0], Operation::Report(report));
+        self.router().call(&request).await.map(drop)
+    }
+
+    /// What this process has seen of published messages.
+    pub fn topic_counts(&self) -> TopicCounts {
+        *self.relays().counts()
+    }
+
+    /// The messages in the buffers of HTTP subscriptions.
+    pub async fn buffer_statistics(&self, buffers: &[QueueId]) -> AllQueueNumbers {
+        self.router()
+            .queue_numbers(QueueSet::Ids(buffers), self.catalogue())
+            .await
+    }
+
+    /// Reads the statistics of a topic from the leaders of its partitions.
+    pub async fn topic_statistics(&self, topic: &QueueRecord) -> TopicStatistics {
+        let read = |partition| {
+            tokio::time::timeout(STATISTICS_LIMIT, self.statistics_in(topic, partition))
+        };
+        let mut total = TopicStatistics {
+            is_complete: true,
+            ..TopicStatistics::default()
+        };
+        for result in join_all(topic.descriptor.visited().map(read)).await {
+            let Ok(Ok((published, subscriptions))) = result else {
+                total.is_complete = false;
+                continue;
+            };
+            total.published += published;
+            for status in subscriptions {
+                match total.subscriptions.get_mut(&status.id) {
+                    Some(known) => known.add(status),
+                    None => _ = total.subscriptions.insert(status.id, status),
+                }
+            }
+        }
+        total
+    }
+
+    async fn statistics_in(
+        &self,
+        topic: &QueueRecord,
+        partition: PartitionId,
+    ) -> Result<(u64, Vec<SubscriptionStatus>), CallError> {
+        let mut all: Vec<SubscriptionStatus> = Vec::new();
+        loop {
+            let after = all.last().map(|it| it.id);
+            let request = self.request(topic, partition, Operation::ReadStatistics { after });
+            let page = match self.router().call(&request).await?.reply {
+                Reply::Statistics(page) => page,
+                reply => return Err(unexpected(&reply)),
+            };
+            all.extend(page.subscriptions);
+            if !page.has_more {
+                return Ok((page.published, all));
+            }
+        }
+    }
+}
+
+/// Counts what is decided when a message is published.
+fn count(counts: &mut TopicCounts, publish: &Publish, sent: &[Sent]) {
+    let is_new = sent.iter().map(|it| u32::from(!it.duplicate));
+    let new: u32 = is_new.zip(0..).map(|(bit, position)| bit << position).sum();
+    let among = |mask: u32| u64::from((mask & new).count_ones());
+    counts.published += among(new);
+    for subscriber in &publish.subscribers {
+        counts.deliveries.filtered += among(subscriber.filtered);
+        for route in &subscriber.routes {
+            match route.target {
+                Ok(_) => continue,
+                Err(Failure::Denied) => counts.deliveries.denied += among(route.messages),
+                Err(_) => counts.deliveries.failed += among(route.messages),
+            }
+            if route.dead_letter.is_none() {
+                counts.dropped += among(route.messages);
+            }
+        }
+    }
+}

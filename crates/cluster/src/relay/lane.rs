@@ -1,0 +1,283 @@
+//! Sends the items of one outbox to its queue, a batch at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hikyaku_metadata::{AcceptTransfers, Limit, QueueRecord};
+use hikyaku_queue::{
+    Deliver, Destination, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
+};
+use tokio::time::Instant;
+
+use super::shared::{RelaySettings, Relays, WINDOW_BYTES};
+use crate::metadata::cluster_view::ClusterView;
+use crate::metadata::control_plane::ControlUnavailable;
+use crate::partition::{DELIVERED_MAX, PartitionHandle};
+use crate::router::{CallError, Request};
+
+/// The most bytes in one batch; a single item always fits.
+const BATCH_BYTES_MAX: usize = 512 << 10;
+
+/// What an item takes besides its message, at most: an envelope, and its part of the command.
+const ITEM_OVERHEAD_BYTES: usize = 2 << 10;
+
+/// The least that a batch takes of its destination's window, which so bounds the number of batches.
+const WINDOW_SHARE_MIN: u32 = 16 << 10;
+
+/// The first pause after a failed attempt. It doubles up to the last.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+const LAST_PAUSE: Duration = Duration::from_secs(1);
+
+/// When a stall is first recorded as the subscription's last error, and how often from then on.
+const REPORT_AFTER: Duration = Duration::from_millis(500);
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// What the lanes of one partition use.
+#[derive(Clone, Copy)]
+pub(super) struct Lane<'a> {
+    pub view: &'a ClusterView,
+    pub relays: &'a Relays,
+    pub settings: RelaySettings,
+    pub source: &'a PartitionHandle,
+}
+
+/// Why a batch has to be tried again.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+enum Stall {
+    #[error("the queue's owner is at its limit of stored bytes")]
+    Quota,
+    #[error("the endpoint is too slow, and its buffer is full")]
+    BufferFull,
+    #[error("a published message cannot be read")]
+    Unreadable,
+    #[error("the queue has left the partition")]
+    Moved,
+    #[error("the metadata leader is unreachable")]
+    Metadata,
+    #[error("the queue's partition did not accept the messages: {0}")]
+    Call(#[from] CallError),
+}
+
+impl From<ControlUnavailable> for Stall {
+    fn from(_: ControlUnavailable) -> Self {
+        Self::Metadata
+    }
+}
+
+impl Lane<'_> {
+    /// Delivers the next batch of an outbox, however long that takes.
+    pub async fn run(self, destination: Destination) {
+        let (mut pause, mut report_at) = (FIRST_PAUSE, Instant::now() + REPORT_AFTER);
+        loop {
+            let batch = self.next_batch(destination);
+            let Some((first, _)) = batch.first().copied() else {
+                return;
+            };
+            let stall = match self.attempt(destination, batch).await {
+                Ok(()) => return,
+                Err(Stall::Call(CallError::QueueGone)) => match self.abandon(destination).await {
+                    Ok(()) => return,
+                    Err(stall) => stall,
+                },
+                Err(stall) => stall,
+            };
+            if Instant::now() >= report_at {
+                report_at = Instant::now() + REPORT_INTERVAL;
+                self.report(&first, stall).await;
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(LAST_PAUSE);
+        }
+    }
+
+    fn batch_bytes(self) -> usize {
+        BATCH_BYTES_MAX.min(self.view.peers.batch_bytes())
+    }
+
+    /// The oldest items that are not taken, each with the sequence number of its publish.
+    fn next_batch(self, destination: Destination) -> Vec<(Item, u64)> {
+        let taken = self
+            .relays
+            .of(self.source.partition())
+            .taken_by(destination);
+        let mut budget = Budget(Some(self.batch_bytes()), true);
+        self.source.group().with_machine(|machine| {
+            let items = machine.0.outboxes().items_after(destination, taken);
+            let items = items
+                .take(DELIVERED_MAX)
+                .take_while(|it| budget.take(weight(it)));
+            items.map(|it| (*it, machine.0.sequence_of(it))).collect()
+        })
+    }
+
+    async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {
+        let queue = self.queue(to.queue).await?;
+        self.admit(&queue, &mut batch).await?;
+        let bytes: usize = batch.iter().map(|(item, _)| weight(item)).sum();
+        let share = u32::try_from(bytes).unwrap_or(WINDOW_BYTES);
+        let window = &self.relays.of(to.partition).window;
+        let _share = window
+            .acquire_many(share.clamp(WINDOW_SHARE_MIN, WINDOW_BYTES))
+            .await;
+        let (messages, bodies) = self.render(&queue, &batch).await?;
+        batch.truncate(messages.len());
+        let is_buffer = batch
+            .iter()
+            .any(|(item, _)| item.purpose == Purpose::Buffer);
+        let deliver = Operation::Deliver(Deliver {
+            source: self.source.partition(),
+            messages,
+            capacity: is_buffer.then_some(self.settings.buffer_capacity),
+        });
+        let request = Request {
+            descriptor_version: queue.descriptor.version,
+            bodies,
+            ..Request::new(to.partition, to.queue, deliver)
+        };
+        match self.view.router.call(&request).await?.reply {
+            Reply::Delivered { .. } => {
+                self.note_taken(to, &batch);
+                Ok(())
+            }
+            Reply::AtCapacity => Err(Stall::BufferFull),
+            Reply::TakesNoSends => {
+                let (queue, partition) = (to.queue, to.partition);
+                self.view
+                    .control
+                    .execute(AcceptTransfers { queue, partition })
+                    .await?;
+                Err(Stall::Moved)
+            }
+            _ => Err(CallError::Unavailable { no_effect: false }.into()),
+        }
+    }
+
+    /// The queue's record. Only the metadata leader knows that a queue is deleted, rather than new.
+    async fn queue(self, queue: QueueId) -> Result<Arc<QueueRecord>, Stall> {
+        if let Some(record) = self.view.catalogue.get(queue) {
+            return Ok(record);
+        }
+        self.view.control.barrier().await?;
+        Ok(self.view.catalogue.get(queue).ok_or(CallError::QueueGone)?)
+    }
+
+    /// Shortens a batch to what the quota of the queue's owner allows. Its own topics' messages count already.
+    async fn admit(self, queue: &QueueRecord, batch: &mut Vec<(Item, u64)>) -> Result<(), Stall> {
+        let ClusterView {
+            catalogue, router, ..
+        } = self.view;
+        let own_limit = catalogue.limits_of(queue.tenant).get(Limit::StoredBytes);
+        let Some(limit) = own_limit
+            .into_iter()
+            .chain(self.settings.stored_bytes_max)
+            .min()
+        else {
+            return Ok(());
+        };
+        let is_own = |item: &Item| {
+            catalogue
+                .get(item.topic)
+                .is_some_and(|it| it.tenant == queue.tenant)
+        };
+        let stored = &self.relays.stored_bytes;
+        if batch.iter().any(|(item, _)| !is_own(item)) && stored.must_ask(Instant::now()) {
+            stored.update(router.stored_bytes_everywhere(catalogue).await);
+        }
+        let admitted = batch.iter().take_while(|(item, _)| {
+            is_own(item)
+                || stored
+                    .admit(queue.tenant, item.size_bytes.into(), limit)
+                    .is_ok()
+        });
+        batch.truncate(admitted.count());
+        (!batch.is_empty()).then_some(()).ok_or(Stall::Quota)
+    }
+
+    /// Renders the first items of a batch. It stops at one that cannot be read: the high-water mark must not pass it.
+    async fn render(
+        self,
+        queue: &QueueRecord,
+        batch: &[(Item, u64)],
+    ) -> Result<(Vec<(u64, SendMessage)>, Vec<Bytes>), Stall> {
+        let names = batch.iter().map(|(item, _)| item.body());
+        let published = self.source.read_published(names).await;
+        let mut budget = Budget(Some(self.batch_bytes()), true);
+        let rendered = batch
+            .iter()
+            .zip(published)
+            .map_while(|((item, sequence), body)| {
+                let (message, body) = (self.settings.render)(item, *sequence, &body, queue)?;
+                let fits = budget.take(body.len());
+                fits.then(|| ((item.number, message), Bytes::from(body)))
+            });
+        let (messages, bodies): (Vec<_>, Vec<_>) = rendered.unzip();
+        match messages.is_empty() {
+            true => Err(Stall::Unreadable),
+            false => Ok((messages, bodies)),
+        }
+    }
+
+    fn note_taken(self, destination: Destination, batch: &[(Item, u64)]) {
+        let state = self.relays.of(self.source.partition());
+        state
+            .taken()
+            .extend(batch.last().map(|(item, _)| (destination, item.number)));
+        state.progress.notify_waiters();
+        let counts = &mut self.relays.counts().deliveries;
+        for (item, _) in batch {
+            match item.purpose {
+                Purpose::Queue => counts.delivered += 1,
+                Purpose::DeadLetter => counts.dead_lettered += 1,
+                Purpose::Buffer => {}
+            }
+        }
+    }
+
+    async fn abandon(self, destination: Destination) -> Result<(), Stall> {
+        let source = self.source.partition();
+        let state = self.relays.of(source);
+        let taken = state.taken_by(destination);
+        let request = Request::new(
+            source,
+            QueueId(0),
+            Operation::Abandon { destination, taken },
+        );
+        if let Reply::Abandoned { failed, dropped } = self.view.router.call(&request).await?.reply {
+            let mut counts = self.relays.counts();
+            counts.deliveries.failed += u64::from(failed);
+            counts.dropped += u64::from(dropped);
+        }
+        state.progress.notify_waiters();
+        Ok(())
+    }
+
+    async fn report(self, first: &Item, stall: Stall) {
+        let partition = self.source.partition();
+        tracing::debug!(partition = partition.0, topic = first.topic.0, %stall, "a delivery is delayed");
+        let report = Operation::Report(Report {
+            error: Some(format!("delayed: {stall}")),
+            ..Report::new(first.subscription)
+        });
+        // The next report follows if this one is lost.
+        self.view
+            .router
+            .call(&Request::new(partition, first.topic, report))
+            .await
+            .ok();
+    }
+}
+
+fn weight(item: &Item) -> usize {
+    item.size_bytes as usize + ITEM_OVERHEAD_BYTES
+}
+
+/// The bytes that are left for a batch, and whether it is still empty.
+struct Budget(Option<usize>, bool);
+
+impl Budget {
+    fn take(&mut self, bytes: usize) -> bool {
+        self.0 = self.0.and_then(|left| left.checked_sub(bytes));
+        std::mem::take(&mut self.1) || self.0.is_some()
+    }
+}

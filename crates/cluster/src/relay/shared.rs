@@ -1,0 +1,134 @@
+//! The state that the relays of a node share with partition leaders, publishers and the metrics.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::{DeliveryCounts, Destination, Item, PartitionId, SendMessage};
+use tokio::sync::{Notify, Semaphore};
+
+use crate::partition::PartitionHandle;
+use crate::router::stored_bytes::StoredBytes;
+
+/// The bytes that a node has in progress for one destination partition, so that a stalled one holds little memory.
+pub(super) const WINDOW_BYTES: u32 = 4 << 20;
+
+/// Turns a published body into a message of a queue. The arguments are the item, the `SequenceNumber` of its publish, the
+/// body, and the queue. `None` if the body cannot be decoded.
+pub type Render = fn(&Item, u64, &[u8], &QueueRecord) -> Option<(SendMessage, Vec<u8>)>;
+
+/// What the gateway supplies to the relays.
+#[derive(Clone, Copy, Debug)]
+pub struct RelaySettings {
+    /// Knows the formats of bodies.
+    pub render: Render,
+    /// The configured limit on the stored bytes of each tenant.
+    pub stored_bytes_max: Option<u64>,
+    /// The most messages in the buffer of an HTTP subscription.
+    pub buffer_capacity: u32,
+}
+
+/// What this process has seen of published messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TopicCounts {
+    /// Messages published, without duplicates.
+    pub published: u64,
+    /// Publishes that were rejected for a full backlog.
+    pub throttled: u64,
+    /// Deliveries by outcome.
+    pub deliveries: DeliveryCounts,
+    /// Denied and failed deliveries that had no dead-letter queue.
+    pub dropped: u64,
+}
+
+/// The relays of a node.
+pub struct Relays {
+    partitions: Vec<PartitionRelay>,
+    is_started: AtomicBool,
+    counts: Mutex<TopicCounts>,
+    /// For the quotas of queues that subscribe to the topics of other tenants.
+    pub(super) stored_bytes: StoredBytes,
+}
+
+/// The relay of one partition.
+pub struct PartitionRelay {
+    /// Notified when its outboxes may have new items.
+    pub wake: Arc<Notify>,
+    /// Notified when a destination has taken items.
+    pub(super) progress: Notify,
+    /// Limits the batches that are on their way *to* this partition.
+    pub(super) window: Semaphore,
+    /// The highest number that each destination has taken, until it is trimmed.
+    taken: Mutex<BTreeMap<Destination, u64>>,
+}
+
+impl Relays {
+    /// For a cluster with this many partitions.
+    pub fn new(partitions: u32) -> Self {
+        let relay = |_| PartitionRelay {
+            wake: Arc::default(),
+            progress: Notify::new(),
+            window: Semaphore::new(WINDOW_BYTES as usize),
+            taken: Mutex::default(),
+        };
+        Self {
+            partitions: (0..partitions).map(relay).collect(),
+            is_started: AtomicBool::new(false),
+            counts: Mutex::default(),
+            stored_bytes: StoredBytes::default(),
+        }
+    }
+
+    /// Whether the caller is the one to start the tasks.
+    pub fn claim_start(&self) -> bool {
+        !self.is_started.swap(true, Ordering::Relaxed)
+    }
+
+    /// The relay of a partition of the cluster.
+    pub fn of(&self, partition: PartitionId) -> &PartitionRelay {
+        &self.partitions[partition.0 as usize]
+    }
+
+    /// The counts of this process.
+    pub fn counts(&self) -> MutexGuard<'_, TopicCounts> {
+        self.counts.lock().expect("no panic under this lock")
+    }
+}
+
+impl PartitionRelay {
+    pub(super) fn taken(&self) -> MutexGuard<'_, BTreeMap<Destination, u64>> {
+        self.taken.lock().expect("no panic under this lock")
+    }
+
+    pub(super) fn taken_by(&self, destination: Destination) -> u64 {
+        self.taken().get(&destination).copied().unwrap_or(0)
+    }
+
+    /// The outboxes with items that are not taken yet.
+    pub(super) fn pending(&self, source: &PartitionHandle) -> Vec<Destination> {
+        source.with_outboxes(|outboxes| {
+            let taken = self.taken();
+            let ends = outboxes.ends();
+            let pending = ends.filter(|(to, _, last)| taken.get(to) < Some(&last.number));
+            pending.map(|(to, ..)| to).collect()
+        })
+    }
+
+    /// Waits until these destinations have taken the items that their outboxes have now.
+    pub async fn wait_until_taken(&self, source: &PartitionHandle, destinations: &[Destination]) {
+        let last = source.with_outboxes(|it| it.last_number());
+        for destination in destinations {
+            loop {
+                let progress = self.progress.notified();
+                let taken = self.taken_by(*destination);
+                let next =
+                    source.with_outboxes(|it| it.items_after(*destination, taken).next().copied());
+                if next.is_none_or(|item| item.number > last) {
+                    break;
+                }
+                progress.await;
+            }
+        }
+    }
+}

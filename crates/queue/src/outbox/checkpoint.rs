@@ -1,0 +1,99 @@
+//! Outboxes in a checkpoint, and their invariants. Backlogs are not stored but counted again.
+
+use std::collections::BTreeMap;
+
+use super::commands::Destination;
+use super::statistics::{DeliveryCounts, SubscriptionStatistics, TopicStatistics};
+use super::{Item, Outboxes};
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::{Coded, fields};
+use crate::ids::PackedName;
+
+/// An upper bound for counts, far from an overflow.
+const COUNT_LIMIT: u64 = 1 << 62;
+
+/// The same for item numbers, which start below 2^63.
+const NUMBER_LIMIT: u64 = 3 << 62;
+
+impl Outboxes {
+    pub(crate) fn write(&self, writer: &mut Writer) {
+        self.last_number.write(writer);
+        self.marks.write(writer);
+        self.topics.write(writer);
+        writer.length(self.items.len());
+        for (destination, items) in &self.items {
+            destination.write(writer);
+            writer.length(items.len());
+            items.iter().for_each(|item| item.write(writer));
+        }
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut outboxes = Self {
+            last_number: reader.number("last item number")?,
+            marks: Coded::read(reader, "high-water marks")?,
+            topics: Coded::read(reader, "topics")?,
+            ..Self::default()
+        };
+        let topics = outboxes.topics.values();
+        outboxes.subscription_count = topics.map(|it| it.subscriptions.len()).sum();
+        for _ in 0..reader.length("outboxes")? {
+            let destination = Destination::read(reader, "destination")?;
+            for _ in 0..reader.length("outbox items")? {
+                outboxes.insert(destination, Item::read(reader, "outbox item")?);
+            }
+        }
+        Ok(outboxes)
+    }
+
+    /// Checks the invariants, after the entry at `applied`.
+    pub(crate) fn check(&self, applied: u64) -> Result<(), &'static str> {
+        let mut waiting = BTreeMap::new();
+        for items in self.items.values() {
+            let numbers = items.iter().map(|it| it.number);
+            if items.is_empty() || !numbers.is_sorted_by(|one, next| one < next) {
+                return Err("numbers rise within an outbox");
+            }
+            for item in items {
+                if item.number > self.last_number || item.body.index() > applied {
+                    return Err("no outbox item is ahead of the log");
+                }
+                *waiting.entry((item.topic, item.subscription)).or_insert(0) += 1;
+            }
+        }
+        let subscriptions = || {
+            self.topics.iter().flat_map(|(topic, it)| {
+                let subscriptions = it.subscriptions.iter();
+                subscriptions.map(|(id, it)| ((*topic, *id), it))
+            })
+        };
+        let counted = subscriptions().map(|(key, it)| (key, it.waiting()));
+        if !counted.filter(|(_, count)| *count > 0).eq(waiting)
+            || subscriptions().count() != self.subscription_count
+            || self.items.values().map(|it| it.len()).sum::<usize>() != self.item_count
+        {
+            return Err("the backlog of a subscription counts its items");
+        }
+        let counts = subscriptions().map(|(_, it)| it.counts.highest());
+        let mut counts = counts.chain(self.topics.values().map(|it| it.published));
+        let is_possible = self.last_number < NUMBER_LIMIT && counts.all(|it| it < COUNT_LIMIT);
+        is_possible
+            .then_some(())
+            .ok_or("messages are counted one by one")
+    }
+}
+
+impl Coded for PackedName {
+    fn write(&self, writer: &mut Writer) {
+        writer.number(self.bits());
+    }
+
+    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        Self::from_bits(reader.number(what)?).ok_or(DecodeError::Impossible(what))
+    }
+}
+
+fields! { Item { number, body, topic, subscription, size_bytes, format, purpose } }
+fields! { TopicStatistics { published, is_deleted, subscriptions; backlog } }
+fields! { SubscriptionStatistics { counts, last_failure, dead_letter; backlog, dead_letters } }
+fields! { DeliveryCounts { delivered, filtered, denied, failed, dead_lettered } }

@@ -1,0 +1,150 @@
+//! The commands of topics and of delivery between partitions.
+
+use crate::coded::{fields, variants};
+use crate::ids::{PartitionId, QueueId, SubscriptionId};
+use crate::send_message::SendMessage;
+
+/// Stores messages of a topic for its subscribers, all or none.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Publish {
+    /// One to ten messages. In the masks below, bit `n` stands for message `n`.
+    pub messages: Vec<SendMessage>,
+    /// Every subscription of the topic, also those that get nothing.
+    pub subscribers: Vec<Subscriber>,
+    /// The most messages that may wait for one subscription.
+    pub backlog_max: u32,
+    /// Whether the subscriptions were read behind a barrier that began after the request. Otherwise a partition with a
+    /// newer descriptor rejects the command.
+    pub is_current: bool,
+}
+
+/// What one subscription gets of a publish.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Subscriber {
+    /// The subscription.
+    pub id: SubscriptionId,
+    /// The messages that its filter policy does not match.
+    pub filtered: u32,
+    /// Where the other messages go; none for a subscription that is not confirmed.
+    pub routes: Vec<Route>,
+}
+
+/// Where some messages go for one subscription.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Route {
+    /// The messages.
+    pub messages: u32,
+    /// The subscriber's queue, or why it gets nothing.
+    pub target: Result<Target, Failure>,
+    /// Where they go instead, after a failure or while the backlog is full.
+    pub dead_letter: Option<Target>,
+}
+
+/// A queue that gets published messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Target {
+    /// The queue and its partition.
+    pub destination: Destination,
+    /// How a message is rendered for it; opaque to partitions.
+    pub format: u8,
+    /// Whether it is the buffer of an HTTP subscription.
+    pub is_buffer: bool,
+}
+
+/// Identifies an outbox. An item is never sent to another partition, which would not know whether it was taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Destination {
+    /// The queue.
+    pub queue: QueueId,
+    /// One of its partitions.
+    pub partition: PartitionId,
+}
+
+/// What an outbox item is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// The subscribed queue.
+    Queue,
+    /// The buffer of an HTTP subscription, whose pusher reports the delivery.
+    Buffer,
+    /// The subscription's dead-letter queue.
+    DeadLetter,
+}
+
+/// Why a message was not delivered to a subscriber.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    /// The subscribed queue does not exist.
+    #[error("the queue does not exist")]
+    NoQueue,
+    /// The queue's policy does not allow the topic.
+    #[error("the queue's policy does not allow sqs:SendMessage from this topic")]
+    Denied,
+    /// Too many messages wait for the subscriber.
+    #[error("the subscription's backlog is full")]
+    BacklogFull,
+    /// The dead-letter queue was deleted.
+    #[error("the dead-letter queue does not exist")]
+    NoDeadLetterQueue,
+    /// Any other cause, as a short text.
+    #[error("{0}")]
+    Other(String),
+}
+
+/// Inserts items of another partition's outbox into a queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Deliver {
+    /// The partition of the outbox.
+    pub source: PartitionId,
+    /// The items by their numbers, without a gap after the last one that the queue has taken. They bypass deduplication:
+    /// after an outage, equal ids that were published hours apart arrive together.
+    pub messages: Vec<(u64, SendMessage)>,
+    /// The queue takes nothing while it holds this many messages.
+    pub capacity: Option<u32>,
+}
+
+/// Adds what happened outside the topic's partitions to the statistics of a subscription.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Report {
+    /// The subscription.
+    pub subscription: SubscriptionId,
+    /// Messages that reached the endpoint.
+    pub delivered: u32,
+    /// Messages that failed permanently.
+    pub failed: u32,
+    /// Failed messages that reached the dead-letter queue.
+    pub dead_lettered: u32,
+    /// The latest failure or cause of a delay.
+    pub error: Option<String>,
+}
+
+impl Report {
+    /// A report of nothing.
+    pub fn new(subscription: SubscriptionId) -> Self {
+        Self {
+            subscription,
+            delivered: 0,
+            failed: 0,
+            dead_lettered: 0,
+            error: None,
+        }
+    }
+}
+
+fields! { Publish { messages, subscribers, backlog_max, is_current } }
+fields! { Subscriber { id, filtered, routes } }
+fields! { Route { messages, target, dead_letter } }
+fields! { Target { destination, format, is_buffer } }
+fields! { Destination { queue, partition } }
+fields! { Deliver { source, messages, capacity } }
+fields! { Report { subscription, delivered, failed, dead_lettered, error } }
+
+variants!(Purpose { 1 => Queue, 2 => Buffer, 3 => DeadLetter, });
+
+variants!(Failure {
+    1 => NoQueue,
+    2 => Denied,
+    3 => BacklogFull,
+    4 => NoDeadLetterQueue,
+    5 => Other(text),
+});

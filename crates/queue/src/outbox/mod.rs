@@ -1,0 +1,405 @@
+//! Delivery between partitions: outboxes at the source, high-water marks at the destination.
+//!
+//! A publish stores its body once, and appends one numbered item for each subscriber to the outbox of that subscriber's
+//! queue and partition. The leader sends the items of an outbox in order. The destination keeps the highest number that
+//! it has taken from each source, and skips all others, so an item may be sent any number of times.
+//!
+//! Invariants: numbers rise within an outbox; no outbox is empty; the backlog of a subscription counts its items.
+
+mod checkpoint;
+pub(crate) mod commands;
+pub(crate) mod statistics;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::ids::{Name, PackedName, PartitionId, QueueId, SubscriptionId};
+use crate::messages::live_run::LiveRun;
+use commands::{Destination, Failure, Publish, Purpose, Report, Route, Target};
+use statistics::{
+    Backlog, DeliveryCounts, StatisticsPage, SubscriptionStatistics, TopicStatistics,
+};
+
+/// Numbers start from the wall-clock time, shifted by this many bits. So a source that lost part of its log, in a forced
+/// recovery or a restore from disk images, still issues numbers above every high-water mark.
+const TIME_SHIFT: u32 = 20;
+
+/// The most bytes that may wait for one subscription in one partition.
+const BACKLOG_BYTES_MAX: u64 = 1 << 30;
+
+/// The most items that one command takes out of the outbox of a deleted queue.
+const ABANDONED_MAX: usize = 10_000;
+
+/// The most subscriptions of a topic that reports create statistics for. Publishes remove those that have ended.
+const REPORTED_MAX: usize = 20_000;
+
+/// Estimated memory of an outbox, a high-water mark, and the statistics of a topic or a subscription, in bytes.
+const OUTBOX_BYTES: usize = 96;
+const MARK_BYTES: usize = 40;
+const STATISTICS_BYTES: usize = 256;
+
+/// One message that waits in an outbox.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Item {
+    /// Rises within its partition.
+    pub number: u64,
+    body: PackedName,
+    /// The topic that it was published to.
+    pub topic: QueueId,
+    /// The subscription that matched it.
+    pub subscription: SubscriptionId,
+    /// What it counts towards the stored bytes of the topic's owner.
+    pub size_bytes: u32,
+    /// See [`Target::format`].
+    pub format: u8,
+    /// What it is for.
+    pub purpose: Purpose,
+}
+
+impl Item {
+    /// The name under which the log has its body.
+    pub fn body(&self) -> Name {
+        self.body.name()
+    }
+
+    /// The `SequenceNumber` of its publish, in a partition of this epoch.
+    pub(crate) fn sequence(&self, epoch: u8) -> u64 {
+        self.body.sequence(epoch)
+    }
+
+    /// The wall-clock time at which it entered its outbox, in ms since the epoch. Too late if the clock was set back.
+    pub fn appended_at_ms(&self) -> u64 {
+        self.number >> TIME_SHIFT
+    }
+}
+
+/// The outboxes, high-water marks and topic statistics of a partition.
+#[derive(Debug, Default)]
+pub struct Outboxes {
+    last_number: u64,
+    items: BTreeMap<Destination, VecDeque<Item>>,
+    /// The highest number that a queue has taken from a source partition. Removed only with the queue.
+    marks: BTreeMap<(QueueId, PartitionId), u64>,
+    topics: BTreeMap<QueueId, TopicStatistics>,
+    /// The totals for the estimate of memory.
+    item_count: usize,
+    subscription_count: usize,
+}
+
+/// A published message that is not a duplicate.
+pub(crate) struct Accepted {
+    /// Its bit in the masks of its command.
+    pub bit: u32,
+    pub name: PackedName,
+    pub size_bytes: u32,
+}
+
+impl Outboxes {
+    /// Whether no item waits.
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    /// The number of the latest item.
+    pub fn last_number(&self) -> u64 {
+        self.last_number
+    }
+
+    /// Each outbox with its oldest and its latest item.
+    pub fn ends(&self) -> impl Iterator<Item = (Destination, &Item, &Item)> {
+        let outboxes = self.items.iter();
+        outboxes.filter_map(|(to, items)| Some((*to, items.front()?, items.back()?)))
+    }
+
+    /// The items of an outbox whose numbers are above `after`, in order.
+    pub fn items_after(&self, to: Destination, after: u64) -> impl Iterator<Item = &Item> {
+        self.items.get(&to).into_iter().flat_map(move |items| {
+            let start = items.partition_point(|item| item.number <= after);
+            items.range(start..)
+        })
+    }
+
+    /// How many items wait.
+    pub fn item_count(&self) -> usize {
+        self.item_count
+    }
+
+    /// The statistics of a topic, from the subscription after `after` on.
+    pub fn statistics_page(&self, topic: QueueId, after: Option<SubscriptionId>) -> StatisticsPage {
+        let topic = self.topics.get(&topic);
+        topic.map(|it| it.page(after)).unwrap_or_default()
+    }
+
+    /// The bytes that wait for delivery, for each topic that has some.
+    pub fn stored_bytes(&self) -> impl Iterator<Item = (QueueId, u64)> {
+        let topics = self.topics.iter().filter(|(_, it)| it.backlog.messages > 0);
+        topics.map(|(topic, it)| (*topic, it.backlog.bytes))
+    }
+
+    /// Estimated memory, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.item_count * size_of::<Item>()
+            + self.items.len() * OUTBOX_BYTES
+            + self.marks.len() * MARK_BYTES
+            + (self.topics.len() + self.subscription_count) * STATISTICS_BYTES
+    }
+
+    /// The part of [`Self::bytes`] that each topic holds.
+    pub(crate) fn bytes_by_topic(&self) -> impl Iterator<Item = (QueueId, usize)> {
+        self.topics.iter().map(|(topic, it)| {
+            let items = it.backlog.messages as usize * size_of::<Item>();
+            (*topic, items + it.subscriptions.len() * STATISTICS_BYTES)
+        })
+    }
+
+    /// Adds each body that an item refers to, once.
+    pub(crate) fn collect_live_runs(&self, live: &mut Vec<LiveRun>) {
+        let mut names: Vec<PackedName> = self.items.values().flatten().map(|it| it.body).collect();
+        names.sort_unstable();
+        names.dedup();
+        let adjacent = |one: &PackedName, next: &PackedName| {
+            one.index() == next.index() && one.ordinal() + 1 == next.ordinal()
+        };
+        live.extend(names.chunk_by(adjacent).map(|run| LiveRun {
+            count: run.len() as u32,
+            ..LiveRun::from(run[0])
+        }));
+    }
+
+    /// Skips the numbers that lost entries may have used, even if the wall clock is behind them.
+    pub(crate) fn begin_incarnation(&mut self) {
+        if self.last_number > 0 {
+            self.last_number = self.last_number.saturating_add(1 << 32);
+        }
+    }
+
+    /// The highest number that a queue has taken from a source.
+    pub(crate) fn mark(&self, queue: QueueId, source: PartitionId) -> u64 {
+        self.marks.get(&(queue, source)).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn set_mark(&mut self, queue: QueueId, source: PartitionId, number: u64) {
+        self.marks.insert((queue, source), number);
+    }
+
+    /// Forgets a deleted queue or topic. The items of a topic are still delivered.
+    pub(crate) fn forget(&mut self, queue: QueueId) {
+        let marks = (queue, PartitionId(0))..=(queue, PartitionId(u32::MAX));
+        self.marks.extract_if(marks, |_, _| true).for_each(drop);
+        if let Some(topic) = self.topics.get_mut(&queue) {
+            topic.is_deleted = true;
+        }
+        self.remove_if_drained(queue);
+    }
+
+    fn remove_if_drained(&mut self, topic: QueueId) {
+        let is_drained = |it: &TopicStatistics| it.is_deleted && it.backlog.messages == 0;
+        if self.topics.get(&topic).is_some_and(is_drained)
+            && let Some(removed) = self.topics.remove(&topic)
+        {
+            self.subscription_count -= removed.subscriptions.len();
+        }
+    }
+
+    /// The first subscription that has no room for a message of this publish, not even among its dead letters.
+    pub(crate) fn first_full(&self, topic: QueueId, publish: &Publish) -> Option<SubscriptionId> {
+        let known = &self.topics.get(&topic)?.subscriptions;
+        let is_full = |backlog: Backlog| is_full(backlog, publish.backlog_max);
+        let mut subscribers = publish.subscribers.iter();
+        let full = subscribers.find(|subscriber| {
+            known.get(&subscriber.id).is_some_and(|it| {
+                subscriber.routes.iter().any(|route| {
+                    let overflows = route.target.is_ok() && is_full(it.backlog);
+                    match route.dead_letter {
+                        None => overflows,
+                        Some(_) => (overflows || route.target.is_err()) && is_full(it.dead_letters),
+                    }
+                })
+            })
+        });
+        full.map(|subscriber| subscriber.id)
+    }
+
+    /// Appends the items of a publish for which [`Self::first_full`] found room.
+    pub(crate) fn publish(
+        &mut self,
+        topic: QueueId,
+        publish: &Publish,
+        accepted: &[Accepted],
+        day_ms: u64,
+    ) {
+        self.topics.entry(topic).or_default().published += accepted.len() as u64;
+        let among = |mask: u32| accepted.iter().filter(move |it| it.bit & mask != 0);
+        for subscriber in &publish.subscribers {
+            let statistics = self.statistics(topic, subscriber.id);
+            statistics.counts.filtered += among(subscriber.filtered).count() as u64;
+            let has_room = !is_full(statistics.backlog, publish.backlog_max);
+            for route in &subscriber.routes {
+                for message in among(route.messages) {
+                    let item = Item {
+                        number: 0,
+                        body: message.name,
+                        topic,
+                        subscription: subscriber.id,
+                        size_bytes: message.size_bytes,
+                        format: 0,
+                        purpose: Purpose::Queue,
+                    };
+                    self.route(item, route, has_room, day_ms);
+                }
+            }
+        }
+    }
+
+    fn route(&mut self, item: Item, route: &Route, has_room: bool, day_ms: u64) {
+        self.statistics(item.topic, item.subscription).dead_letter = route.dead_letter;
+        match &route.target {
+            Ok(target) if has_room => {
+                let purpose = match target.is_buffer {
+                    true => Purpose::Buffer,
+                    false => Purpose::Queue,
+                };
+                self.append(item, *target, purpose, day_ms);
+            }
+            Ok(_) => self.fail(item, Failure::BacklogFull, route.dead_letter, day_ms),
+            Err(failure) => self.fail(item, failure.clone(), route.dead_letter, day_ms),
+        }
+    }
+
+    fn fail(&mut self, item: Item, failure: Failure, dead_letter: Option<Target>, day_ms: u64) {
+        let statistics = self.statistics(item.topic, item.subscription);
+        match failure {
+            Failure::Denied => statistics.counts.denied += 1,
+            _ => statistics.counts.failed += 1,
+        }
+        statistics.last_failure = Some((day_ms, failure));
+        if let Some(target) = dead_letter {
+            self.append(item, target, Purpose::DeadLetter, day_ms);
+        }
+    }
+
+    fn append(&mut self, item: Item, target: Target, purpose: Purpose, day_ms: u64) {
+        let earliest = day_ms.min(u64::MAX >> (TIME_SHIFT + 1)) << TIME_SHIFT;
+        self.last_number = earliest.max(self.last_number + 1);
+        let item = Item {
+            number: self.last_number,
+            format: target.format,
+            purpose,
+            ..item
+        };
+        self.insert(target.destination, item);
+    }
+
+    fn insert(&mut self, to: Destination, item: Item) {
+        self.items.entry(to).or_default().push_back(item);
+        self.item_count += 1;
+        let statistics = self.statistics(item.topic, item.subscription);
+        statistics.backlog_for(item.purpose).add(item.size_bytes);
+        let topic = self.topics.entry(item.topic).or_default();
+        topic.backlog.add(item.size_bytes);
+    }
+
+    /// Removes the first item of an outbox if its number is at most `through`.
+    fn pop(&mut self, to: Destination, through: u64) -> Option<Item> {
+        let items = self.items.get_mut(&to)?;
+        let item = items.pop_front_if(|item| item.number <= through)?;
+        if items.is_empty() {
+            self.items.remove(&to);
+        } else if items.len() < items.capacity() / 4 {
+            items.shrink_to(items.capacity() / 2);
+        }
+        self.item_count -= 1;
+        let statistics = self.statistics(item.topic, item.subscription);
+        statistics.backlog_for(item.purpose).remove(item.size_bytes);
+        let topic = self.topics.entry(item.topic).or_default();
+        topic.backlog.remove(item.size_bytes);
+        Some(item)
+    }
+
+    /// Removes the items that a destination has taken.
+    pub(crate) fn trim(&mut self, to: Destination, through: u64) {
+        while let Some(item) = self.pop(to, through) {
+            let counts = &mut self.statistics(item.topic, item.subscription).counts;
+            match item.purpose {
+                Purpose::Queue => counts.delivered += 1,
+                Purpose::DeadLetter => counts.dead_lettered += 1,
+                Purpose::Buffer => {}
+            }
+            self.remove_if_drained(item.topic);
+        }
+    }
+
+    /// Moves items for a deleted queue to the dead-letter queues of their subscriptions, and drops the others. Returns
+    /// how many deliveries failed, and how many items were dropped.
+    pub(crate) fn abandon(&mut self, to: Destination, day_ms: u64) -> (u32, u32) {
+        let (mut failed, mut dropped) = (0, 0);
+        for _ in 0..ABANDONED_MAX {
+            let Some(item) = self.pop(to, u64::MAX) else {
+                break;
+            };
+            let statistics = self.statistics(item.topic, item.subscription);
+            match item.purpose {
+                // The endpoint has unsubscribed.
+                Purpose::Buffer => {}
+                Purpose::DeadLetter => {
+                    statistics.last_failure = Some((day_ms, Failure::NoDeadLetterQueue));
+                    dropped += 1;
+                }
+                Purpose::Queue => {
+                    let is_other = |it: &Target| it.destination.queue != to.queue;
+                    let dead_letter = statistics.dead_letter.filter(is_other);
+                    self.fail(item, Failure::NoQueue, dead_letter, day_ms);
+                    failed += 1;
+                    dropped += u32::from(dead_letter.is_none());
+                }
+            }
+            self.remove_if_drained(item.topic);
+        }
+        (failed, dropped)
+    }
+
+    /// Adds what happened outside the partition to the statistics of a subscription.
+    pub(crate) fn report(&mut self, topic: QueueId, report: &Report, day_ms: u64) {
+        let known = &self.topics.entry(topic).or_default().subscriptions;
+        if known.len() >= REPORTED_MAX && !known.contains_key(&report.subscription) {
+            return;
+        }
+        let statistics = self.statistics(topic, report.subscription);
+        statistics.counts.add(DeliveryCounts {
+            delivered: report.delivered.into(),
+            failed: report.failed.into(),
+            dead_lettered: report.dead_lettered.into(),
+            ..DeliveryCounts::default()
+        });
+        if let Some(error) = &report.error {
+            statistics.last_failure = Some((day_ms, Failure::Other(error.clone())));
+        }
+    }
+
+    /// Forgets the subscriptions that a current publish does not name, once nothing waits for them.
+    pub(crate) fn forget_ended(&mut self, topic: QueueId, publish: &Publish) {
+        let known = &mut self.topics.entry(topic).or_default().subscriptions;
+        let before = known.len();
+        if before > publish.subscribers.len() {
+            let mut current: Vec<_> = publish.subscribers.iter().map(|it| it.id).collect();
+            current.sort_unstable();
+            known.retain(|id, it| it.waiting() > 0 || current.binary_search(id).is_ok());
+            self.subscription_count -= before - known.len();
+        }
+    }
+
+    fn statistics(
+        &mut self,
+        topic: QueueId,
+        subscription: SubscriptionId,
+    ) -> &mut SubscriptionStatistics {
+        let known = &mut self.topics.entry(topic).or_default().subscriptions;
+        known.entry(subscription).or_insert_with(|| {
+            self.subscription_count += 1;
+            SubscriptionStatistics::default()
+        })
+    }
+}
+
+fn is_full(backlog: Backlog, messages_max: u32) -> bool {
+    backlog.messages >= u64::from(messages_max) || backlog.bytes >= BACKLOG_BYTES_MAX
+}
