@@ -13,6 +13,7 @@ pub mod operations;
 mod queue_stats;
 mod selection;
 mod text_search;
+pub mod topics;
 pub mod v1;
 
 pub use declaration::{Declaration, Permission, RequestKind, Role};

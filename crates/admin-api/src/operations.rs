@@ -14,6 +14,10 @@ use crate::declaration::{Declaration, Permission, RequestKind};
 use crate::message::{Consumer, Message};
 use crate::queue_stats::QueueStats;
 use crate::selection::{ScanProgress, Selection, SkippedMessage};
+use crate::topics::{
+    CreateTopic, DeleteTopic, DescribeTopic, ListTopics, Publish, Published, ResourceArn,
+    Subscribe, TopicDescription, TopicPage, Unsubscribe, UpdateSubscription, UpdateTopic,
+};
 
 /// The request of an operation on a tenant's queues.
 pub trait QueueOperation: Serialize + DeserializeOwned {
@@ -66,6 +70,15 @@ operations! {
     MoveMessages -> MovedMessages, ManageQueues, Change;
     ReleaseMessages -> ReleasedMessages, ManageQueues, Change;
     ListBlockedGroups -> BlockedGroups, ReadMessages, Repeatable;
+    ListTopics -> TopicPage, View, Repeatable;
+    DescribeTopic -> TopicDescription, View, Repeatable;
+    CreateTopic -> ResourceArn, ManageQueues, Change;
+    UpdateTopic -> (), ManageQueues, Change;
+    DeleteTopic -> (), ManageQueues, Change;
+    Subscribe -> ResourceArn, ManageQueues, Change;
+    UpdateSubscription -> (), ManageQueues, Change;
+    Unsubscribe -> (), ManageQueues, Change;
+    Publish -> Published, ManageQueues, Change;
 }
 
 /// Lists a tenant's queues with their statistics.

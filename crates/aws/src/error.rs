@@ -23,6 +23,9 @@ pub trait ServiceError: From<AwsError> + fmt::Display {
     /// The XML namespace of error responses.
     const XML_NAMESPACE: &'static str;
 
+    /// Whether an error in XML has the empty element `Detail`.
+    const HAS_DETAIL_ELEMENT: bool = true;
+
     /// The error's names and HTTP status.
     fn shape(&self) -> ErrorShape;
 

@@ -29,6 +29,35 @@ pub struct GatewayConfig {
     pub shown_queues: Vec<ShownQueue>,
     /// The part of the requests that are traced, from 0 to 1, unless their clients decide it. `None`: no request is.
     pub traced_ratio: Option<f64>,
+    /// Settings of topics.
+    pub topics: TopicConfig,
+}
+
+/// The settings of topics and their deliveries.
+#[derive(Clone, Debug)]
+pub struct TopicConfig {
+    /// The base of `SigningCertURL`, without a slash at the end. `None`: that of the other links.
+    pub certificate_url: Option<String>,
+    /// Whether a queue needs a policy that allows a topic of its own tenant, as at AWS.
+    pub require_queue_policy: bool,
+    /// Private, loopback and link-local networks that HTTP subscriptions may connect to.
+    pub allowed_networks: Vec<Network>,
+    /// The most messages that may wait for one subscription in one partition.
+    pub backlog_messages: u32,
+    /// Whether a publish waits briefly until its messages are in the subscribed queues.
+    pub await_delivery: bool,
+}
+
+impl Default for TopicConfig {
+    fn default() -> Self {
+        Self {
+            certificate_url: None,
+            require_queue_policy: false,
+            allowed_networks: Vec::new(),
+            backlog_messages: 1_000_000,
+            await_delivery: false,
+        }
+    }
 }
 
 /// A queue with metrics of its own.
@@ -111,6 +140,7 @@ impl Default for GatewayConfig {
             serves_metrics: true,
             shown_queues: Vec::new(),
             traced_ratio: None,
+            topics: TopicConfig::default(),
         }
     }
 }

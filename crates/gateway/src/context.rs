@@ -17,6 +17,7 @@ use crate::http::client::RequestSource;
 use crate::limits::connections::CountedConnection;
 use crate::metering::Tally;
 use crate::metrics::Metrics;
+use crate::topics::Topics;
 
 /// An authenticated request to a service with the actions `A` and the grants `G`.
 pub(crate) struct RequestContext<'a, A, G> {
@@ -30,7 +31,7 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) tenant: &'a Tenant,
     /// All users and access keys, for policies that name a user.
     pub(crate) access: &'a Access,
-    /// The one resource of another account that the request may use. Set by authorisation.
+    /// What the request may use, such as a resource of another account. Set by authorisation.
     pub(crate) granted: Option<G>,
     /// The client's address, and whether its connection is encrypted.
     pub(crate) source: RequestSource,
@@ -44,6 +45,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) access_key: Option<&'a str>,
     /// Parsed resource policies.
     pub(crate) policies: &'a PolicyCache,
+    /// What publishes and subscriptions need.
+    pub(crate) topics: &'a Topics,
     /// Limits of tenants.
     pub(crate) limits: &'a GatewayLimits,
     /// The base of resource URLs for this client.
@@ -62,6 +65,36 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) stop: &'a watch::Receiver<bool>,
     /// The memory for the message bodies in the response, held until the response is sent.
     pub(crate) permits: Mutex<Vec<BodyPermit>>,
+}
+
+impl<'a> RequestContext<'a, (), ()> {
+    /// The context for an action that was not known when it was made.
+    pub(crate) fn for_action<A, G>(self, action: A) -> RequestContext<'a, A, G> {
+        RequestContext {
+            action,
+            granted: None,
+            node: self.node,
+            protocol: self.protocol,
+            tenant: self.tenant,
+            access: self.access,
+            source: self.source,
+            path: self.path,
+            trace_header: self.trace_header,
+            user_agent: self.user_agent,
+            access_key: self.access_key,
+            policies: self.policies,
+            topics: self.topics,
+            limits: self.limits,
+            base_url: self.base_url,
+            accepted_regions: self.accepted_regions,
+            region: self.region,
+            metrics: self.metrics,
+            tally: self.tally,
+            connection: self.connection,
+            stop: self.stop,
+            permits: self.permits,
+        }
+    }
 }
 
 impl<A: ApiAction, G> RequestContext<'_, A, G> {

@@ -19,6 +19,11 @@ pub(crate) fn run<T>(bytes: usize, job: impl FnOnce() -> T) -> T {
     }
 }
 
+/// Runs a job that takes milliseconds whatever its size, such as an RSA signature.
+pub(crate) fn run_long<T>(job: impl FnOnce() -> T) -> T {
+    run(usize::MAX, job)
+}
+
 /// Like [`run`], for every step of a future.
 pub(crate) fn drive<F: Future>(
     bytes: usize,

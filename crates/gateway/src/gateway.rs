@@ -8,10 +8,10 @@ mod serving;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
 
-use hikyaku_cluster::Node;
+use hikyaku_cluster::{Node, RelaySettings};
 use hikyaku_metadata::{DEFAULT_WEIGHT, TenantId};
 use rustls::ServerConfig;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::auth::authenticate::Access;
 use crate::auth::policies::PolicyCache;
@@ -20,6 +20,8 @@ use crate::limits::Limiter;
 use crate::metrics::{Metrics, MetricsSource};
 use crate::services::ServiceId;
 use crate::startup_gate::StartupGate;
+use crate::topics::Topics;
+use crate::topics::render::render;
 
 /// The host in queue URLs for a request without a `Host` header.
 pub(crate) const NO_HOST: &str = "localhost";
@@ -36,7 +38,14 @@ pub struct Gateway {
     pub(crate) metrics: Metrics,
     sources: RwLock<Vec<MetricsSource>>,
     /// The parsed policies of queues.
-    pub(crate) policies: PolicyCache,
+    pub(crate) policies: Arc<PolicyCache>,
+    pub(crate) topics: Arc<Topics>,
+    /// Notified when `node` is set.
+    node_set: Notify,
+    /// Held by the listener whose task runs the pushers of HTTP subscriptions.
+    pushing: tokio::sync::Mutex<()>,
+    /// The URL of the first listener, for links in what operators publish without a `public_url`.
+    own_url: OnceLock<String>,
     pub(crate) limiter: Limiter,
     /// The configuration for TLS; without it connections are not encrypted.
     tls: Option<Arc<ServerConfig>>,
@@ -60,13 +69,23 @@ impl Gateway {
         config: GatewayConfig,
         access: Access,
     ) -> Self {
+        let policies = Arc::new(PolicyCache::new(config.organisation_id.clone()));
+        let topics = Topics::new(
+            &config.topics,
+            Arc::clone(&policies),
+            access.uses_signed_region(),
+        );
         Self {
+            topics: Arc::new(topics),
+            node_set: Notify::new(),
+            pushing: tokio::sync::Mutex::default(),
+            own_url: OnceLock::new(),
             limiter: Limiter::new(&config.limits),
             metrics: Metrics::new(ServiceId::ALL.map(ServiceId::labels), &config.shown_queues),
             node: OnceLock::new(),
             startup_status,
             startup_gate: StartupGate::default(),
-            policies: PolicyCache::new(config.organisation_id.clone()),
+            policies,
             config,
             access: RwLock::new(Arc::new(access)),
             sources: RwLock::default(),
@@ -83,8 +102,14 @@ impl Gateway {
         node.share_body_memory(self.limiter.bodies.clone());
         let connections = Arc::clone(&self.limiter.connections);
         node.count_connections_with(move |tenant| connections.of_tenant(tenant));
+        node.start_relays(RelaySettings {
+            render,
+            stored_bytes_max: self.config.limits.tenant_stored_bytes.map(Into::into),
+            buffer_capacity: self.config.topics.backlog_messages,
+        });
         let first = self.node.set(node).is_ok();
         assert!(first, "an endpoint has one node");
+        self.node_set.notify_one();
     }
 
     /// Replaces the access keys and users. Requests under way go on.

@@ -42,6 +42,7 @@ use crate::http::action_output::ActionOutput;
 use crate::http::client::Client;
 use crate::http::connection::{BodyError, RequestBody, Response};
 use crate::http::cors;
+use crate::http::link::is_link;
 use crate::http::responses::{response_of, success};
 use crate::http::route::Route;
 use crate::ids::draw_uuid;
@@ -197,6 +198,10 @@ impl Pipeline<'_> {
         body: RequestBody,
     ) -> Result<Outcome, AwsError> {
         let (caller, body, _memory) = self.authenticate(body).await?;
+        if target.action.is_none() {
+            // Until the form is parsed, errors are those of the service that the request is signed for.
+            target.service = ServiceId::signed_as(caller.signed_service());
+        }
         self.limit(&caller)?;
         self.gateway.startup_gate.wait().await?;
         let node = self
@@ -255,7 +260,10 @@ impl Pipeline<'_> {
         let checked = check_head()?;
         let (origins, headers) = (&gateway.config.cors_origins, &self.head.headers);
         let is_signed = checked.is_signed() || cors::has_signature_header(headers);
-        if !is_signed && cors::is_from_foreign_page(origins, headers, outer_host) {
+        if !is_signed
+            && !is_link(self.head)
+            && cors::is_from_foreign_page(origins, headers, outer_host)
+        {
             return Err(cross_site_request());
         }
         let holder = self.holder_of(&checked);
@@ -292,6 +300,7 @@ impl Pipeline<'_> {
     /// Runs a request of the service `S`, and writes its response.
     async fn serve<S: Service>(&self, request: &Admitted<'_>) -> Outcome {
         let mut target = request.target;
+        target.protocol = S::QUERY_PROTOCOL.unwrap_or(target.protocol);
         let action = match self.action::<S>(request) {
             Ok(action) => action,
             Err(error) => return self.reject(target, self.charge_failure(request.caller, error)),
@@ -314,7 +323,7 @@ impl Pipeline<'_> {
         let response_bytes = result.as_ref().map_or(0, |output| output.body.len());
         self.turn.end(response_bytes);
         if S::is_billed(result.as_ref().err())
-            && let Some(charge) = tally.into_charge(request.caller.tenant().id, action.name())
+            && let Some(charge) = tally.into_charge(request.caller.tenant().id, S::label(action))
         {
             self.charges.push(request.node.meter(), charge);
         }
@@ -359,7 +368,7 @@ impl Pipeline<'_> {
             node: request.node,
             access: &access,
             action,
-            protocol: request.target.protocol,
+            protocol: S::QUERY_PROTOCOL.unwrap_or(request.target.protocol),
             tenant: caller.tenant(),
             granted: None,
             source: self.client.source,
@@ -368,6 +377,7 @@ impl Pipeline<'_> {
             user_agent: user_agent.as_deref(),
             access_key: caller.access_key_id(),
             policies: &gateway.policies,
+            topics: &gateway.topics,
             limits: &gateway.config.limits,
             base_url: &self.base_url(),
             accepted_regions: Some(regions),

@@ -24,13 +24,21 @@ pub(crate) trait Service: Sized + 'static {
     type Action: ApiAction;
     /// A parsed request, which borrows from the HTTP request.
     type Request<'a>: Send + Sync;
-    /// A resource of another account that a request is authorised to use.
+    /// What a request is authorised to use, such as a resource of another account.
     type Grant: Send + Sync;
     /// Its errors, including the common ones under its own names.
     type Error: ServiceError + Send;
 
     /// Whether metrics, logs and spans name its actions. Otherwise they label them `unknown`.
     const LABELS_ACTIONS: bool = true;
+
+    /// The protocol of all its responses to Query requests, if it ignores their `Accept` header.
+    const QUERY_PROTOCOL: Option<Protocol> = None;
+
+    /// The name of an action in metrics and usage. No two services may share one.
+    fn label(action: Self::Action) -> &'static str {
+        action.name()
+    }
 
     /// Whether a Query request is for this service.
     fn accepts(form: &Form<'_>) -> bool {

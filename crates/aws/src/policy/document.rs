@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::action::{ActionPattern, PolicyAction};
 use super::condition::Condition;
 use super::fault::{Limited, PolicyFault};
+use super::limits::PolicyLimits;
 use super::pattern;
 use super::principal::NamedPrincipals;
 use super::request::PolicyRequest;
@@ -21,16 +22,6 @@ use super::wire::{WireDocument, WireStatement};
 use crate::arn::{AccountId, in_any_region};
 use crate::protocol::json::json_depth;
 
-/// The largest policy, in bytes (AWS's quota).
-const MAX_POLICY_BYTES: usize = 8_192;
-/// The most statements of a policy (the same).
-const MAX_STATEMENTS: usize = 20;
-/// The most actions of a statement (the same).
-const MAX_ACTIONS: usize = 7;
-/// The most principals of a statement (the same).
-const MAX_PRINCIPALS: usize = 50;
-/// The most conditions of a statement (the same): pairs of an operator and a key.
-const MAX_CONDITIONS: usize = 10;
 /// How deep the JSON may nest; a condition's values are at six.
 const MAX_DEPTH: usize = 8;
 
@@ -72,15 +63,20 @@ pub(super) struct Statement {
 }
 
 impl ResourcePolicy {
-    /// Reads the policy of a resource.
+    /// Reads the policy of a queue.
     pub fn parse(text: &str) -> Result<Self, PolicyFault> {
-        let statements = statements(&read(text)?, |wire| {
+        Self::parse_within(text, PolicyLimits::QUEUE)
+    }
+
+    /// Reads the policy of a resource with these limits.
+    pub fn parse_within(text: &str, limits: PolicyLimits) -> Result<Self, PolicyFault> {
+        let statements = statements(&read(text, limits)?, limits, |wire| {
             let named = one_of("Principal", &wire.principal, &wire.not_principal)?;
             if named.inverted && wire.effect == "Allow" {
                 return Err(PolicyFault::AllowNotPrincipal);
             }
             let items = principals(named.items)?;
-            Limited::Principals.check(items.count())?;
+            limits.check(Limited::Principals, items.count())?;
             let inverted = named.inverted;
             Ok(Some(Selection { items, inverted }))
         })?;
@@ -90,20 +86,24 @@ impl ResourcePolicy {
     /// Checks a policy that a client sets for a resource, and returns the text to store: the client's
     /// own, except that accounts given by their digits are replaced by the ARNs of their roots.
     /// `is_valid_action` tells which action names the service accepts.
-    pub fn submitted(text: &str, is_valid_action: fn(&str) -> bool) -> Result<String, PolicyFault> {
-        let mut document = read(text)?;
+    pub fn submitted(
+        text: &str,
+        limits: PolicyLimits,
+        is_valid_action: fn(&str) -> bool,
+    ) -> Result<String, PolicyFault> {
+        let mut document = read(text, limits)?;
         if document.statement.is_empty() {
             return Err(PolicyFault::Empty);
         }
         if let Some(name) = invalid_action(&document, is_valid_action) {
             return Err(PolicyFault::Action(name));
         }
-        Self::parse(text)?;
+        Self::parse_within(text, limits)?;
         let kept = match document.name_roots() {
             true => document.to_text(),
             false => text.to_owned(),
         };
-        Limited::Bytes.check(kept.len())?;
+        limits.check(Limited::Bytes, kept.len())?;
         Ok(kept)
     }
 
@@ -128,8 +128,8 @@ impl ResourcePolicy {
     pub fn is_first(&self, service: &str) -> bool {
         let sum = |count: fn(&Statement) -> usize| self.0.iter().map(count).sum::<usize>();
         let principals = sum(|it| it.principals.as_ref().map_or(0, |it| it.items.count()));
-        principals <= MAX_PRINCIPALS
-            && sum(|it| it.conditions.len()) <= MAX_CONDITIONS
+        principals <= PolicyLimits::QUEUE.principals
+            && sum(|it| it.conditions.len()) <= PolicyLimits::QUEUE.conditions
             && self.0.iter().all(|it| it.is_first(service))
     }
 }
@@ -137,7 +137,8 @@ impl ResourcePolicy {
 impl IdentityPolicy {
     /// Reads the policy that an operator sets for an access key.
     pub fn parse(text: &str) -> Result<Self, PolicyFault> {
-        let statements = statements(&read(text)?, |wire| {
+        let limits = PolicyLimits::QUEUE;
+        let statements = statements(&read(text, limits)?, limits, |wire| {
             one_of("Resource", &wire.resource, &wire.not_resource)?;
             match (&wire.principal, &wire.not_principal) {
                 (None, None) => Ok(None),
@@ -151,7 +152,7 @@ impl IdentityPolicy {
     /// Like [`IdentityPolicy::parse`], and also rejects actions and resources that nothing can match. Such a mistake
     /// would silently disable a `Deny`.
     pub fn submitted(text: &str, is_valid_action: fn(&str) -> bool) -> Result<Self, PolicyFault> {
-        let document = read(text)?;
+        let document = read(text, PolicyLimits::QUEUE)?;
         if let Some(name) = invalid_action(&document, is_valid_action) {
             return Err(PolicyFault::Action(name));
         }
@@ -246,11 +247,12 @@ type Named = Option<Selection<NamedPrincipals>>;
 
 fn statements(
     document: &WireDocument,
+    limits: PolicyLimits,
     named: impl Fn(&WireStatement) -> Result<Named, PolicyFault>,
 ) -> Result<Vec<Statement>, PolicyFault> {
     let version = document.version.as_deref();
     let found = document.statement.len();
-    Limited::Statements.check(found)?;
+    limits.check(Limited::Statements, found)?;
     let mut ids = BTreeSet::new();
     let mut statements = Vec::new();
     for wire in &document.statement {
@@ -260,14 +262,14 @@ fn statements(
         {
             return Err(PolicyFault::Repeated(id.clone()));
         }
-        statements.push(statement(wire, named(wire)?, version)?);
+        statements.push(statement(wire, named(wire)?, version, limits)?);
     }
     Ok(statements)
 }
 
-fn read(text: &str) -> Result<WireDocument, PolicyFault> {
+fn read(text: &str, limits: PolicyLimits) -> Result<WireDocument, PolicyFault> {
     let form = |error: serde_json::Error| PolicyFault::Form(error.to_string());
-    Limited::Bytes.check(text.len())?;
+    limits.check(Limited::Bytes, text.len())?;
     if json_depth(text.as_bytes()) > MAX_DEPTH {
         let deep = format!("nesting exceeds {MAX_DEPTH} levels");
         return Err(PolicyFault::Form(deep));
@@ -284,6 +286,7 @@ fn statement(
     wire: &WireStatement,
     principals: Named,
     version: Option<&str>,
+    limits: PolicyLimits,
 ) -> Result<Statement, PolicyFault> {
     let actions = one_of("Action", &wire.action, &wire.not_action)?;
     let resources = match (&wire.resource, &wire.not_resource) {
@@ -303,7 +306,7 @@ fn statement(
         },
         principals,
         actions: Selection {
-            items: action_patterns(actions.items)?,
+            items: action_patterns(actions.items, limits)?,
             inverted: actions.inverted,
         },
         resources: match resources {
@@ -314,7 +317,7 @@ fn statement(
             None => None,
         },
         conditions: match &wire.condition {
-            Some(condition) => conditions(condition, version)?,
+            Some(condition) => conditions(condition, version, limits)?,
             None => Vec::new(),
         },
     })
@@ -355,9 +358,9 @@ fn principals(value: &Value) -> Result<NamedPrincipals, PolicyFault> {
     Ok(named)
 }
 
-fn action_patterns(value: &Value) -> Result<Vec<ActionPattern>, PolicyFault> {
+fn action_patterns(value: &Value, limits: PolicyLimits) -> Result<Vec<ActionPattern>, PolicyFault> {
     let names = texts("Action", value)?;
-    Limited::Actions.check(names.len())?;
+    limits.check(Limited::Actions, names.len())?;
     let pattern = |name: &String| {
         let pattern = ActionPattern::parse(name);
         pattern.ok_or_else(|| PolicyFault::value("Action", name))
@@ -365,7 +368,11 @@ fn action_patterns(value: &Value) -> Result<Vec<ActionPattern>, PolicyFault> {
     names.iter().map(pattern).collect()
 }
 
-fn conditions(value: &Value, version: Option<&str>) -> Result<Vec<Condition>, PolicyFault> {
+fn conditions(
+    value: &Value,
+    version: Option<&str>,
+    limits: PolicyLimits,
+) -> Result<Vec<Condition>, PolicyFault> {
     let object = |value: &Value| match value {
         Value::Object(members) if !members.is_empty() => Ok(members.clone()),
         other => Err(PolicyFault::value("Condition", other)),
@@ -377,7 +384,7 @@ fn conditions(value: &Value, version: Option<&str>) -> Result<Vec<Condition>, Po
             conditions.push(Condition::parse(&operator, &key, &values, version)?);
         }
     }
-    Limited::Conditions.check(conditions.len())?;
+    limits.check(Limited::Conditions, conditions.len())?;
     Ok(conditions)
 }
 
@@ -391,27 +398,6 @@ fn texts(element: &'static str, value: &Value) -> Result<Vec<String>, PolicyFaul
     match value {
         Value::Array(items) if !items.is_empty() => items.iter().map(text).collect(),
         one => Ok(vec![text(one)?]),
-    }
-}
-
-impl Limited {
-    /// Fails if a policy has more of this than it may.
-    pub fn check(self, found: usize) -> Result<(), PolicyFault> {
-        let most = match self {
-            Self::Bytes => MAX_POLICY_BYTES,
-            Self::Statements => MAX_STATEMENTS,
-            Self::Actions => MAX_ACTIONS,
-            Self::Principals => MAX_PRINCIPALS,
-            Self::Conditions => MAX_CONDITIONS,
-        };
-        match found > most {
-            true => Err(PolicyFault::TooMany {
-                what: self,
-                found,
-                most,
-            }),
-            false => Ok(()),
-        }
     }
 }
 

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::document::ResourcePolicy;
 use super::fault::PolicyFault;
+use super::limits::PolicyLimits;
 use super::wire::{WireDocument, WireStatement, written};
 use crate::arn::AccountId;
 
@@ -77,9 +78,9 @@ impl PolicyEditor {
     }
 
     /// The text of the edited policy, if it is valid and within the limits.
-    pub fn finish(self) -> Result<String, PolicyFault> {
+    pub fn finish(self, limits: PolicyLimits) -> Result<String, PolicyFault> {
         let text = self.0.to_text();
-        ResourcePolicy::parse(&text)?;
+        ResourcePolicy::parse_within(&text, limits)?;
         Ok(text)
     }
 }

@@ -11,6 +11,9 @@ use super::request::PolicyRequest;
 /// this text, and matching a pattern takes longer for a longer one. A longer text counts as absent.
 const MAX_USER_AGENT_BYTES: usize = 512;
 
+/// The older name of `aws:SourceAccount`. It is known only for the requests of a service.
+const SOURCE_OWNER: &str = "aws:SourceOwner";
+
 const REQUEST_TAG: &str = "aws:RequestTag/";
 const RESOURCE_TAG: &str = "aws:ResourceTag/";
 
@@ -159,7 +162,16 @@ impl Key {
                     tags.find_map(|(name, value)| tag(key, (name.as_str(), value.as_str())));
                 Some(value.map(Found::Text).into_iter().collect())
             }
-            Self::Unknown(_) => None,
+            Self::Unknown(name) if name.eq_ignore_ascii_case(SOURCE_OWNER) => {
+                NamedKey::SourceAccount
+                    .of(request)
+                    .filter(|found| !found.is_empty())
+            }
+            Self::Unknown(name) => {
+                let mut keys = context.service_keys.iter();
+                keys.find_map(|known| tag(name, *known))
+                    .map(|it| vec![Found::Text(it)])
+            }
         }
     }
 }
@@ -170,9 +182,9 @@ impl NamedKey {
             principal, context, ..
         } = request;
         let text = |text: &str| Some(Found::Text(text.to_owned()));
-        // The sender of an unsigned request has neither a name nor an organisation.
+        // The sender of an unsigned request has neither a name nor an organisation, nor has a service.
         let signed = |text: &str| {
-            let signed = !principal.is_anonymous();
+            let signed = !principal.is_anonymous() && !principal.is_service();
             signed.then(|| Found::Text(text.to_owned()))
         };
         let found = match self {
@@ -183,21 +195,25 @@ impl NamedKey {
             }
             Self::PrincipalAccount => signed(principal.account().as_str()),
             Self::PrincipalArn => signed(&principal.to_string()),
-            // All requests come from accounts and their users, never from a service on their behalf.
-            Self::PrincipalIsAwsService | Self::ViaAwsService => Some(Found::Flag(false)),
+            Self::PrincipalIsAwsService => Some(Found::Flag(principal.is_service())),
+            // No service makes requests with the credentials of a user.
+            Self::ViaAwsService => Some(Found::Flag(false)),
             Self::PrincipalOrgId => signed(context.organisation?),
             Self::ResourceOrgId => text(context.organisation?),
             Self::PrincipalType => match principal.user_name() {
                 Some(_) => text("User"),
+                None if principal.is_service() => None,
                 None if principal.is_anonymous() => text("Anonymous"),
                 None => text("Account"),
             },
             Self::RequestedRegion => request.resource.split(':').nth(3).and_then(text),
             Self::ResourceAccount => text(request.owner.as_str()),
             Self::SecureTransport => Some(Found::Flag(context.encrypted)),
-            // Only for requests that an AWS service makes on behalf of a user, which do not exist
-            // here.
-            Self::SourceAccount | Self::SourceArn => None,
+            Self::SourceArn => context.source_arn.and_then(text),
+            Self::SourceAccount => context
+                .source_arn
+                .and_then(|it| it.split(':').nth(4))
+                .and_then(text),
             Self::SourceIp if context.client_unknown => return None,
             Self::SourceIp => context
                 .source

@@ -20,6 +20,7 @@ const MAX_USER_NAME: usize = 64;
 pub struct Principal {
     account: AccountId,
     user: Option<String>,
+    service: Option<&'static str>,
 }
 
 impl Principal {
@@ -29,6 +30,7 @@ impl Principal {
         Self {
             account,
             user: None,
+            service: None,
         }
     }
 
@@ -39,6 +41,7 @@ impl Principal {
         Some(Self {
             account,
             user: Some(user?),
+            service: None,
         })
     }
 
@@ -49,10 +52,23 @@ impl Principal {
         Self::root(AccountId::none())
     }
 
+    /// A service, such as `sns.amazonaws.com`. It has no account, and only statements about it or about everyone apply to it.
+    #[must_use]
+    pub fn service(name: &'static str) -> Self {
+        Self {
+            service: Some(name),
+            ..Self::anonymous()
+        }
+    }
+
+    pub(super) const fn is_service(&self) -> bool {
+        self.service.is_some()
+    }
+
     /// Whether nothing was signed.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
-        self.account == AccountId::none()
+        self.account == AccountId::none() && !self.is_service()
     }
 
     /// The account.
@@ -109,7 +125,8 @@ enum Named {
     Account(AccountId),
     /// By ARN.
     Identity(String),
-    /// A service or an identity of another provider; no request here comes from one.
+    Service(String),
+    /// An identity of another provider; no request here comes from one.
     Elsewhere,
 }
 
@@ -122,7 +139,8 @@ impl NamedPrincipals {
     pub(super) fn add(&mut self, kind: &str, name: &str) -> Result<(), PolicyFault> {
         let named = match kind {
             "AWS" => parse(name).ok_or_else(|| PolicyFault::value("Principal", name))?,
-            "Service" | "Federated" | "CanonicalUser" => Named::Elsewhere,
+            "Service" => Named::Service(name.to_owned()),
+            "Federated" | "CanonicalUser" => Named::Elsewhere,
             _ => return Err(PolicyFault::value("Principal", kind)),
         };
         self.0.push(named);
@@ -133,7 +151,7 @@ impl NamedPrincipals {
     pub(super) fn identities(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|named| match named {
             Named::Identity(arn) => Some(&**arn),
-            Named::Everyone | Named::Account(_) | Named::Elsewhere => None,
+            Named::Everyone | Named::Account(_) | Named::Service(_) | Named::Elsewhere => None,
         })
     }
 
@@ -150,7 +168,8 @@ impl NamedPrincipals {
             Named::Account(_) if principal.user.is_some() => Reach::Account,
             Named::Account(_) => Reach::Direct,
             Named::Identity(arn) if *arn == principal.to_string() => Reach::Direct,
-            Named::Identity(_) | Named::Elsewhere => Reach::None,
+            Named::Service(name) if principal.service == Some(name) => Reach::Direct,
+            Named::Identity(_) | Named::Service(_) | Named::Elsewhere => Reach::None,
         };
         self.0.iter().map(reach).max().unwrap_or(Reach::None)
     }

@@ -44,4 +44,8 @@ pub struct ConditionContext<'a> {
     pub any_region: bool,
     /// The tags of its resource.
     pub resource_tags: Option<&'a BTreeMap<String, String>>,
+    /// The ARN of the resource on whose behalf a service makes the request.
+    pub source_arn: Option<&'a str>,
+    /// The keys of the service, such as `sns:Protocol`, with their values.
+    pub service_keys: &'a [(&'a str, &'a str)],
 }

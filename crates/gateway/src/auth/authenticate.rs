@@ -22,6 +22,7 @@ use http::request::Parts;
 
 use crate::auth::key_users::KeyUsers;
 use crate::auth::tenant::Tenant;
+use crate::http::link::is_link;
 
 /// Who may make requests.
 pub struct Access(Kind);
@@ -200,7 +201,7 @@ impl Keys {
             .map(|(name, value)| (name.as_str(), value.as_bytes()))
             .collect();
         let claim = match self.claim(request, &headers, services) {
-            Err(Refusal::NoCredentials) if self.anonymous => {
+            Err(Refusal::NoCredentials) if self.anonymous || is_link(request) => {
                 return Ok(CheckedHead {
                     tenant: Arc::new(Tenant::none()),
                     is_use_due: false,
@@ -379,6 +380,11 @@ impl Caller {
         }
         let header = request.headers.get(AUTHORIZATION);
         unverified_region(header.and_then(|it| it.to_str().ok()), request.uri.query())
+    }
+
+    /// The service that the request is signed for, if its signature was verified.
+    pub(crate) fn signed_service(&self) -> Option<&str> {
+        self.0.claim.as_ref().map(BoundClaim::service)
     }
 
     /// The caller's tenant.

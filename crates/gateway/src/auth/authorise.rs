@@ -15,6 +15,8 @@ pub(crate) struct Resource<'a> {
     pub(crate) owner: &'a AccountId,
     pub(crate) policy: Option<&'a ResourcePolicy>,
     pub(crate) tags: Option<&'a BTreeMap<String, String>>,
+    /// The condition keys of its service, with their values for the request.
+    pub(crate) service_keys: &'a [(&'a str, &'a str)],
 }
 
 /// Decides whether the caller may run an action on a resource. `request_tags` are those that it sets or removes.
@@ -39,6 +41,8 @@ pub(crate) fn evaluate<A, G>(
         any_region: context.access.uses_signed_region(),
         request_tags,
         resource_tags: resource.tags,
+        source_arn: None,
+        service_keys: resource.service_keys,
     };
     let request = PolicyRequest {
         principal: &tenant.principal,

@@ -1,18 +1,21 @@
-//! Policies of queues, parsed once for all requests.
+//! Policies of queues and topics, parsed once for all requests.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use hikyaku_aws::policy::ResourcePolicy;
+use hikyaku_aws::policy::{PolicyLimits, ResourcePolicy};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::QueueId;
 
-/// The number of policies in the cache; the largest take some 20 KiB each.
-const CACHED_MAX: usize = 1_000;
+/// The bytes of policy texts that are added before the cache starts again; parsed, they take up to three times as much.
+/// One publish may need those of thousands of queues.
+const CACHED_BYTES_MAX: usize = 8 << 20;
 
 /// A cache of parsed policies by queue.
 pub(crate) struct PolicyCache {
     cached: Mutex<HashMap<QueueId, CachedPolicy>>,
+    cached_bytes: AtomicUsize,
     organisation: Option<String>,
 }
 
@@ -27,6 +30,7 @@ impl PolicyCache {
     pub(crate) fn new(organisation: Option<String>) -> Self {
         Self {
             cached: Mutex::default(),
+            cached_bytes: AtomicUsize::default(),
             organisation,
         }
     }
@@ -44,10 +48,14 @@ impl PolicyCache {
         if let Some(policy) = self.cached(queue, text) {
             return Some(policy);
         }
-        let policy = match ResourcePolicy::parse(text) {
+        let limits = record
+            .topic_name()
+            .map_or(PolicyLimits::QUEUE, |_| hikyaku_sns::policy::LIMITS);
+        let policy = match ResourcePolicy::parse_within(text, limits) {
             Ok(policy) => {
                 // Logged once for each text, since the parsed policy is cached.
-                for key in policy.undecidable(self.organisation.is_some()) {
+                let undecidable = policy.undecidable(self.organisation.is_some()).into_iter();
+                for key in undecidable.filter(|it| !is_known_to_topics(it)) {
                     let queue = &record.name;
                     tracing::warn!(%queue, key, "policy condition uses a key that cannot be evaluated");
                 }
@@ -59,9 +67,10 @@ impl PolicyCache {
             }
         };
         let mut all = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.len() >= CACHED_MAX {
+        if self.cached_bytes.fetch_add(text.len(), Ordering::Relaxed) > CACHED_BYTES_MAX {
             // Each is parsed again on its next use. That is rare, and simpler than evicting the oldest.
             all.clear();
+            self.cached_bytes.store(text.len(), Ordering::Relaxed);
         }
         let cached = CachedPolicy {
             text: text.to_owned(),
@@ -76,6 +85,13 @@ impl PolicyCache {
         let cached = all.get(&queue).filter(|cached| cached.text == text)?;
         Some(Arc::clone(&cached.policy))
     }
+}
+
+/// Whether a condition key has a value for subscriptions or deliveries, though not for other requests.
+fn is_known_to_topics(key: &str) -> bool {
+    ["aws:SourceOwner", "sns:Protocol", "sns:Endpoint"]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(key))
 }
 
 /// The policy of a queue, if it has one.

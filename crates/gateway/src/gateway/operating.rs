@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use super::{Gateway, NO_HOST};
 use crate::auth::tenant::Tenant;
+use crate::context::RequestContext;
 use crate::http::client::RequestSource;
 use crate::metering::Tally;
 use crate::operator;
@@ -41,31 +42,24 @@ impl Gateway {
     ) -> Result<Vec<u8>, SqsError> {
         let node = self.node.get().ok_or_else(SqsError::service_unavailable)?;
         let tenant = Tenant::new(tenant);
-        if let Some(request) = QueueRequest::parse(action, json) {
-            let request = request
-                .map_err(|error| SqsError::new(ErrorCode::Serialization, error.to_string()))?;
-            let call = operator::call::Call {
-                node,
-                tenant: &tenant,
-                region: &self.config.region,
-            };
-            return operator::run(request, &call).await;
-        }
-        let action = Action::from_name(action).ok_or_else(|| unknown_target(action))?;
         let access = self.access();
         let local = format!("http://{NO_HOST}");
+        let operation = QueueRequest::parse(action, json).transpose();
+        let operation = operation
+            .map_err(|error| SqsError::new(ErrorCode::Serialization, error.to_string()))?;
         // Never true: the admin port cancels its own requests at shutdown.
         let (_stop, stop) = watch::channel(false);
         // Operators' requests are not billed.
         let tally = Tally::default();
-        let mut call = Call {
+        let context = RequestContext {
             connection: None,
             node,
             access: &access,
-            action,
+            action: (),
             protocol: Protocol::Json,
             tenant: &tenant,
-            granted: None,
+            granted: None::<()>,
+            topics: &self.topics,
             source: RequestSource {
                 address: source.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)),
                 client_unknown: false,
@@ -86,6 +80,16 @@ impl Gateway {
             stop: &stop,
             permits: Mutex::default(),
         };
+        if let Some(operation) = operation {
+            let mut call = context.for_action(hikyaku_sns::action::Action::ListTopics);
+            // Links in envelopes have to lead somewhere.
+            if let (None, Some(own)) = (&self.config.public_url, self.own_url.get()) {
+                call.base_url = own;
+            }
+            return operator::run(operation, call).await;
+        }
+        let mut call: Call<'_> =
+            context.for_action(Action::from_name(action).ok_or_else(|| unknown_target(action))?);
         // Not through `Service`, which would audit the request a second time.
         let request = sqs::parse(Input::Json(json), &call)?;
         call.granted = authorise::authorise(&request, &call).await?;

@@ -73,6 +73,7 @@ impl Gateway {
             Route::Live => text(200, "alive\n"),
             Route::Ready => self.readiness(is_stopping()),
             Route::Metrics => self.metrics_response(),
+            Route::Certificate(id) => Box::pin(self.certificate_response(&id)).await,
             Route::Health => {
                 // If the wait fails, the response gives the reason.
                 self.startup_gate.wait().await.ok();
@@ -82,6 +83,21 @@ impl Gateway {
             Route::Query(protocol) => pipeline.handle(protocol, None, body).await,
             Route::UnknownTarget(name) => pipeline.reject_target(&name, body).await,
             Route::Unknown => pipeline.reject_route(),
+        }
+    }
+
+    /// A signing certificate, which another process may have just added.
+    async fn certificate_response(&self, id: &str) -> Response {
+        let unavailable = || text(503, "certificates are unavailable; try again later\n");
+        let Some(node) = self.node.get() else {
+            return unavailable();
+        };
+        if node.catalogue().certificate(id).is_none() && node.control().barrier().await.is_err() {
+            return unavailable();
+        }
+        match node.catalogue().certificate(id) {
+            Some(certificate) => text(200, certificate.pem.clone()),
+            None => text(404, "no such certificate\n"),
         }
     }
 

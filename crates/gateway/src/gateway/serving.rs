@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::Gateway;
+use super::{Gateway, NO_HOST};
 use crate::http::client::RequestSource;
 use crate::http::connection::{self, ConnectionEnd, RequestBody, Response};
 use crate::http::listener::{Listener, TcpPort};
@@ -19,6 +19,7 @@ use crate::http::tls;
 use crate::limits::connections::{ConnectionLimits, CountedConnection};
 use crate::metering::{MeteredStream, PendingCharges};
 use crate::metrics::RefusedConnection;
+use crate::webhooks::supervisor::supervise;
 
 /// The pause after a failed accept, so that a lack of file descriptors does not cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -48,6 +49,14 @@ impl Gateway {
         port: TcpPort,
         stop: watch::Receiver<bool>,
     ) -> BoxFuture<'static, ()> {
+        if let Ok(address) = port.local_addr() {
+            let scheme = if self.tls.is_some() { "https" } else { "http" };
+            self.own_url
+                .get_or_init(|| match address.ip().is_unspecified() {
+                    true => format!("{scheme}://{NO_HOST}:{}", address.port()),
+                    false => format!("{scheme}://{address}"),
+                });
+        }
         Box::pin(self.serve(port, stop))
     }
 
@@ -59,6 +68,8 @@ impl Gateway {
         mut stop: watch::Receiver<bool>,
     ) {
         let mut connections = JoinSet::new();
+        let mut pushers = JoinSet::new();
+        pushers.spawn(Arc::clone(&self).push_webhooks());
         let limits = &self.limiter.connections;
         // Evicted connections that do not close delay only one accept.
         let mut is_stalled = false;
@@ -97,8 +108,20 @@ impl Gateway {
             }
         }
         drop(listener);
+        pushers.shutdown().await;
         while let Some(ended) = connections.join_next().await {
             report(ended);
+        }
+    }
+
+    /// Delivers to HTTP subscriptions, once there is a node and no other listener does it.
+    async fn push_webhooks(self: Arc<Self>) {
+        let _only = self.pushing.lock().await;
+        loop {
+            match self.node.get() {
+                Some(node) => return supervise(Arc::clone(node), Arc::clone(&self.topics)).await,
+                None => self.node_set.notified().await,
+            }
         }
     }
 

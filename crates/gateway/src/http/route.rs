@@ -1,6 +1,7 @@
 //! The route of a request, by its method, path and headers alone.
 
 use hikyaku_aws::protocol::Protocol;
+use hikyaku_sns::envelope::certificate_id;
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderName};
 use http::request::Parts;
@@ -18,6 +19,8 @@ pub(crate) enum Route {
     Health,
     /// `/metrics`.
     Metrics,
+    /// The signing certificate with this id.
+    Certificate(String),
     /// An action in the JSON protocol.
     Json(ActionId),
     /// An action in the Query protocol, named by its parameters; and how it is answered.
@@ -37,6 +40,7 @@ impl Route {
                 "/readyz" => Self::Ready,
                 "/health" if !names_action(request) => Self::Health,
                 "/metrics" => Self::Metrics,
+                path if let Some(id) = certificate_id(path) => Self::Certificate(id.to_owned()),
                 _ if request.method == Method::GET && names_action(request) => {
                     Self::Query(query_protocol(request))
                 }

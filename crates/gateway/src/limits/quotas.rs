@@ -29,7 +29,7 @@ const STORED_BYTES_KEY: &str = "limits.tenant_stored_bytes";
 pub(crate) fn admit_queue<A, G>(context: &RequestContext<'_, A, G>) -> Result<(), QuotaExceeded> {
     let (catalogue, tenant) = (context.node.catalogue(), context.tenant.id);
     match context.limits.tenant_queues.map(|it| it.get().into()) {
-        Some(limit) if catalogue.queue_count_of(tenant) as u64 >= limit => {
+        Some(limit) if catalogue.limited_count_of(tenant) as u64 >= limit => {
             Err(too_many_queues(context, limit))
         }
         Some(_) | None => Ok(()),

@@ -6,6 +6,7 @@
 mod messages;
 mod requests;
 mod text;
+mod topics;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -134,6 +135,7 @@ impl Metrics {
                 "Sends rejected by this node as leader, by the exhausted resource: disk space or memory." => refused_sends;
         }
         self.messages.write(&mut page, node);
+        topics::write(&mut page, node);
         write_audit(&mut page, node);
         write_membership(&mut page, node);
         write_partitions(&mut page, node);

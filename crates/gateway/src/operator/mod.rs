@@ -12,13 +12,17 @@ mod peek_messages;
 mod release_messages;
 mod remove_messages;
 mod selection;
+mod topics;
 
 use hikyaku_admin_api::operations::{QueueOperation, QueueRequest};
 use hikyaku_cluster::{ControlError, OperateError};
 use hikyaku_metadata::PauseQueueError;
+use hikyaku_sns::error::SnsError;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
+use serde::Serialize;
 
 use self::call::Call;
+use crate::services::sns::call::Call as SnsCall;
 use crate::services::sqs::call::NO_OUTPUT;
 use crate::services::sqs::errors;
 
@@ -28,8 +32,24 @@ trait Handler: QueueOperation {
 }
 
 /// Runs an operation, and returns its response as JSON.
-pub(crate) async fn run(request: QueueRequest, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
+pub(crate) async fn run(request: QueueRequest, sns: SnsCall<'_>) -> Result<Vec<u8>, SqsError> {
+    let call = &Call {
+        node: sns.node,
+        tenant: sns.tenant,
+        region: sns.region,
+    };
     match request {
+        QueueRequest::ListTopics(request) => of_topic(topics::list(request, sns).await),
+        QueueRequest::DescribeTopic(request) => of_topic(topics::describe(request, sns).await),
+        QueueRequest::CreateTopic(request) => of_topic(topics::create(request, sns).await),
+        QueueRequest::UpdateTopic(request) => of_topic(topics::update(request, sns).await),
+        QueueRequest::DeleteTopic(request) => of_topic(topics::delete(request, sns).await),
+        QueueRequest::Subscribe(request) => of_topic(topics::subscribe(request, sns).await),
+        QueueRequest::UpdateSubscription(request) => {
+            of_topic(topics::update_subscription(request, sns).await)
+        }
+        QueueRequest::Unsubscribe(request) => of_topic(topics::unsubscribe(request, sns).await),
+        QueueRequest::Publish(request) => of_topic(topics::publish(request, sns).await),
         QueueRequest::ListQueueNumbers(request) => respond(request, call).await,
         QueueRequest::PauseQueue(request) => respond(request, call).await,
         QueueRequest::ResumeQueue(request) => respond(request, call).await,
@@ -42,9 +62,18 @@ pub(crate) async fn run(request: QueueRequest, call: &Call<'_>) -> Result<Vec<u8
 }
 
 async fn respond(request: impl Handler, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
-    let response = request.handle(call).await?;
-    let json = serde_json::to_vec(&response).expect("responses have string keys");
-    Ok(if json == b"null" { NO_OUTPUT } else { json })
+    Ok(to_json(&request.handle(call).await?))
+}
+
+fn of_topic(result: Result<impl Serialize, SnsError>) -> Result<Vec<u8>, SqsError> {
+    result
+        .map(|it| to_json(&it))
+        .map_err(topics::to_admin_error)
+}
+
+fn to_json(response: &impl Serialize) -> Vec<u8> {
+    let json = serde_json::to_vec(response).expect("responses have string keys");
+    if json == b"null" { NO_OUTPUT } else { json }
 }
 
 /// The error for a change that the cluster rejected or did not confirm.

@@ -10,7 +10,7 @@ use crate::cpu_bound;
 use crate::limits::scheduler::Work;
 
 /// The names of the throttling error in all services.
-const THROTTLING_ERRORS: [&str; 2] = ["RequestThrottled", "ThrottlingException"];
+const THROTTLING_ERRORS: [&str; 3] = ["RequestThrottled", "Throttled", "ThrottlingException"];
 
 impl Pipeline<'_> {
     /// The share of memory for a body whose signature is not verified yet.

@@ -2,6 +2,7 @@
 //!
 //! To add a service, implement [`Service`] in a folder beside these, and name it in the `services!` list below.
 
+pub(crate) mod sns;
 pub(crate) mod sqs;
 mod sts;
 
@@ -99,11 +100,17 @@ macro_rules! services {
     };
 }
 
-services!(sqs::Sqs, sts::Sts);
+services!(sns::Sns, sqs::Sqs, sts::Sts);
 
 impl ServiceId {
     /// The service that handles requests that no service accepts, and writes errors that occur before one is selected.
     pub(crate) const DEFAULT: Self = Self::Sqs;
+
+    /// The service of a signing name.
+    pub(crate) fn signed_as(name: Option<&str>) -> Self {
+        let position = SIGNING_NAMES.iter().position(|it| Some(*it) == name);
+        position.map_or(Self::DEFAULT, |it| Self::ALL[it])
+    }
 
     /// The labels of the service's actions, in the order of its table.
     pub(crate) fn labels(self) -> impl Iterator<Item = ActionLabel> {
@@ -122,7 +129,7 @@ impl ActionId {
         ActionLabel {
             service: self.service as usize,
             index: self.index,
-            name: action.name(),
+            name: S::label(action),
             operation_type: S::operation_type(action),
         }
     }

@@ -14,7 +14,7 @@ use super::wire::WireAttributeValue;
 use crate::error::{ErrorCode, SqsError};
 
 /// The most attributes of a message.
-const MAX_ATTRIBUTES: usize = 10;
+pub const MAX_ATTRIBUTES: usize = 10;
 /// The longest name and the longest data type of an attribute, in bytes.
 const MAX_NAME: usize = 256;
 /// What names in AWS's own use begin with, in any case.
@@ -85,7 +85,8 @@ impl<'a> MessageAttributes<'a> {
     }
 
     /// The attributes as they are kept: numbers read back in plain digits.
-    pub(super) fn kept(&self) -> Self {
+    #[must_use]
+    pub fn kept(&self) -> Self {
         let mut kept = self.clone();
         for attribute in &mut kept.0 {
             if let AttributeValue::Text(text) = &mut attribute.value
@@ -132,21 +133,31 @@ impl MessageAttribute<'_> {
     }
 }
 
+/// Whether a text is a valid value of a `Number` attribute.
+#[must_use]
+pub fn is_number(text: &str) -> bool {
+    Number::parse(text).is_ok()
+}
+
 fn invalid(message: String) -> SqsError {
     SqsError::new(ErrorCode::InvalidParameterValue, message)
 }
 
 /// What a data type begins with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+pub enum Kind {
+    /// `String`.
     String,
+    /// `Number`.
     Number,
+    /// `Binary`.
     Binary,
 }
 
 impl Kind {
     /// The kind of a data type: one of three words, alone or with a suffix after a dot.
-    fn of(data_type: &str) -> Option<Self> {
+    #[must_use]
+    pub fn of(data_type: &str) -> Option<Self> {
         let (word, suffix) = match data_type.split_once('.') {
             Some((word, suffix)) => (word, Some(suffix)),
             None => (data_type, None),

@@ -34,7 +34,8 @@ impl<'a> MessageBody<'a> {
 }
 
 /// The first character that XML 1.0 cannot carry.
-pub(crate) fn first_forbidden(text: &str) -> Option<char> {
+#[must_use]
+pub fn first_forbidden(text: &str) -> Option<char> {
     // Almost every text has none, and bytes are quicker to look at than characters: only control
     // characters and those that begin with 0xEF (where U+FFFE and U+FFFF are) need a closer look.
     if !text.bytes().any(|byte| byte < 0x20 || byte == 0xEF) {

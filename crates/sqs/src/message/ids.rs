@@ -40,7 +40,8 @@ impl<'a> DeduplicationId<'a> {
     }
 
     /// The id that content-based deduplication gives: the SHA-256 of the body, in hex.
-    pub(crate) fn of_body(body: &str) -> Self {
+    #[must_use]
+    pub fn of_body(body: &str) -> Self {
         let mut hex = String::with_capacity(64);
         for byte in Sha256::digest(body.as_bytes()) {
             write!(hex, "{byte:02x}").expect("a String takes every character");

@@ -105,7 +105,7 @@ impl<'a> StoredMessage<'a> {
             put(&mut out, text.as_bytes());
         }
         let count = u8::try_from(self.attributes.len());
-        out.push(count.expect("a message has at most ten attributes"));
+        out.push(count.expect("a message has at most 255 attributes"));
         for attribute in self.attributes.iter() {
             put(&mut out, attribute.name.as_bytes());
             put(&mut out, attribute.data_type.as_bytes());

@@ -5,7 +5,7 @@
 pub mod permission;
 
 use hikyaku_aws::action::ApiAction;
-use hikyaku_aws::policy::{Limited, PolicyAction, PolicyFault, ResourcePolicy};
+use hikyaku_aws::policy::{Limited, PolicyAction, PolicyFault, PolicyLimits, ResourcePolicy};
 
 use crate::action::Action;
 use crate::error::{ErrorCode, SqsError};
@@ -38,7 +38,11 @@ impl Action {
 
 /// Validates a policy that a client sets on a queue, and returns the text to store.
 pub fn submitted(text: &str) -> Result<String, SqsError> {
-    Ok(ResourcePolicy::submitted(text, is_for_queues)?)
+    Ok(ResourcePolicy::submitted(
+        text,
+        PolicyLimits::QUEUE,
+        is_for_queues,
+    )?)
 }
 
 /// Whether the policy of a queue may name actions so: one of those that permit something, or all of them.

@@ -5,7 +5,7 @@
 //! answer shows are marked below.
 
 use hikyaku_aws::arn::AccountId;
-use hikyaku_aws::policy::{Limited, PolicyEditor, PolicyFault};
+use hikyaku_aws::policy::{Limited, PolicyEditor, PolicyFault, PolicyLimits};
 
 use crate::action::Action;
 use crate::arn::QueueArn;
@@ -60,7 +60,10 @@ impl Label {
         editor.remove(&self.0);
         match editor.is_empty() {
             true => Ok(None),
-            false => editor.finish().map(Some).map_err(permission_error),
+            false => editor
+                .finish(PolicyLimits::QUEUE)
+                .map(Some)
+                .map_err(permission_error),
         }
     }
 
@@ -115,12 +118,12 @@ impl Permission {
             return Err(self.label.refusal("Already exists."));
         }
         editor.allow(sid, &self.accounts, &self.actions, queue.to_string());
-        editor.finish().map_err(permission_error)
+        editor.finish(PolicyLimits::QUEUE).map_err(permission_error)
     }
 }
 
 fn parse_accounts(accounts: &[&str]) -> Result<Vec<AccountId>, SqsError> {
-    let room = Limited::Principals.check(accounts.len());
+    let room = PolicyLimits::QUEUE.check(Limited::Principals, accounts.len());
     room.map_err(permission_error)?;
     let parsed = accounts.iter().map(|account| AccountId::try_new(account));
     let parsed = parsed.collect::<Option<Vec<_>>>();
@@ -135,7 +138,7 @@ fn parse_actions(actions: &[&str]) -> Result<Vec<String>, SqsError> {
     if actions.is_empty() {
         return Err(SqsError::missing_parameter("Actions"));
     }
-    let room = Limited::Actions.check(actions.len());
+    let room = PolicyLimits::QUEUE.check(Limited::Actions, actions.len());
     room.map_err(permission_error)?;
     actions.iter().map(|action| parse_action(action)).collect()
 }

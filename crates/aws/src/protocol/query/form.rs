@@ -70,7 +70,9 @@ impl<'a> Form<'a> {
         &self.0
     }
 
-    fn get(&self, name: &str) -> Option<&str> {
+    /// The value of a parameter.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&str> {
         let found = self
             .0
             .binary_search_by(|parameter| (*parameter.name).cmp(name));

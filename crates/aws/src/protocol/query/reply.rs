@@ -52,7 +52,9 @@ impl Reply {
             text_element("Type", shape.fault.name(), body);
             text_element("Code", shape.query_code, body);
             text_element("Message", &error.message(Protocol::Query), body);
-            text_element("Detail", "", body);
+            if E::HAS_DETAIL_ELEMENT {
+                text_element("Detail", "", body);
+            }
             close("Error", begun, body);
             text_element("RequestId", request_id, body);
         });

@@ -3,7 +3,7 @@
 use std::future::Future;
 
 use hikyaku_aws::error::ServiceError;
-use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditRule, AuditTrail, Node};
+use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditRule};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
@@ -12,18 +12,7 @@ use hikyaku_sqs::request::{Request, Target};
 
 use super::actions;
 use super::call::Call;
-
-/// The trail of a running request. It is dropped unfinished when the client disconnects.
-struct Running<'a> {
-    node: &'a Node,
-    trail: AuditTrail,
-}
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        self.trail.abandon(self.node);
-    }
-}
+use crate::audit::{Running, set_list, trail};
 
 /// The rule of an audited action.
 pub(super) fn rule(action: Action) -> Option<AuditRule> {
@@ -56,7 +45,7 @@ pub(super) fn rule(action: Action) -> Option<AuditRule> {
 
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &SqsError) {
-    trail(call).finish_now(call.node, error.shape().name);
+    trail(call, call.action.name()).finish_now(call.node, error.shape().name);
 }
 
 /// Records a request that was not authorised.
@@ -65,7 +54,11 @@ pub(super) fn denied<'a>(
     call: &Call<'a>,
     error: &SqsError,
 ) -> impl Future<Output = ()> + Send + use<'a> {
-    let (node, mut trail, code) = (call.node, trail(call), error.shape().name);
+    let (node, mut trail, code) = (
+        call.node,
+        trail(call, call.action.name()),
+        error.shape().name,
+    );
     describe(request, call, &mut trail.record);
     async move { trail.finish(node, code).await }
 }
@@ -79,7 +72,7 @@ pub(super) async fn run<'a>(
     let node = call.node;
     let trail = &mut Running {
         node,
-        trail: trail(call),
+        trail: trail(call, call.action.name()),
     }
     .trail;
     describe(&request, call, &mut trail.record);
@@ -99,21 +92,6 @@ pub(super) async fn run<'a>(
         Err(error) => trail.finish(node, error.shape().name).await,
     }
     result
-}
-
-fn trail(call: &Call<'_>) -> AuditTrail {
-    let is_anonymous = call.tenant.principal.is_anonymous();
-    let actor = AuditActor {
-        kind: call
-            .access_key
-            .map_or("anonymous", |_| "access_key")
-            .to_owned(),
-        name: call.access_key.map(str::to_owned),
-        role: None,
-        tenant: (!is_anonymous).then(|| call.tenant.id.to_string()),
-        source: (!call.source.client_unknown).then_some(call.source.address),
-    };
-    AuditTrail::new(call.node, AuditRecord::new(actor, call.action.name()))
 }
 
 /// Adds the queue and the parameters. Invalid parameters are left out.
@@ -178,12 +156,5 @@ fn describe_attributes(changes: &AttributeChanges, record: &mut AuditRecord) {
     set_list(record, "attributes", names.map(QueueAttributeName::as_str));
     if changes.mentions(QueueAttributeName::Policy) {
         record.set_detail("policy", changes.values().policy().unwrap_or_default());
-    }
-}
-
-fn set_list<'a>(record: &mut AuditRecord, name: &str, items: impl Iterator<Item = &'a str>) {
-    let items: Vec<&str> = items.collect();
-    if !items.is_empty() {
-        record.set_detail(name, items.join(","));
     }
 }

@@ -192,6 +192,7 @@ fn decide(
         owner,
         policy: policy.as_deref(),
         tags: record.map(|record| &record.tags),
+        service_keys: &[],
     };
     evaluate(
         call,

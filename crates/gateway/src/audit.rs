@@ -1,0 +1,45 @@
+//! What the audit records of all services have in common.
+
+use hikyaku_cluster::{AuditActor, AuditRecord, AuditTrail, Node};
+
+use crate::context::RequestContext;
+
+/// The trail of a running request. It is dropped unfinished when the client disconnects.
+pub(crate) struct Running<'a> {
+    pub(crate) node: &'a Node,
+    pub(crate) trail: AuditTrail,
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.trail.abandon(self.node);
+    }
+}
+
+/// Starts the record of a request, with its caller.
+pub(crate) fn trail<A, G>(call: &RequestContext<'_, A, G>, action: &str) -> AuditTrail {
+    let is_anonymous = call.tenant.principal.is_anonymous();
+    let actor = AuditActor {
+        kind: call
+            .access_key
+            .map_or("anonymous", |_| "access_key")
+            .to_owned(),
+        name: call.access_key.map(str::to_owned),
+        role: None,
+        tenant: (!is_anonymous).then(|| call.tenant.id.to_string()),
+        source: (!call.source.client_unknown).then_some(call.source.address),
+    };
+    AuditTrail::new(call.node, AuditRecord::new(actor, action))
+}
+
+/// Adds a detail of several items, unless there are none.
+pub(crate) fn set_list<'a>(
+    record: &mut AuditRecord,
+    name: &str,
+    items: impl Iterator<Item = &'a str>,
+) {
+    let items: Vec<&str> = items.collect();
+    if !items.is_empty() {
+        record.set_detail(name, items.join(","));
+    }
+}

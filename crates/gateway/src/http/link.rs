@@ -1,0 +1,11 @@
+//! The links that SNS sends to subscribers. They are opened without credentials, also from other sites.
+
+use http::Method;
+use http::request::Parts;
+
+/// Whether a request confirms or ends a subscription by its URL. A form cannot name a second action.
+pub(crate) fn is_link(request: &Parts) -> bool {
+    let mut parameters = request.uri.query().unwrap_or_default().split('&');
+    request.method == Method::GET
+        && parameters.any(|it| matches!(it, "Action=ConfirmSubscription" | "Action=Unsubscribe"))
+}

@@ -1,0 +1,67 @@
+//! The metrics of topics. `DescribeTopic` has the same counts by subscription.
+
+use hikyaku_cluster::Node;
+use hikyaku_metadata::BUFFER_PREFIX;
+
+use crate::write_metrics;
+
+pub(super) fn write(page: &mut String, node: &Node) {
+    let (topics, subscriptions) = node.catalogue().topic_totals();
+    let (backlog, oldest_ms) = backlog(node, subscriptions > 0);
+    let counts = node.topic_counts();
+    let deliveries = [
+        ("delivered", counts.deliveries.delivered),
+        ("filtered", counts.deliveries.filtered),
+        ("denied", counts.deliveries.denied),
+        ("failed", counts.deliveries.failed),
+        ("dead_lettered", counts.deliveries.dead_lettered),
+    ];
+    write_metrics! { page;
+        gauge hikyaku_topics "Topics in the cluster." => topics;
+        gauge hikyaku_subscriptions "Subscriptions in the cluster." => subscriptions;
+        gauge hikyaku_topic_backlog_messages "Deliveries that wait in the partitions that this node leads." => backlog;
+        gauge hikyaku_topic_backlog_oldest_seconds "Age of the oldest delivery that waits in the partitions that this node leads." =>
+            oldest_ms as f64 / 1e3;
+        counter hikyaku_topic_published_total "Messages published, without duplicates." => counts.published;
+        counter hikyaku_topic_throttled_total "Publishes rejected because the backlog of a subscription is full." => counts.throttled;
+        counter hikyaku_topic_deliveries_total[outcome] "Published messages by their outcome for each subscription." => deliveries;
+        counter hikyaku_topic_dropped_total "Denied and failed deliveries that had no dead-letter queue." => counts.dropped;
+    }
+}
+
+/// The deliveries in outboxes and in the buffers of HTTP subscriptions, and the age of the oldest in ms.
+fn backlog(node: &Node, may_have_buffers: bool) -> (u64, u64) {
+    let (mut messages, mut oldest_ms) = (0, 0);
+    for partition in node
+        .partitions()
+        .iter()
+        .filter(|it| it.leadership().serving)
+    {
+        let wall_ms = node.clock().wall_ms();
+        partition.with_outboxes(|outboxes| {
+            messages += outboxes.item_count() as u64;
+            let ages = outboxes
+                .ends()
+                .map(|(_, first, _)| wall_ms.saturating_sub(first.appended_at_ms()));
+            oldest_ms = ages.fold(oldest_ms, u64::max);
+        });
+        let Some(now_ms) = partition.now_ms().filter(|_| may_have_buffers) else {
+            continue;
+        };
+        for (queue, counts) in partition.all_counts(now_ms) {
+            if node
+                .catalogue()
+                .get(queue)
+                .is_some_and(|it| it.name.starts_with(BUFFER_PREFIX))
+            {
+                messages += counts.visible + counts.in_flight;
+                oldest_ms = oldest_ms.max(
+                    counts
+                        .oldest_sent_at
+                        .map_or(0, |at| now_ms.saturating_sub(at)),
+                );
+            }
+        }
+    }
+    (messages, oldest_ms)
+}

@@ -1,0 +1,149 @@
+//! Audits the SNS actions that change a topic or a subscription. Publishes and reads are never audited.
+
+use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditRule, AuditTrail};
+use hikyaku_sns::action::Action;
+use hikyaku_sns::error::SnsError;
+use hikyaku_sns::request::{Request, Target};
+
+use super::actions;
+use super::call::{Call, label};
+use super::errors::unavailable;
+use crate::audit::{Running, set_list, trail};
+use crate::topics::records::shown_endpoint;
+
+/// The rule of an audited action.
+pub(super) fn rule(action: Action) -> Option<AuditRule> {
+    match action {
+        Action::DeleteTopic | Action::RemovePermission | Action::Unsubscribe => {
+            Some(AuditRule::Always)
+        }
+        Action::AddPermission
+        | Action::ConfirmSubscription
+        | Action::CreateTopic
+        | Action::SetSubscriptionAttributes
+        | Action::SetTopicAttributes
+        | Action::Subscribe
+        | Action::TagResource
+        | Action::UntagResource => Some(AuditRule::Buffered),
+        Action::GetSubscriptionAttributes
+        | Action::GetTopicAttributes
+        | Action::ListSubscriptions
+        | Action::ListSubscriptionsByTopic
+        | Action::ListTagsForResource
+        | Action::ListTopics
+        | Action::Publish
+        | Action::PublishBatch => None,
+    }
+}
+
+/// Records a request that could not be parsed.
+pub(super) fn malformed(call: &Call<'_>, error: &SnsError) {
+    if rule(call.action).is_some() {
+        trail(call, label(call.action)).finish_now(call.node, error.code.shape().name);
+    }
+}
+
+/// Records a request that was not authorised.
+pub(super) async fn denied(request: &Request<'_>, call: &Call<'_>, error: &SnsError) {
+    if rule(call.action).is_some() {
+        described(request, call)
+            .finish(call.node, error.code.shape().name)
+            .await;
+    }
+}
+
+/// Runs an authorised request, between its intent and its outcome if it is audited.
+pub(super) async fn run(request: Request<'_>, call: &Call<'_>) -> Result<Vec<u8>, SnsError> {
+    let node = call.node;
+    // Many clients create their topic at every start, and anyone can open a link. Neither may fill the log.
+    let is_without_effect = match (&request, request.target()) {
+        (Request::CreateTopic { name, .. }, _) => {
+            node.catalogue().topic(call.tenant.id, name).is_some()
+        }
+        (_, Target::Token | Target::Subscription(_)) => {
+            !call.is_signed() && call.subscription().is_err()
+        }
+        _ => false,
+    };
+    let Some(rule) = rule(call.action).filter(|_| !is_without_effect) else {
+        return actions::run(request, call).await;
+    };
+    let trail = described(&request, call);
+    let trail = &mut Running { node, trail }.trail;
+    let result = match trail.begin(node, rule).await {
+        Ok(()) => actions::run(request, call).await,
+        Err(_) => Err(unavailable()),
+    };
+    trail
+        .finish(
+            node,
+            result
+                .as_ref()
+                .map_or_else(|it| it.code.shape().name, |_| AUDIT_OK),
+        )
+        .await;
+    result
+}
+
+fn described(request: &Request<'_>, call: &Call<'_>) -> AuditTrail {
+    let mut trail = trail(call, label(call.action));
+    let record = &mut trail.record;
+    match request.target() {
+        Target::Topic(topic) => record.set_detail("topic", &topic.name),
+        Target::Subscription(subscription) => record.set_detail("topic", &subscription.topic.name),
+        Target::Name(name) => record.set_detail("topic", name),
+        Target::Token => {}
+    }
+    if let Ok(topic) = call.topic() {
+        record.tenant = Some(topic.tenant.to_string());
+        record.set_detail("topic", topic.topic_name().unwrap_or_default());
+    }
+    if let Ok(subscription) = call.subscription() {
+        record.set_detail("endpoint", shown_endpoint(subscription.endpoint.as_str()));
+    }
+    describe_parameters(request, record);
+    trail
+}
+
+fn describe_parameters(request: &Request<'_>, record: &mut AuditRecord) {
+    match request {
+        Request::CreateTopic { attributes, .. } => {
+            set_list(record, "attributes", attributes.keys().map(String::as_str));
+            if let Some(policy) = attributes.get("Policy") {
+                record.set_detail("policy", policy);
+            }
+        }
+        Request::Subscribe {
+            endpoint,
+            attributes,
+            ..
+        } => {
+            record.set_detail("endpoint", shown_endpoint(endpoint));
+            set_list(record, "attributes", attributes.keys().map(String::as_str));
+        }
+        Request::SetTopicAttributes { name, value, .. } => {
+            record.set_detail("attributes", name);
+            if *name == "Policy" {
+                record.set_detail("policy", value);
+            }
+        }
+        Request::SetSubscriptionAttributes { name, .. } => record.set_detail("attributes", name),
+        Request::AddPermission {
+            label,
+            accounts,
+            actions,
+            ..
+        } => {
+            record.set_detail("label", label);
+            set_list(record, "accounts", accounts.iter().copied());
+            set_list(record, "actions", actions.iter().copied());
+        }
+        Request::RemovePermission { label, .. } => record.set_detail("label", label),
+        _ => {}
+    }
+    set_list(
+        record,
+        "tags",
+        request.tags().into_iter().map(|(key, _)| key),
+    );
+}

@@ -1,0 +1,135 @@
+//! Changes of a subscription's state, and the messages that give its endpoint the token for them.
+
+use std::sync::Arc;
+
+use hikyaku_aws::error::AwsError;
+use hikyaku_cluster::SendFailure;
+use hikyaku_metadata::{
+    ChangeSubscription, SubscriptionChange, SubscriptionRecord, SubscriptionState,
+};
+use hikyaku_sns::arn::SubscriptionArn;
+use hikyaku_sns::confirmation::{Confirmation, Token};
+use hikyaku_sns::error::SnsError;
+use hikyaku_sns::webhook::WebhookRequest;
+use hikyaku_sqs::message::stored::MessageId;
+
+use super::call::{ATTEMPTS, Call};
+use super::errors::{is_conflict, of_call, of_change, unavailable};
+use crate::cpu_bound;
+use crate::ids::draw_uuid;
+use crate::limits::quotas;
+use crate::topics::queue_access::NamedQueue;
+use crate::topics::records::attributes_of;
+use crate::topics::render::outgoing;
+
+/// Makes the change that `decide` wants for a subscription, if any, and decides again if another change came first.
+pub(super) async fn change(
+    call: &Call<'_>,
+    record: &Arc<SubscriptionRecord>,
+    decide: impl Fn(&SubscriptionRecord) -> Result<Option<SubscriptionChange>, SnsError>,
+) -> Result<(), SnsError> {
+    let mut record = Arc::clone(record);
+    for _ in 0..ATTEMPTS {
+        let Some(change) = decide(&record)? else {
+            return Ok(());
+        };
+        let (key, revision) = (record.key, record.revision);
+        let changed = call
+            .node
+            .change_topic(
+                key.topic,
+                ChangeSubscription {
+                    key,
+                    revision,
+                    change,
+                },
+            )
+            .await;
+        if !is_conflict(&changed) {
+            return changed.map_err(|error| of_change(call, error));
+        }
+        call.refresh().await?;
+        record = call
+            .node
+            .catalogue()
+            .subscription(key.id)
+            .ok_or_else(SnsError::no_subscription)?;
+    }
+    Err(AwsError::throttled().into())
+}
+
+/// Confirms or restores the subscription of a token.
+pub(super) async fn confirm(
+    call: &Call<'_>,
+    token: Token,
+    authenticate: bool,
+) -> Result<SubscriptionArn, SnsError> {
+    let authenticate = authenticate && call.is_signed();
+    let decide = |record: &SubscriptionRecord| {
+        if record.token != token.secret {
+            return Err(SnsError::invalid("Token"));
+        }
+        let is_done = record.state == SubscriptionState::Confirmed
+            && (record.is_authenticated || !authenticate);
+        Ok((!is_done).then_some(SubscriptionChange::Confirm { authenticate }))
+    };
+    change(call, call.subscription()?, decide).await?;
+    Ok(call.topic_arn(call.topic()?).subscription(token.id))
+}
+
+/// Sends an endpoint its token. A queue that is missing, or does not accept the topic, gets nothing.
+pub(super) async fn send_token(
+    call: &Call<'_>,
+    record: &SubscriptionRecord,
+    subscription: &SubscriptionArn,
+    is_for_unsubscribe: bool,
+) -> Result<(), SnsError> {
+    let (node, topic) = (call.node, call.topic()?);
+    let topic_arn = subscription.topic.to_string();
+    let named = NamedQueue::subscribed(topic, record);
+    let queue = match &named {
+        Some(named) => call.topics.queues.resolve(node, named, &topic_arn).ok(),
+        None => Some(node.catalogue().buffer_of(record).ok_or_else(unavailable)?),
+    };
+    let Some(queue) = queue else {
+        return Ok(());
+    };
+    let id = MessageId(draw_uuid(node.entropy()));
+    let confirmation = Confirmation {
+        is_for_unsubscribe,
+        id,
+        subscription,
+        token: Token {
+            id: subscription.id,
+            secret: record.token,
+        },
+        base_url: call.base_url,
+        timestamp_ms: node.clock().wall_ms(),
+    };
+    let signer = call
+        .signer(attributes_of(topic).signs_with_sha256())
+        .await?;
+    let request = WebhookRequest {
+        message_type: confirmation.message_type().into(),
+        id,
+        topic_arn: topic_arn.into(),
+        is_raw: false,
+        message_group: queue.is_fifo().then(|| id.to_string().into()),
+        trace_header: None,
+        body: cpu_bound::run_long(|| confirmation.envelope(&signer)).into(),
+    };
+    let mut stored = match named {
+        Some(_) => request.into_message(id),
+        None => request.into_stored(),
+    };
+    stored.deduplication_id.clone_from(&stored.message_group);
+    let message = outgoing(&stored);
+    let size = std::iter::once(message.size_bytes.into());
+    for room in quotas::admit_messages(call, queue.tenant, size).await {
+        room?;
+    }
+    match node.send(&queue, vec![message]).await.pop() {
+        Some(Err(SendFailure::Call(error))) => Err(of_call(error)),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,240 @@
+//! `Publish` and `PublishBatch`.
+//!
+//! Messages are matched against this node's copy of the catalogue. If the partition knows newer subscriptions, or if a
+//! delivery would fail for a queue that may have just been created or allowed, they are matched again behind a barrier.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use hikyaku_cluster::PublishError;
+use hikyaku_queue::{self as queue, PartitionId, Publish, SendMessage, Sent};
+use hikyaku_sns::arn::TopicArn;
+use hikyaku_sns::error::{ErrorCode, SnsError};
+use hikyaku_sns::message::Message;
+use hikyaku_sns::publication::{Occasion, Publication};
+use hikyaku_sns::request::WireMessage;
+use hikyaku_sns::response::{FailedEntry, Published, PublishedBatch};
+use hikyaku_sqs::message::stored::MessageId;
+
+use super::call::Call;
+use super::errors::{of_call, unavailable};
+use crate::cpu_bound;
+use crate::ids::draw_uuids;
+use crate::limits::quotas;
+use crate::topics::fan_out::FanOut;
+use crate::topics::plans::Plan;
+use crate::topics::records::facts_of;
+
+pub(super) async fn single(
+    topic: TopicArn,
+    message: WireMessage<'_>,
+    call: &Call<'_>,
+) -> Result<Vec<u8>, SnsError> {
+    Ok(call.answer(&publish_one(&topic, &message, call).await?))
+}
+
+/// Publishes one message to the topic of the call.
+pub(crate) async fn publish_one(
+    arn: &TopicArn,
+    given: &WireMessage<'_>,
+    call: &Call<'_>,
+) -> Result<Published, SnsError> {
+    let topic = call.topic()?;
+    let message = Message::check(given, facts_of(topic))?;
+    let partition = call.node.partition_for(topic, message.message_group);
+    let sent = publish_to(partition, arn, &[&message], call).await?;
+    sent.first()
+        .map(|it| published(None, it))
+        .ok_or_else(unavailable)
+}
+
+pub(super) async fn batch(
+    arn: TopicArn,
+    entries: Vec<WireMessage<'_>>,
+    call: &Call<'_>,
+) -> Result<Vec<u8>, SnsError> {
+    let topic = call.topic()?;
+    let checked = Message::check_batch(&entries, facts_of(topic))?;
+    let mut results: Vec<_> = checked
+        .iter()
+        .map(|it| it.as_ref().err().cloned().map(Err))
+        .collect();
+    // A standard topic takes a batch in one partition, and a FIFO topic each message in that of its group.
+    let any = call.node.partition_for(topic, None);
+    let mut parts: BTreeMap<PartitionId, (Vec<usize>, Vec<&Message<'_>>)> = BTreeMap::new();
+    for (position, message) in checked
+        .iter()
+        .enumerate()
+        .filter_map(|(at, it)| Some((at, it.as_ref().ok()?)))
+    {
+        let partition = if topic.is_fifo() {
+            call.node.partition_for(topic, message.message_group)
+        } else {
+            any
+        };
+        let part = parts.entry(partition).or_default();
+        part.0.push(position);
+        part.1.push(message);
+    }
+    let outcomes = join_all(
+        parts
+            .iter()
+            .map(|(partition, part)| publish_to(*partition, &arn, &part.1, call)),
+    )
+    .await;
+    // SDKs retry a request, but not its entries.
+    if let Some(Err(error)) = outcomes
+        .first()
+        .filter(|_| outcomes.iter().all(Result::is_err))
+    {
+        return Err(error.clone());
+    }
+    for ((positions, _), outcome) in parts.values().zip(&outcomes) {
+        for (index, position) in positions.iter().enumerate() {
+            results[*position] = Some(
+                outcome
+                    .as_ref()
+                    .map(|sent| sent[index])
+                    .map_err(Clone::clone),
+            );
+        }
+    }
+    let (mut successful, mut failed) = (Vec::new(), Vec::new());
+    for (entry, result) in entries.iter().zip(results.into_iter().flatten()) {
+        match result {
+            Ok(sent) => successful.push(published(Some(entry.id), &sent)),
+            Err(error) => {
+                call.metrics
+                    .requests
+                    .count_failed_entry(call.action.name(), error.code.shape().query_code);
+                failed.push(FailedEntry::new(entry.id, &error));
+            }
+        }
+    }
+    Ok(call.answer(&PublishedBatch {
+        successful: successful.into_iter().collect(),
+        failed: failed.into_iter().collect(),
+    }))
+}
+
+fn published(entry: Option<&str>, sent: &Sent) -> Published {
+    Published {
+        id: entry.map(str::to_owned),
+        message_id: sent.id.to_string(),
+        sequence_number: sent.sequence.map(|it| it.to_string()),
+    }
+}
+
+/// Publishes messages in one command: all or none.
+async fn publish_to(
+    partition: PartitionId,
+    arn: &TopicArn,
+    messages: &[&Message<'_>],
+    call: &Call<'_>,
+) -> Result<Vec<Sent>, SnsError> {
+    let (node, topics, topic_arn) = (call.node, call.topics, arn.to_string());
+    for is_current in [false, true] {
+        if is_current {
+            call.refresh().await?;
+        }
+        let plan = topics
+            .plans
+            .of(node.catalogue(), call.topic()?.descriptor.id);
+        let plan = plan.ok_or_else(|| SnsError::no_topic(call.action))?;
+        let fan_out = FanOut::new(node, &topics.queues, &plan, &topic_arn, messages);
+        if fan_out.has_unresolved_queue && !is_current {
+            continue;
+        }
+        let stored = messages
+            .iter()
+            .enumerate()
+            .map(|(at, it)| (it.size_bytes * fan_out.copies_of(at)) as u64);
+        for room in
+            quotas::admit_messages(call, plan.topic.tenant, std::iter::once(stored.sum())).await
+        {
+            room?;
+        }
+        let (heads, bodies) = encode(&plan, &fan_out, &topic_arn, messages, call).await?;
+        let command = Publish {
+            messages: heads,
+            subscribers: fan_out.subscribers,
+            backlog_max: topics.config.backlog_messages,
+            is_current,
+        };
+        match node
+            .publish(
+                &plan.topic,
+                partition,
+                (command, bodies),
+                topics.config.await_delivery,
+            )
+            .await
+        {
+            Ok(sent) => {
+                messages
+                    .iter()
+                    .for_each(|it| call.tally.sent(it.size_bytes));
+                return Ok(sent);
+            }
+            Err(PublishError::Outdated) => {}
+            Err(PublishError::BacklogFull(subscription)) => {
+                let message = format!(
+                    "The backlog of the subscription {} is full. Try again later.",
+                    arn.subscription(subscription.0)
+                );
+                return Err(SnsError::new(ErrorCode::Throttled, message));
+            }
+            Err(PublishError::Call(error)) => return Err(of_call(error)),
+        }
+    }
+    Err(unavailable())
+}
+
+/// Gives each message an id, and signs the envelopes that someone gets. Those of FIFO topics have no signature.
+async fn encode(
+    plan: &Plan,
+    fan_out: &FanOut,
+    topic_arn: &str,
+    messages: &[&Message<'_>],
+    call: &Call<'_>,
+) -> Result<(Vec<SendMessage>, Vec<Bytes>), SnsError> {
+    let is_fifo = plan.topic.is_fifo();
+    let needs_signer =
+        !is_fifo && (0..messages.len()).any(|it| fan_out.envelopes_of(it).next().is_some());
+    let signer = match needs_signer {
+        true => Some(Box::pin(call.signer(plan.signs_with_sha256)).await?),
+        false => None,
+    };
+    let occasion = Occasion {
+        topic_arn,
+        base_url: call.base_url,
+        timestamp_ms: call.node.clock().wall_ms(),
+        trace_header: call.trace_header,
+    };
+    let ids = draw_uuids(call.node.entropy(), messages.len());
+    let encoded = messages
+        .iter()
+        .zip(ids)
+        .enumerate()
+        .map(|(position, (message, id))| {
+            let mut publication = Publication::new(MessageId(id), message, occasion);
+            if let Some(signer) = &signer {
+                fan_out
+                    .envelopes_of(position)
+                    .for_each(|protocol| publication.sign(protocol, signer));
+            }
+            let head = SendMessage {
+                id: queue::MessageId(id),
+                size_bytes: u32::try_from(message.size_bytes).expect("a message is at most 1 MiB"),
+                delay_ms: None,
+                message_group: message.message_group.filter(|_| is_fifo).map(str::to_owned),
+                deduplication_id: message.deduplication_id.clone(),
+            };
+            (head, Bytes::from(publication.encode()))
+        });
+    Ok(match needs_signer {
+        true => cpu_bound::run_long(|| encoded.unzip()),
+        false => encoded.unzip(),
+    })
+}

@@ -1,0 +1,332 @@
+//! The actions on subscriptions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::arn::Arn;
+use hikyaku_aws::error::AwsError;
+use hikyaku_aws::policy::Decision;
+use hikyaku_metadata::{
+    Endpoint, QueueRecord, Subscribe, SubscriptionChange, SubscriptionKey, SubscriptionRecord,
+    SubscriptionState,
+};
+use hikyaku_queue::SubscriptionId;
+use hikyaku_sns::arn::{SubscriptionArn, parse_uuid};
+use hikyaku_sns::delivery_policy::DeliveryPolicy;
+use hikyaku_sns::endpoint;
+use hikyaku_sns::error::{ErrorCode, SnsError};
+use hikyaku_sns::request::GivenAttributes;
+use hikyaku_sns::response::{AttributeMap, PAGE, Subscription, Subscriptions, end_page};
+use hikyaku_sns::subscription_attributes::{Changes, REDRIVE, SubscriptionAttributes};
+use hikyaku_sqs::action::Action as QueueAction;
+use hikyaku_sqs::arn::QueueArn;
+
+use super::call::{ATTEMPTS, Call};
+use super::confirmations::{change, send_token};
+use super::errors::{is_conflict, of_change};
+use crate::auth::authorise::{Resource, evaluate};
+use crate::ids::draw_uuid;
+use crate::topics::queue_access::{DEAD_LETTER_QUEUE_NEEDS_POLICY, QUEUE_NEEDS_POLICY};
+use crate::topics::records::{attributes_of, protocol_of, shown_endpoint, state_name};
+use crate::webhooks;
+
+/// Subscribes an endpoint, or finds its subscription. Returns the ARN, and whether it is confirmed.
+pub(crate) async fn subscribe(
+    call: &Call<'_>,
+    protocol: &str,
+    endpoint: &str,
+    given: &GivenAttributes,
+) -> Result<(SubscriptionArn, bool), SnsError> {
+    let topic = call.topic()?;
+    let new = new_record(call, topic, protocol, endpoint, given).await?;
+    let record = find_or_add(call, new, given).await?;
+    let arn = call.topic_arn(topic).subscription(record.key.id.0);
+    let is_confirmed = record.state == SubscriptionState::Confirmed;
+    if !is_confirmed {
+        send_token(call, &record, &arn, false).await?;
+    }
+    Ok((arn, is_confirmed))
+}
+
+async fn new_record(
+    call: &Call<'_>,
+    topic: &QueueRecord,
+    protocol: &str,
+    endpoint: &str,
+    given: &GivenAttributes,
+) -> Result<SubscriptionRecord, SnsError> {
+    if call.tenant.principal.is_anonymous() {
+        return Err(SnsError::denied(
+            &call.tenant.principal,
+            call.action,
+            call.topic_arn(topic),
+        ));
+    }
+    let queue = endpoint::check(protocol, endpoint, topic.is_fifo())?;
+    let mut attributes =
+        SubscriptionAttributes::of_new(given, queue.as_ref().is_some_and(|it| it.name.is_fifo()))?;
+    mark_unless_allowed(call, &mut attributes, QUEUE_NEEDS_POLICY, queue.as_ref());
+    mark_dead_letter_queue(call, &mut attributes);
+    if queue.is_none() {
+        let url = webhooks::endpoint::Endpoint::parse(endpoint)
+            .ok_or_else(|| SnsError::invalid("Endpoint"))?;
+        if call.topics.client.is_internal(&url).await {
+            return Err(SnsError::new(
+                ErrorCode::AuthorizationError,
+                "Not authorized to subscribe internal endpoints",
+            ));
+        }
+    }
+    let is_own_queue = queue
+        .as_ref()
+        .is_some_and(|it| it.account == call.tenant.account);
+    Ok(SubscriptionRecord {
+        key: SubscriptionKey {
+            topic: topic.descriptor.id,
+            id: SubscriptionId(draw_uuid(call.node.entropy())),
+        },
+        owner: call.tenant.id,
+        principal: call.tenant.principal.to_string(),
+        endpoint: match queue {
+            Some(_) => Endpoint::Queue(endpoint.to_owned()),
+            None => Endpoint::Url(endpoint.to_owned()),
+        },
+        attributes,
+        state: match is_own_queue {
+            true => SubscriptionState::Confirmed,
+            false => SubscriptionState::Pending { until: 0 },
+        },
+        token: call.node.entropy().draw_u128(),
+        is_authenticated: is_own_queue,
+        revision: 0,
+    })
+}
+
+async fn find_or_add(
+    call: &Call<'_>,
+    new: SubscriptionRecord,
+    given: &GivenAttributes,
+) -> Result<SubscriptionRecord, SnsError> {
+    for _ in 0..ATTEMPTS {
+        let found = call
+            .node
+            .catalogue()
+            .topic_with_subscriptions(new.key.topic);
+        let (_, subscriptions) = found.ok_or_else(|| SnsError::no_topic(call.action))?;
+        let mut subscriptions = subscriptions.iter();
+        if let Some(existing) =
+            subscriptions.find(|it| it.owner == new.owner && is_same(&it.endpoint, &new.endpoint))
+        {
+            if !SubscriptionAttributes(&existing.attributes)
+                .agree_with(SubscriptionAttributes(&new.attributes), given.keys())
+            {
+                return Err(SnsError::invalid_attribute(
+                    "Subscription already exists with different attributes",
+                ));
+            }
+            let renew = |it: &SubscriptionRecord| {
+                Ok((it.state != SubscriptionState::Confirmed).then_some(SubscriptionChange::Renew))
+            };
+            change(call, existing, renew).await?;
+            return Ok(SubscriptionRecord::clone(existing));
+        }
+        let command = Subscribe {
+            record: new.clone(),
+            queue_limit: call.limits.tenant_queues.map(|it| it.get().into()),
+        };
+        let added = call.node.change_topic(new.key.topic, command).await;
+        if !is_conflict(&added) {
+            return added.map(|()| new).map_err(|error| of_change(call, error));
+        }
+        call.refresh().await?;
+    }
+    Err(AwsError::throttled().into())
+}
+
+/// A queue is the same in every region.
+fn is_same(one: &Endpoint, other: &Endpoint) -> bool {
+    match (one, other) {
+        (Endpoint::Queue(one), Endpoint::Queue(other)) => {
+            one.rsplit(':').take(2).eq(other.rsplit(':').take(2))
+        }
+        _ => one == other,
+    }
+}
+
+fn mark_dead_letter_queue(call: &Call<'_>, attributes: &mut BTreeMap<String, String>) {
+    let queue = SubscriptionAttributes(attributes).dead_letter_queue();
+    mark_unless_allowed(
+        call,
+        attributes,
+        DEAD_LETTER_QUEUE_NEEDS_POLICY,
+        queue.as_ref(),
+    );
+}
+
+/// Keeps a user from reaching, through a topic, a queue that its own policy does not let it send to.
+fn mark_unless_allowed(
+    call: &Call<'_>,
+    attributes: &mut BTreeMap<String, String>,
+    mark: &str,
+    queue: Option<&QueueArn>,
+) {
+    let is_allowed = queue.is_none_or(|queue| {
+        let resource = Resource {
+            arn: Arn {
+                service: QueueAction::SERVICE,
+                region: call.region,
+                account: queue.account.as_str(),
+                resource: queue.name.as_str(),
+            },
+            owner: &queue.account,
+            policy: None,
+            tags: None,
+            service_keys: &[],
+        };
+        evaluate(call, QueueAction::SendMessage.in_policies(), &[], &resource) == Decision::Allowed
+    });
+    match is_allowed {
+        true => attributes.remove(mark),
+        false => attributes.insert(mark.to_owned(), String::new()),
+    };
+}
+
+/// Ends the subscription, if it exists. The link only deactivates it, and sends a token that restores it.
+pub(super) async fn unsubscribe(call: &Call<'_>, arn: &SubscriptionArn) -> Result<(), SnsError> {
+    let Ok(record) = call.subscription() else {
+        return Ok(());
+    };
+    if let SubscriptionState::Pending { .. } = record.state {
+        return Err(SnsError::invalid(
+            "SubscriptionArn Reason: Cannot unsubscribe a subscription that is pending confirmation",
+        ));
+    }
+    if call.is_signed() {
+        return remove(call).await;
+    }
+    let token = call.node.entropy().draw_u128();
+    let deactivate = |it: &SubscriptionRecord| {
+        let is_open = it.state == SubscriptionState::Confirmed && !it.is_authenticated;
+        Ok(is_open.then_some(SubscriptionChange::Deactivate { token }))
+    };
+    change(call, record, deactivate).await?;
+    match call
+        .node
+        .catalogue()
+        .subscription(record.key.id)
+        .filter(|it| it.token == token)
+    {
+        Some(deactivated) => send_token(call, &deactivated, arn, true).await,
+        None => Ok(()),
+    }
+}
+
+/// Removes the subscription in any state, if it exists.
+pub(crate) async fn remove(call: &Call<'_>) -> Result<(), SnsError> {
+    let removed = match call.subscription() {
+        Ok(record) => change(call, record, |_| Ok(Some(SubscriptionChange::Remove))).await,
+        Err(missing) => Err(missing),
+    };
+    removed.or_else(|error| {
+        (error.code == ErrorCode::NotFound)
+            .then_some(())
+            .ok_or(error)
+    })
+}
+
+/// Changes attributes of the subscription, all or none.
+pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result<(), SnsError> {
+    let decide = |record: &SubscriptionRecord| {
+        let queue = QueueArn::try_parse(record.endpoint.as_str());
+        let is_fifo_queue = queue.is_some_and(|it| it.name.is_fifo());
+        let mut attributes =
+            SubscriptionAttributes(&record.attributes).changed(changes, is_fifo_queue)?;
+        if changes.contains_key(REDRIVE) {
+            mark_dead_letter_queue(call, &mut attributes);
+        }
+        Ok((attributes != record.attributes).then_some(SubscriptionChange::Attributes(attributes)))
+    };
+    change(call, call.subscription()?, decide).await
+}
+
+pub(super) fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
+    let (record, topic) = (call.subscription()?, call.topic()?);
+    let (own, arn) = (
+        SubscriptionAttributes(&record.attributes),
+        call.topic_arn(topic),
+    );
+    let is_pending = matches!(record.state, SubscriptionState::Pending { .. });
+    let always = [
+        (
+            "SubscriptionArn",
+            arn.subscription(record.key.id.0).to_string(),
+        ),
+        ("TopicArn", arn.to_string()),
+        ("Owner", record.owner.to_string()),
+        ("Protocol", protocol_of(record).name().to_owned()),
+        ("Endpoint", shown_endpoint(record.endpoint.as_str())),
+        ("SubscriptionPrincipal", record.principal.clone()),
+        ("PendingConfirmation", is_pending.to_string()),
+        (
+            "ConfirmationWasAuthenticated",
+            record.is_authenticated.to_string(),
+        ),
+    ];
+    let mut all = own.describe();
+    all.extend(always.map(|(name, value)| (name.to_owned(), value)));
+    if let Endpoint::Url(_) = record.endpoint {
+        let policy = DeliveryPolicy::effective(
+            attributes_of(topic).get("DeliveryPolicy"),
+            own.delivery_policy(),
+        );
+        all.insert("EffectiveDeliveryPolicy".to_owned(), policy.to_json());
+    }
+    Ok(all.into())
+}
+
+/// Lists the subscriptions of a topic, or else those that the caller has made.
+pub(super) fn list(
+    call: &Call<'_>,
+    topic: Option<&Arc<QueueRecord>>,
+    after: Option<String>,
+) -> Result<Subscriptions, SnsError> {
+    let catalogue = call.node.catalogue();
+    let after = after.map(|it| {
+        parse_uuid(&it)
+            .map(SubscriptionId)
+            .ok_or_else(|| SnsError::invalid("NextToken"))
+    });
+    let after = after.transpose()?;
+    let mut records = match topic {
+        Some(topic) => {
+            let all = catalogue
+                .topic_with_subscriptions(topic.descriptor.id)
+                .into_iter()
+                .flat_map(|(_, all)| all);
+            all.filter(|it| Some(it.key.id) > after)
+                .take(PAGE + 1)
+                .collect()
+        }
+        None => catalogue.subscriptions_by(call.tenant.id, after, PAGE + 1),
+    };
+    let next_token = end_page(&mut records, PAGE, |it| it.key.id.to_string());
+    let entries = records.iter().filter_map(|record| {
+        let arn = call.topic_arn(&*catalogue.get(record.key.topic)?);
+        Some(Subscription {
+            subscription_arn: match record.state {
+                SubscriptionState::Confirmed => arn.subscription(record.key.id.0).to_string(),
+                other => state_name(other).to_owned(),
+            },
+            owner: record.owner.to_string(),
+            protocol: protocol_of(record).name(),
+            endpoint: shown_endpoint(record.endpoint.as_str()),
+            topic_arn: arn.to_string(),
+        })
+    });
+    let subscriptions = entries.collect();
+    Ok(Subscriptions {
+        subscriptions,
+        next_token,
+    })
+}

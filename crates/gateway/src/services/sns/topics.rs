@@ -1,0 +1,194 @@
+//! The actions on topics: their creation and deletion, attributes, policies and tags.
+
+use std::sync::Arc;
+
+use hikyaku_aws::error::AwsError;
+use hikyaku_cluster::ControlError;
+use hikyaku_metadata::{
+    CreateQueue, CreateTopic, DeleteQueueError, QueueRecord, SubscriptionState, TagQueue,
+    TagQueueError, UntagQueue, UpdateTopic,
+};
+use hikyaku_sns::arn::{FIFO_SUFFIX, TopicArn};
+use hikyaku_sns::error::SnsError;
+use hikyaku_sns::request::GivenAttributes;
+use hikyaku_sns::response::{AttributeMap, PAGE, Topic, Topics, end_page};
+use hikyaku_sns::tags::{self, Tags};
+use hikyaku_sns::topic_attributes::TopicAttributes;
+
+use super::call::{ATTEMPTS, Call};
+use super::errors::{is_conflict, of_change, unavailable};
+use crate::topics::records::{attributes_of, to_metadata};
+
+/// Creates a topic, or finds one that has the given attributes and tags.
+pub(crate) async fn create(
+    call: &Call<'_>,
+    name: &str,
+    given: GivenAttributes,
+    tags: Tags,
+) -> Result<TopicArn, SnsError> {
+    let given = TopicAttributes::of_new(name, given)?;
+    let arn = TopicArn {
+        region: call.region.to_owned(),
+        account: call.tenant.account.clone(),
+        name: name.to_owned(),
+    };
+    let mut attributes = to_metadata(&given);
+    attributes.max_message_bytes = Some(given.message_bytes_max_or_default());
+    let command = CreateTopic {
+        topic: CreateQueue {
+            tenant: call.tenant.id,
+            name: name.to_owned(),
+            fifo: name.ends_with(FIFO_SUFFIX),
+            attributes,
+            tags,
+        },
+        queue_limit: call.limits.tenant_queues.map(|it| it.get().into()),
+    };
+    for _ in 0..ATTEMPTS {
+        if let Some(existing) = call.node.catalogue().topic(call.tenant.id, name) {
+            if !attributes_of(&existing).agree_with(&given, &arn) {
+                return Err(SnsError::invalid_attribute(
+                    "Topic already exists with different attributes",
+                ));
+            }
+            if command
+                .topic
+                .tags
+                .iter()
+                .any(|(key, value)| existing.tags.get(key) != Some(value))
+            {
+                return Err(SnsError::invalid(
+                    "Tags Reason: Topic already exists with different tags",
+                ));
+            }
+            return Ok(arn);
+        }
+        let created = call.node.create_topic(command.clone()).await;
+        if !is_conflict(&created) {
+            return created.map(|_| arn).map_err(|error| of_change(call, error));
+        }
+        call.refresh().await?;
+    }
+    Err(AwsError::throttled().into())
+}
+
+/// Deletes the topic, if it exists.
+pub(crate) async fn delete(call: &Call<'_>) -> Result<(), SnsError> {
+    let Ok(topic) = call.topic() else {
+        return Ok(());
+    };
+    match call.node.delete_queue(topic.descriptor.id).await {
+        Ok(()) | Err(ControlError::Refused(DeleteQueueError::NoSuchQueue(_))) => Ok(()),
+        Err(ControlError::Unavailable(_)) => Err(unavailable()),
+    }
+}
+
+pub(super) fn list(call: &Call<'_>, after: Option<&str>) -> Topics {
+    let mut topics = call
+        .node
+        .catalogue()
+        .topics(call.tenant.id, "", after, PAGE + 1);
+    let next_token = end_page(&mut topics, PAGE, |it| call.topic_arn(it).name);
+    let arns = topics.iter().map(|it| call.topic_arn(it).to_string());
+    let topics = arns.map(|topic_arn| Topic { topic_arn }).collect();
+    Topics { topics, next_token }
+}
+
+pub(super) fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
+    let found = call
+        .node
+        .catalogue()
+        .topic_with_subscriptions(call.topic()?.descriptor.id);
+    let (topic, subscriptions) = found.ok_or_else(|| SnsError::no_topic(call.action))?;
+    let [mut confirmed, mut pending, mut deleted] = [0; 3];
+    for subscription in subscriptions {
+        match subscription.state {
+            SubscriptionState::Confirmed => confirmed += 1,
+            SubscriptionState::Pending { .. } => pending += 1,
+            SubscriptionState::Deleted { .. } => deleted += 1,
+        }
+    }
+    Ok(attributes_of(&topic)
+        .describe(&call.topic_arn(&topic), [confirmed, pending, deleted])
+        .into())
+}
+
+/// Sets attributes of the topic, all or none.
+pub(crate) async fn set_attributes(
+    call: &Call<'_>,
+    given: GivenAttributes,
+) -> Result<(), SnsError> {
+    let depends_on_record = given.contains_key("FifoThroughputScope");
+    let change = |topic: &QueueRecord| {
+        attributes_of(topic)
+            .change(given.clone(), topic.is_fifo())
+            .map(Some)
+    };
+    update(call, depends_on_record, change).await
+}
+
+/// Replaces the topic's policy by what `edit` makes of it, if anything.
+pub(super) async fn edit_policy(
+    call: &Call<'_>,
+    edit: impl Fn(&str) -> Result<Option<String>, SnsError>,
+) -> Result<(), SnsError> {
+    let change = |topic: &QueueRecord| {
+        let policy = edit(&attributes_of(topic).policy(&call.topic_arn(topic)))?;
+        Ok(policy.map(|it| TopicAttributes([("Policy".to_owned(), it)].into())))
+    };
+    update(call, true, change).await
+}
+
+/// A change that depends on the record is made again if that has changed meanwhile.
+async fn update(
+    call: &Call<'_>,
+    depends_on_record: bool,
+    change: impl Fn(&QueueRecord) -> Result<Option<TopicAttributes>, SnsError>,
+) -> Result<(), SnsError> {
+    let mut record = Arc::clone(call.topic()?);
+    let topic = record.descriptor.id;
+    for _ in 0..ATTEMPTS {
+        let Some(attributes) = change(&record)? else {
+            return Ok(());
+        };
+        let command = UpdateTopic {
+            topic,
+            revision: depends_on_record.then_some(record.revision),
+            attributes: to_metadata(&attributes),
+        };
+        let changed = call.node.change_topic(topic, command).await;
+        if !is_conflict(&changed) {
+            return changed.map_err(|error| of_change(call, error));
+        }
+        call.refresh().await?;
+        record = call
+            .node
+            .catalogue()
+            .get(topic)
+            .ok_or_else(|| SnsError::no_topic(call.action))?;
+    }
+    Err(AwsError::throttled().into())
+}
+
+pub(crate) async fn tag(call: &Call<'_>, tags: Tags) -> Result<(), SnsError> {
+    let queue = call.topic()?.descriptor.id;
+    call.node
+        .tag_queue(TagQueue { queue, tags })
+        .await
+        .map_err(|error| match error {
+            ControlError::Refused(TagQueueError::NoSuchQueue(_)) => SnsError::no_topic(call.action),
+            ControlError::Refused(TagQueueError::TooManyTags(_)) => tags::too_many(),
+            ControlError::Unavailable(_) => unavailable(),
+        })
+}
+
+pub(crate) async fn untag(call: &Call<'_>, keys: Vec<String>) -> Result<(), SnsError> {
+    let (queue, keys) = (call.topic()?.descriptor.id, keys.into_iter().collect());
+    call.node
+        .untag_queue(UntagQueue { queue, keys })
+        .await
+        .map_err(|error| match error {
+            ControlError::Refused(_) => SnsError::no_topic(call.action),
+            ControlError::Unavailable(_) => unavailable(),
+        })
+}

@@ -1,0 +1,105 @@
+//! The subscriptions of topics in parsed form, cached until a topic's record changes. Each change of a subscription
+//! changes that record too.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use hikyaku_cluster::Catalogue;
+use hikyaku_metadata::{QueueRecord, SubscriptionRecord, SubscriptionState};
+use hikyaku_queue::QueueId;
+use hikyaku_sns::filter::FilterPolicy;
+use hikyaku_sns::publication::Format;
+use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
+
+use super::queue_access::NamedQueue;
+use super::records::{attributes_of, protocol_of};
+
+/// The estimated memory of all plans, in bytes. Beyond it the cache starts again.
+const CACHED_BYTES_MAX: usize = 64 << 20;
+
+/// What a topic or a subscription takes besides its filter, and the parsed filter per byte of its text.
+const ENTRY_BYTES: usize = 256;
+const FILTER_EXPANSION: usize = 4;
+
+/// A topic with its subscriptions.
+pub(crate) struct Plan {
+    pub(crate) topic: Arc<QueueRecord>,
+    pub(crate) signs_with_sha256: bool,
+    pub(super) subscriptions: Vec<Planned>,
+    bytes: usize,
+}
+
+/// A subscription.
+pub(super) struct Planned {
+    pub record: Arc<SubscriptionRecord>,
+    pub is_confirmed: bool,
+    pub filter: Result<Option<FilterPolicy>, String>,
+    pub format: Format,
+    /// `None` for an HTTP endpoint.
+    pub queue: Option<NamedQueue>,
+    pub dead_letter: Option<NamedQueue>,
+}
+
+/// The cache.
+#[derive(Default)]
+pub(crate) struct Plans(Mutex<Cached>);
+
+#[derive(Default)]
+struct Cached {
+    plans: HashMap<QueueId, Arc<Plan>>,
+    bytes: usize,
+}
+
+impl Plans {
+    /// The plan of a topic, as of this node's copy of the catalogue; `None` if the topic is deleted.
+    pub(crate) fn of(&self, catalogue: &Catalogue, topic: QueueId) -> Option<Arc<Plan>> {
+        let current = catalogue.get(topic)?;
+        let cached = self.lock().plans.get(&topic).cloned();
+        if let Some(plan) = cached.filter(|it| Arc::ptr_eq(&it.topic, &current)) {
+            return Some(plan);
+        }
+        let (record, subscriptions) = catalogue.topic_with_subscriptions(topic)?;
+        let plan = Arc::new(Plan::new(record, subscriptions));
+        let mut cached = self.lock();
+        if cached.bytes > CACHED_BYTES_MAX {
+            *cached = Cached::default();
+        }
+        cached.bytes += plan.bytes;
+        if let Some(replaced) = cached.plans.insert(topic, Arc::clone(&plan)) {
+            cached.bytes -= replaced.bytes;
+        }
+        Some(plan)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Cached> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Plan {
+    fn new(topic: Arc<QueueRecord>, subscriptions: Vec<Arc<SubscriptionRecord>>) -> Self {
+        let texts = subscriptions.iter().flat_map(|it| it.attributes.values());
+        let bytes = (subscriptions.len() + 1) * ENTRY_BYTES
+            + texts.map(String::len).sum::<usize>() * FILTER_EXPANSION;
+        let planned = subscriptions.into_iter().map(|record| {
+            let attributes = SubscriptionAttributes(&record.attributes);
+            Planned {
+                is_confirmed: record.state == SubscriptionState::Confirmed,
+                filter: attributes.filter(),
+                format: Format {
+                    protocol: protocol_of(&record),
+                    is_raw: attributes.is_raw(),
+                },
+                queue: NamedQueue::subscribed(&topic, &record),
+                dead_letter: NamedQueue::dead_letter(&topic, &record),
+                record,
+            }
+        });
+        Self {
+            subscriptions: planned.collect(),
+            signs_with_sha256: attributes_of(&topic).signs_with_sha256(),
+            topic,
+            bytes,
+        }
+    }
+}

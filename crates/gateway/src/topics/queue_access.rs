@@ -1,0 +1,116 @@
+//! Whether a topic may send to a queue.
+//!
+//! A queue with a policy has to allow the service principal. One without accepts a topic only if one tenant owns the
+//! queue, the topic and the subscription, and if the subscriber could have sent to the queue itself.
+
+use std::sync::Arc;
+
+use hikyaku_aws::policy::{ConditionContext, Decision, PolicyRequest, Principal};
+use hikyaku_cluster::Node;
+use hikyaku_metadata::{QueueRecord, SubscriptionRecord, TenantId};
+use hikyaku_queue::Failure;
+use hikyaku_sns::policy::SERVICE_PRINCIPAL;
+use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
+use hikyaku_sqs::action::Action;
+use hikyaku_sqs::arn::QueueArn;
+
+use crate::auth::policies::PolicyCache;
+
+/// Marks among the attributes of a subscription: its subscriber's own policy did not allow it to send to the queue, or
+/// to the dead-letter queue.
+pub(crate) const QUEUE_NEEDS_POLICY: &str = "Hikyaku.QueueNeedsPolicy";
+pub(crate) const DEAD_LETTER_QUEUE_NEEDS_POLICY: &str = "Hikyaku.DeadLetterQueueNeedsPolicy";
+
+/// A queue that a subscription names.
+#[derive(Clone, Debug)]
+pub(crate) struct NamedQueue {
+    arn: QueueArn,
+    needs_policy: bool,
+}
+
+/// Decides about deliveries to queues.
+pub(crate) struct QueueAccess {
+    pub(super) policies: Arc<PolicyCache>,
+    pub(super) requires_policy: bool,
+    pub(super) any_region: bool,
+}
+
+impl NamedQueue {
+    /// The endpoint of a subscription, if it is a queue.
+    pub(crate) fn subscribed(
+        topic: &QueueRecord,
+        subscription: &SubscriptionRecord,
+    ) -> Option<Self> {
+        let arn = QueueArn::try_parse(subscription.endpoint.as_str())?;
+        Some(Self::new(arn, topic, subscription, QUEUE_NEEDS_POLICY))
+    }
+
+    /// The dead-letter queue of a subscription, if it has one that can take the topic's messages.
+    pub(crate) fn dead_letter(
+        topic: &QueueRecord,
+        subscription: &SubscriptionRecord,
+    ) -> Option<Self> {
+        let arn = SubscriptionAttributes(&subscription.attributes).dead_letter_queue();
+        let arn = arn.filter(|it| topic.is_fifo() || !it.name.is_fifo())?;
+        Some(Self::new(
+            arn,
+            topic,
+            subscription,
+            DEAD_LETTER_QUEUE_NEEDS_POLICY,
+        ))
+    }
+
+    fn new(
+        arn: QueueArn,
+        topic: &QueueRecord,
+        subscription: &SubscriptionRecord,
+        mark: &str,
+    ) -> Self {
+        let is_own =
+            subscription.owner == topic.tenant && arn.account.as_str() == topic.tenant.to_string();
+        let needs_policy = !is_own || subscription.attributes.contains_key(mark);
+        Self { arn, needs_policy }
+    }
+}
+
+impl QueueAccess {
+    /// The queue, if this node's copy of the catalogue has it and it accepts the topic.
+    pub(crate) fn resolve(
+        &self,
+        node: &Node,
+        named: &NamedQueue,
+        topic_arn: &str,
+    ) -> Result<Arc<QueueRecord>, Failure> {
+        let tenant = TenantId::parse_unreserved(named.arn.account.as_str()).ok();
+        let queue = tenant.and_then(|it| node.catalogue().find(it, named.arn.name.as_str()));
+        // Whether the queue of another tenant exists is not revealed.
+        let queue = queue.ok_or(if named.needs_policy {
+            Failure::Denied
+        } else {
+            Failure::NoQueue
+        })?;
+        if queue.settings.policy.is_empty() && !named.needs_policy && !self.requires_policy {
+            return Ok(queue);
+        }
+        let context = ConditionContext {
+            encrypted: true,
+            now_ms: node.clock().wall_ms(),
+            organisation: self.policies.organisation(),
+            any_region: self.any_region,
+            resource_tags: Some(&queue.tags),
+            source_arn: Some(topic_arn),
+            ..ConditionContext::default()
+        };
+        let request = PolicyRequest {
+            principal: &Principal::service(SERVICE_PRINCIPAL),
+            action: Action::SendMessage.in_policies(),
+            owner: &named.arn.account,
+            resource: &named.arn.to_string(),
+            context: &context,
+        };
+        match request.decide(self.policies.of(&queue).as_deref(), None) {
+            Decision::Allowed => Ok(queue),
+            Decision::Denied(_) | Decision::NotAllowed => Err(Failure::Denied),
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Topics and subscriptions as SNS sees them, from and to their records in the metadata.
+
+use hikyaku_aws::arn::AccountId;
+use hikyaku_metadata::{Attributes, Feature, QueueRecord, SubscriptionRecord, SubscriptionState};
+use hikyaku_queue::{DeduplicationScope, ExtensionTag};
+use hikyaku_sns::arn::TopicArn;
+use hikyaku_sns::endpoint::Protocol;
+use hikyaku_sns::message::TopicFacts;
+use hikyaku_sns::topic_attributes::{STORED, TopicAttributes};
+
+use crate::webhooks::endpoint::redacted;
+
+/// The number of the tag of the first attribute in a topic's descriptor.
+const FIRST_TAG: u8 = 16;
+
+fn tags() -> impl Iterator<Item = (&'static str, ExtensionTag)> {
+    let numbered = STORED.into_iter().zip(FIRST_TAG..);
+    numbered.map(|(name, number)| (name, ExtensionTag::new(Feature::Topics, number)))
+}
+
+/// The attributes that were set on a topic.
+pub(crate) fn attributes_of(topic: &QueueRecord) -> TopicAttributes {
+    let tagged = tags().filter_map(|(name, tag)| {
+        let value = topic.descriptor.extensions.get(tag)?;
+        Some((name, String::from_utf8_lossy(value).into_owned()))
+    });
+    let all = tagged.chain([("Policy", topic.settings.policy.clone())]);
+    let set = all.filter(|(_, value)| !value.is_empty());
+    TopicAttributes(set.map(|(name, value)| (name.to_owned(), value)).collect())
+}
+
+/// A change of a topic's attributes. Those that the metadata or a publish needs are also among the settings.
+pub(crate) fn to_metadata(change: &TopicAttributes) -> Attributes {
+    let scope = |is_per_group| match is_per_group {
+        true => DeduplicationScope::MessageGroup,
+        false => DeduplicationScope::Queue,
+    };
+    let mut attributes = Attributes {
+        policy: change.get("Policy").map(str::to_owned),
+        max_message_bytes: change.message_bytes_max(),
+        content_based_deduplication: change.deduplicates_by_content(),
+        deduplication_scope: change.is_per_group().map(scope),
+        ..Attributes::default()
+    };
+    for (name, tag) in tags() {
+        attributes.tagged.set(tag, change.get(name).map(Vec::from));
+    }
+    attributes
+}
+
+/// What a topic requires of a message.
+pub(crate) fn facts_of(topic: &QueueRecord) -> TopicFacts {
+    TopicFacts {
+        message_bytes_max: topic.settings.max_message_bytes,
+        is_fifo: topic.is_fifo(),
+        deduplicates_by_content: topic.settings.content_based_deduplication,
+    }
+}
+
+/// The ARN of a topic in a region.
+pub(crate) fn arn_of(topic: &QueueRecord, region: &str) -> TopicArn {
+    let account = AccountId::try_new(&topic.tenant.to_string());
+    TopicArn {
+        region: region.to_owned(),
+        account: account.expect("a tenant is written as twelve digits"),
+        name: topic.topic_name().unwrap_or_default().to_owned(),
+    }
+}
+
+/// The protocol of a subscription.
+pub(crate) fn protocol_of(subscription: &SubscriptionRecord) -> Protocol {
+    Protocol::of_endpoint(subscription.endpoint.as_str())
+}
+
+/// The endpoint of a subscription, without a password.
+pub(crate) fn shown_endpoint(endpoint: &str) -> String {
+    match Protocol::of_endpoint(endpoint) {
+        Protocol::Sqs => endpoint.to_owned(),
+        Protocol::Http | Protocol::Https => redacted(endpoint),
+    }
+}
+
+/// The name of a subscription's state, which listings show instead of the ARN unless it is confirmed.
+pub(crate) const fn state_name(state: SubscriptionState) -> &'static str {
+    match state {
+        SubscriptionState::Pending { .. } => "PendingConfirmation",
+        SubscriptionState::Confirmed => "Confirmed",
+        SubscriptionState::Deleted { .. } => "Deleted",
+    }
+}

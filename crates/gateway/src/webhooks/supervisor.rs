@@ -1,0 +1,70 @@
+//! Runs a pusher for each HTTP subscription whose buffer this node leads.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::Node;
+use hikyaku_queue::SubscriptionId;
+use tokio::sync::Semaphore;
+use tokio::task::{AbortHandle, JoinSet};
+
+use super::pusher::Pusher;
+use crate::topics::Topics;
+
+/// How soon a change of leadership is noticed. Without HTTP subscriptions there is no timer.
+const LEADERSHIP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The requests in progress on this node, beyond the one that each subscription can always have.
+const SHARED_REQUESTS: usize = 256;
+
+/// Runs until it is dropped, which stops the pushers. What they had received becomes visible again.
+pub(crate) async fn supervise(node: Arc<Node>, topics: Arc<Topics>) {
+    let (catalogue, router) = (node.catalogue(), node.router());
+    let shared = Arc::new(Semaphore::new(SHARED_REQUESTS));
+    let mut synced = catalogue.watch_synced();
+    let (mut tasks, mut running) = (
+        JoinSet::new(),
+        BTreeMap::<SubscriptionId, AbortHandle>::new(),
+    );
+    let (mut seen, mut subscriptions, mut led) = (0, Vec::new(), Vec::new());
+    loop {
+        synced.borrow_and_update();
+        let changed = catalogue.changed_url_subscriptions(&mut seen);
+        let partitions = node.partitions().into_iter().map(|it| it.partition());
+        let led_now: Vec<_> = partitions.filter(|it| router.leads(*it)).collect();
+        let mut has_ended = false;
+        while tasks.try_join_next().is_some() {
+            has_ended = true;
+        }
+        if changed.is_some() || led_now != led || has_ended {
+            (subscriptions, led) = (changed.unwrap_or(subscriptions), led_now);
+            let mut before = std::mem::take(&mut running);
+            for subscription in &subscriptions {
+                let buffer = catalogue.buffer_of(subscription);
+                let Some(buffer) = buffer.filter(|it| led.contains(&it.descriptor.spread[0]))
+                else {
+                    continue;
+                };
+                let id = subscription.key.id;
+                let pusher = || {
+                    Pusher::new(
+                        Arc::clone(&node),
+                        Arc::clone(&topics),
+                        subscription.key,
+                        buffer,
+                        Arc::clone(&shared),
+                    )
+                };
+                let task = before.remove(&id).filter(|it| !it.is_finished());
+                running.insert(id, task.unwrap_or_else(|| tasks.spawn(pusher().run())));
+            }
+            before.values().for_each(AbortHandle::abort);
+        }
+        tokio::select! {
+            // The sender belongs to the catalogue, so it is never gone.
+            _ = synced.changed() => {}
+            () = tokio::time::sleep(LEADERSHIP_INTERVAL), if !subscriptions.is_empty() => {}
+        }
+    }
+}

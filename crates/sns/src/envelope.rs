@@ -1,0 +1,180 @@
+//! The JSON documents that subscribers receive, and the text that their signatures cover.
+
+use std::fmt::Write as _;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use chrono::DateTime;
+use hikyaku_sqs::message::attributes::{AttributeValue, MessageAttributes};
+use serde::{Deserialize, Serialize};
+
+/// The members that a signature covers, in its order.
+const SIGNED: [&str; 8] = [
+    "Message",
+    "MessageId",
+    "Subject",
+    "SubscribeURL",
+    "Timestamp",
+    "Token",
+    "TopicArn",
+    "Type",
+];
+
+/// What surrounds the id in the path of a certificate.
+const CERTIFICATE_PREFIX: &str = "/SimpleNotificationService-";
+const CERTIFICATE_SUFFIX: &str = ".pem";
+
+/// The members of an envelope in their order; those without a value are left out.
+pub(crate) type Members<'m> = [(&'static str, Option<&'m str>)];
+
+/// The key that signs envelopes.
+pub trait Signer {
+    /// Signs a text.
+    fn sign(&self, text: &[u8]) -> Signature;
+}
+
+/// The signature members of an envelope.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Signature {
+    /// Whether it is of version 2, with SHA-256, rather than 1.
+    pub uses_sha256: bool,
+    /// The signature, in base64.
+    pub value: String,
+    /// `SigningCertURL`.
+    pub certificate_url: String,
+}
+
+/// The URL of a signing certificate.
+#[must_use]
+pub fn certificate_url(base: &str, id: &str) -> String {
+    [base, CERTIFICATE_PREFIX, id, CERTIFICATE_SUFFIX].concat()
+}
+
+/// The id of the certificate at this path, if it is the path of one.
+#[must_use]
+pub fn certificate_id(path: &str) -> Option<&str> {
+    let id = path
+        .strip_prefix(CERTIFICATE_PREFIX)?
+        .strip_suffix(CERTIFICATE_SUFFIX)?;
+    (id.len() == 32 && id.bytes().all(|it| it.is_ascii_hexdigit())).then_some(id)
+}
+
+/// `Timestamp`, for a time in ms since the epoch.
+pub(crate) fn timestamp(ms: u64) -> String {
+    let moment = i64::try_from(ms)
+        .ok()
+        .and_then(DateTime::from_timestamp_millis);
+    moment
+        .unwrap_or_default()
+        .format("%Y-%m-%dT%H:%M:%S%.3fZ")
+        .to_string()
+}
+
+pub(crate) fn sign(members: &Members<'_>, signer: &dyn Signer) -> Signature {
+    let value = |name| members.iter().find(|(other, _)| *other == name)?.1;
+    let lines = SIGNED
+        .into_iter()
+        .filter_map(|name| Some([name, "\n", value(name)?, "\n"]));
+    signer.sign(lines.flatten().collect::<String>().as_bytes())
+}
+
+/// Writes an envelope, one member to a line.
+pub(crate) fn write(
+    members: &Members<'_>,
+    signature: Option<&Signature>,
+    unsubscribe_url: Option<&str>,
+    attributes: &MessageAttributes<'_>,
+) -> String {
+    let rest = [
+        (
+            "SignatureVersion",
+            signature.map(|it| if it.uses_sha256 { "2" } else { "1" }),
+        ),
+        ("Signature", signature.map(|it| &*it.value)),
+        ("SigningCertURL", signature.map(|it| &*it.certificate_url)),
+        ("UnsubscribeURL", unsubscribe_url),
+    ];
+    let present = || {
+        members
+            .iter()
+            .chain(&rest)
+            .filter_map(|(name, value)| Some((*name, (*value)?)))
+    };
+    let mut out = String::with_capacity(present().map(|(_, value)| value.len() + 32).sum());
+    let mut separator = "{\n";
+    for (name, value) in present() {
+        out.extend([
+            std::mem::replace(&mut separator, ",\n"),
+            "  \"",
+            name,
+            "\" : ",
+        ]);
+        quote(value, &mut out);
+    }
+    if !attributes.is_empty() {
+        out.push_str(",\n  \"MessageAttributes\" : ");
+        write_attributes(attributes, &mut out);
+    }
+    out + "\n}"
+}
+
+fn write_attributes(attributes: &MessageAttributes<'_>, out: &mut String) {
+    let mut separator = "{\n    ";
+    for attribute in attributes.iter() {
+        out.push_str(std::mem::replace(&mut separator, ",\n    "));
+        quote(&attribute.name, out);
+        out.push_str(" : {\"Type\":");
+        quote(&attribute.data_type, out);
+        out.push_str(",\"Value\":");
+        match &attribute.value {
+            AttributeValue::Text(text) => quote(text, out),
+            AttributeValue::Binary(bytes) => quote(&BASE64_STANDARD.encode(bytes), out),
+        }
+        out.push('}');
+    }
+    out.push_str("\n  }");
+}
+
+/// Writes a JSON string. Unlike `serde_json`, it also escapes the two characters that the body of a queue cannot have.
+fn quote(text: &str, out: &mut String) {
+    let is_special =
+        |it: char| matches!(it, '\0'..='\u{1f}' | '"' | '\\' | '\u{fffe}' | '\u{ffff}');
+    out.push('"');
+    for piece in text.split_inclusive(is_special) {
+        let mut plain = piece.chars();
+        let Some(special) = plain.next_back().filter(|it| is_special(*it)) else {
+            out.push_str(piece);
+            break;
+        };
+        out.push_str(plain.as_str());
+        match special {
+            '"' | '\\' => out.extend(['\\', special]),
+            '\n' => out.push_str("\\n"),
+            '\r' => out.push_str("\\r"),
+            '\t' => out.push_str("\\t"),
+            _ => write!(out, "\\u{:04X}", u32::from(special))
+                .expect("a String takes every character"),
+        }
+    }
+    out.push('"');
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::{Config, RngSeed};
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(Config { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })]
+
+        #[test]
+        fn an_envelope_is_json_that_a_queue_can_hold(text in "[\\x00-\\x7fé\u{fffe}\u{ffff}😀]{0,30}") {
+            let envelope = write(&[("Message", Some(&text))], None, None, &MessageAttributes::default());
+            let read: serde_json::Value = serde_json::from_str(&envelope).unwrap();
+            prop_assert_eq!(read["Message"].as_str(), Some(&*text));
+            prop_assert_eq!(hikyaku_sqs::message::body::first_forbidden(&envelope), None);
+        }
+    }
+}

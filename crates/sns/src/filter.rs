@@ -1,0 +1,120 @@
+//! Filter policies of subscriptions: SNS's limits and scopes on top of `hikyaku_pattern`.
+
+use std::sync::OnceLock;
+
+use hikyaku_pattern::{Event, FieldValue, Pattern, PatternError, Rules};
+use hikyaku_sqs::message::attributes::{AttributeValue, MessageAttribute, MessageAttributes};
+
+/// A valid filter policy with its scope.
+#[derive(Debug)]
+pub struct FilterPolicy {
+    pattern: Pattern,
+    scope: FilterScope,
+}
+
+/// The part of a message that a policy applies to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FilterScope {
+    /// The attributes, except binary ones.
+    #[default]
+    MessageAttributes,
+    /// The body, if it is a JSON object.
+    MessageBody,
+}
+
+/// A message to match against policies. Each part is parsed once, when a policy first needs it.
+#[derive(Debug)]
+pub struct FilterInput<'a> {
+    body: &'a str,
+    attributes: &'a MessageAttributes<'a>,
+    body_event: OnceLock<Option<Event>>,
+    attributes_event: OnceLock<Option<Event>>,
+}
+
+impl FilterPolicy {
+    /// Parses a policy. Empty text and `{}` mean that there is none.
+    ///
+    /// # Errors
+    /// The part of SNS's message that follows `Invalid parameter: `.
+    pub fn parse(text: &str, scope: FilterScope) -> Result<Option<Self>, String> {
+        if text.is_empty() {
+            return Ok(None);
+        }
+        match Pattern::parse(text, &scope.rules()) {
+            Ok(pattern) => Ok(Some(Self { pattern, scope })),
+            Err(PatternError::EmptyObject) if compact(text) == "{}" => Ok(None),
+            Err(PatternError::Nested) => Err(
+                "Filter policy scope MessageAttributes does not support nested filter policy"
+                    .to_owned(),
+            ),
+            Err(error) => Err(format!("FilterPolicy: {error}")),
+        }
+    }
+
+    /// Whether the subscription receives the message.
+    #[must_use]
+    pub fn matches(&self, input: &FilterInput<'_>) -> bool {
+        let event = input.event(self.scope);
+        event.is_some_and(|event| self.pattern.matches(event))
+    }
+}
+
+impl FilterScope {
+    fn rules(self) -> Rules {
+        Rules {
+            max_bytes: 256 * 1024,
+            max_keys: 5,
+            max_complexity: 150,
+            max_stars: 3,
+            max_wildcard_points: 100,
+            allows_nesting: self == Self::MessageBody,
+            empty_values_exist: false,
+        }
+    }
+}
+
+impl<'a> FilterInput<'a> {
+    /// Wraps a message without parsing it.
+    #[must_use]
+    pub fn new(body: &'a str, attributes: &'a MessageAttributes<'a>) -> Self {
+        Self {
+            body,
+            attributes,
+            body_event: OnceLock::new(),
+            attributes_event: OnceLock::new(),
+        }
+    }
+
+    /// `None` if no policy of the scope can match, not even `"exists":false`.
+    fn event(&self, scope: FilterScope) -> Option<&Event> {
+        let event = match scope {
+            FilterScope::MessageBody => self.body_event.get_or_init(|| Event::parse(self.body)),
+            FilterScope::MessageAttributes => self.attributes_event.get_or_init(|| {
+                let fields = self.attributes.iter().filter_map(field);
+                (!self.attributes.is_empty()).then(|| Event::from_fields(fields))
+            }),
+        };
+        event.as_ref()
+    }
+}
+
+fn field<'a>(attribute: &'a MessageAttribute<'_>) -> Option<(&'a str, FieldValue<'a>)> {
+    let AttributeValue::Text(text) = &attribute.value else {
+        return None;
+    };
+    let value = match &*attribute.data_type {
+        "String.Array" => FieldValue::Array(text),
+        data_type if data_type.starts_with("Number") => FieldValue::Number(text),
+        _ => FieldValue::String(text),
+    };
+    Some((&attribute.name, value))
+}
+
+/// A valid policy as it reads back: without white space, and with members and numbers as written.
+#[must_use]
+pub fn compact(text: &str) -> String {
+    hikyaku_pattern::compact(text)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,126 @@
+//! Topic policies: the default one, the check of a submitted one, and `AddPermission` and `RemovePermission`.
+
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::policy::{PolicyEditor, PolicyFault, PolicyLimits, ResourcePolicy};
+
+use crate::action::Action;
+use crate::arn::TopicArn;
+use crate::error::SnsError;
+
+/// The principal of deliveries to queues.
+pub const SERVICE_PRINCIPAL: &str = "sns.amazonaws.com";
+
+/// AWS limits the size, the statements and the principals. The other two only bound the work of an evaluation.
+pub const LIMITS: PolicyLimits = PolicyLimits {
+    bytes: 30 << 10,
+    statements: 100,
+    actions: 100,
+    principals: 200,
+    conditions: 100,
+};
+
+/// The actions of the default policy, in AWS's order.
+const DEFAULT_ACTIONS: [Action; 8] = [
+    Action::GetTopicAttributes,
+    Action::SetTopicAttributes,
+    Action::AddPermission,
+    Action::RemovePermission,
+    Action::DeleteTopic,
+    Action::Subscribe,
+    Action::ListSubscriptionsByTopic,
+    Action::Publish,
+];
+
+/// Actions that policies written for AWS name, and that grant nothing here.
+const UNSUPPORTED_ACTIONS: [&str; 3] = [
+    "Receive",
+    "GetDataProtectionPolicy",
+    "PutDataProtectionPolicy",
+];
+
+const LABEL_MAX: usize = 100;
+
+/// The policy of a topic for which none was set. It grants nothing: only services have an `aws:SourceOwner`.
+#[must_use]
+pub fn default_for(topic: &TopicArn) -> String {
+    let actions = DEFAULT_ACTIONS
+        .map(|it| format!("\"SNS:{}\"", it.name()))
+        .join(",");
+    format!(
+        concat!(
+            r#"{{"Version":"2008-10-17","Id":"__default_policy_ID","Statement":[{{"Sid":"__default_statement_ID","#,
+            r#""Effect":"Allow","Principal":{{"AWS":"*"}},"Action":[{}],"Resource":"{}","#,
+            r#""Condition":{{"StringEquals":{{"AWS:SourceOwner":"{}"}}}}}}]}}"#
+        ),
+        actions, topic, topic.account
+    )
+}
+
+/// Checks a policy that a client sets, and returns the text to store. The error follows `Invalid parameter: `.
+pub(crate) fn submitted(text: &str) -> Result<String, String> {
+    ResourcePolicy::submitted(text, LIMITS, is_for_topics).map_err(describe)
+}
+
+fn is_for_topics(action: &str) -> bool {
+    let Some((service, name)) = action.split_once(':') else {
+        return action == "*";
+    };
+    let mut known = Action::ALL
+        .map(Action::permission)
+        .into_iter()
+        .chain(UNSUPPORTED_ACTIONS);
+    service.eq_ignore_ascii_case("sns")
+        && (name.contains('*') || known.any(|it| it.eq_ignore_ascii_case(name)))
+}
+
+fn describe(fault: PolicyFault) -> String {
+    match fault {
+        PolicyFault::Action(_) => "Policy statement action out of service scope!".to_owned(),
+        PolicyFault::TooMany { .. } => format!("Policy Error: {fault}"),
+        _ => "Policy Error: null".to_owned(),
+    }
+}
+
+fn rejection(fault: PolicyFault) -> SnsError {
+    SnsError::invalid(describe(fault))
+}
+
+/// The policy with a statement that allows these accounts these actions.
+pub fn add_permission(
+    policy: &str,
+    topic: &TopicArn,
+    label: &str,
+    accounts: &[&str],
+    actions: &[&str],
+) -> Result<String, SnsError> {
+    if !(1..=LABEL_MAX).contains(&label.len()) {
+        return Err(SnsError::invalid("Label"));
+    }
+    let accounts: Option<Vec<_>> = accounts.iter().map(|it| AccountId::try_new(it)).collect();
+    let accounts = accounts
+        .filter(|it| !it.is_empty())
+        .ok_or_else(|| SnsError::invalid("AWSAccountId"))?;
+    let actions: Vec<_> = actions.iter().map(|it| format!("SNS:{it}")).collect();
+    if actions.is_empty() {
+        return Err(SnsError::missing("ActionName"));
+    }
+    if let Some(unknown) = actions.iter().find(|it| !is_for_topics(it)) {
+        return Err(rejection(PolicyFault::Action(unknown.clone())));
+    }
+    let mut editor = PolicyEditor::parse(policy).map_err(rejection)?;
+    if editor.contains(label) {
+        return Err(SnsError::invalid("Statement already exists"));
+    }
+    editor.allow(label, &accounts, &actions, topic.to_string());
+    editor.finish(LIMITS).map_err(rejection)
+}
+
+/// The policy without the statement of this label; `None` if it has none.
+pub fn remove_permission(policy: &str, label: &str) -> Result<Option<String>, SnsError> {
+    let mut editor = PolicyEditor::parse(policy).map_err(rejection)?;
+    if !editor.contains(label) {
+        return Ok(None);
+    }
+    editor.remove(label);
+    editor.finish(LIMITS).map(Some).map_err(rejection)
+}

@@ -1,0 +1,267 @@
+//! A published message as its topic stores it, once for all subscribers, and what each of them gets of it.
+//!
+//! The bytes outlive the program that wrote them. Version 1 is the byte 1, the length of the header as a little-endian
+//! `u32`, the header in JSON, and a [`StoredMessage`] with the id, the default text and the attributes as published.
+
+use std::borrow::Cow;
+
+use hikyaku_sqs::message::attributes::MessageAttributes;
+use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
+use serde::{Deserialize, Serialize};
+
+use crate::endpoint::Protocol;
+use crate::envelope::{self, Members, Signature, Signer};
+use crate::message::Message;
+use crate::policy::SERVICE_PRINCIPAL;
+use crate::webhook::{NOTIFICATION, WebhookRequest};
+
+const VERSION: u8 = 1;
+
+/// How a subscription gets a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Format {
+    /// Selects the text.
+    pub protocol: Protocol,
+    /// Whether it comes without an envelope.
+    pub is_raw: bool,
+}
+
+/// Where and when a message is published.
+#[derive(Clone, Copy, Debug)]
+pub struct Occasion<'a> {
+    /// The topic.
+    pub topic_arn: &'a str,
+    /// The base of `UnsubscribeURL`.
+    pub base_url: &'a str,
+    /// The time, in ms since the epoch.
+    pub timestamp_ms: u64,
+    /// The request's `X-Amzn-Trace-Id`.
+    pub trace_header: Option<&'a str>,
+}
+
+/// Who gets a message.
+#[derive(Clone, Copy, Debug)]
+pub struct Recipient {
+    /// The UUID of the subscription.
+    pub subscription: [u8; 16],
+    /// How it gets the message.
+    pub format: Format,
+    /// The `SequenceNumber` of the publish; used only if the topic is FIFO.
+    pub sequence: u64,
+}
+
+/// A published message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Publication<'a> {
+    header: Header<'a>,
+    message: StoredMessage<'a>,
+}
+
+/// The arrays are by the number of the protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Header<'a> {
+    #[serde(borrow, rename = "topic")]
+    topic_arn: Cow<'a, str>,
+    #[serde(borrow, rename = "base")]
+    base_url: Cow<'a, str>,
+    #[serde(rename = "time")]
+    timestamp_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    subject: Option<String>,
+    #[serde(default, skip_serializing_if = "is_unused")]
+    texts: [Option<String>; 3],
+    #[serde(default, skip_serializing_if = "is_unused")]
+    signatures: [Option<Signature>; 3],
+}
+
+fn is_unused<T>(by_protocol: &[Option<T>; 3]) -> bool {
+    by_protocol.iter().all(Option::is_none)
+}
+
+impl Format {
+    /// The format in one byte, which is stored.
+    #[must_use]
+    pub const fn to_byte(self) -> u8 {
+        (self.protocol as u8) << 1 | self.is_raw as u8
+    }
+
+    /// Reads [`Self::to_byte`].
+    #[must_use]
+    pub fn from_byte(byte: u8) -> Option<Self> {
+        Some(Self {
+            protocol: *Protocol::ALL.get(usize::from(byte >> 1))?,
+            is_raw: byte & 1 == 1,
+        })
+    }
+}
+
+impl<'a> Publication<'a> {
+    /// A message with this id, not yet signed.
+    #[must_use]
+    pub fn new(id: MessageId, message: &'a Message<'a>, occasion: Occasion<'a>) -> Self {
+        Self {
+            header: Header {
+                topic_arn: occasion.topic_arn.into(),
+                base_url: occasion.base_url.into(),
+                timestamp_ms: occasion.timestamp_ms,
+                subject: message.subject.map(str::to_owned),
+                texts: message.texts.clone(),
+                signatures: Default::default(),
+            },
+            message: StoredMessage {
+                id,
+                sender_id: "".into(),
+                message_group: message.message_group.map(Cow::Borrowed),
+                deduplication_id: message.deduplication_id.as_deref().map(Cow::Borrowed),
+                trace_header: occasion.trace_header.map(Cow::Borrowed),
+                body: Cow::Borrowed(&message.default_text),
+                attributes: message.attributes.clone(),
+            },
+        }
+    }
+
+    /// Signs the envelope of a protocol, unless that of another protocol with the same text is signed.
+    pub fn sign(&mut self, protocol: Protocol, signer: &dyn Signer) {
+        if self.signature(protocol).is_none() {
+            let signature =
+                self.with_members(protocol, 0, |members| envelope::sign(members, signer));
+            self.header.signatures[protocol as usize] = Some(signature);
+        }
+    }
+
+    fn signature(&self, protocol: Protocol) -> Option<&Signature> {
+        let Header {
+            texts, signatures, ..
+        } = &self.header;
+        let mut all = texts.iter().zip(signatures);
+        all.find_map(|(text, signature)| {
+            signature
+                .as_ref()
+                .filter(|_| *text == texts[protocol as usize])
+        })
+    }
+
+    /// The bytes to store.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let header = serde_json::to_vec(&self.header).expect("the header has string keys");
+        let length = u32::try_from(header.len()).expect("a request is far smaller than 4 GiB");
+        [
+            &[VERSION][..],
+            &length.to_le_bytes(),
+            &header,
+            &self.message.encode(),
+        ]
+        .concat()
+    }
+
+    /// Reads what [`Self::encode`] wrote.
+    #[must_use]
+    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
+        let (length, rest) = bytes.strip_prefix(&[VERSION])?.split_first_chunk()?;
+        let (header, message) =
+            rest.split_at_checked(u32::from_le_bytes(*length).try_into().ok()?)?;
+        Some(Self {
+            header: serde_json::from_slice(header).ok()?,
+            message: StoredMessage::decode(message).ok()?,
+        })
+    }
+
+    /// The `MessageId` of the publish.
+    #[must_use]
+    pub const fn id(&self) -> MessageId {
+        self.message.id
+    }
+
+    /// The message that a queue gets, with this id.
+    #[must_use]
+    pub fn for_queue(
+        &self,
+        recipient: Recipient,
+        id: MessageId,
+        is_fifo_queue: bool,
+    ) -> StoredMessage<'_> {
+        let passes_ids = is_fifo_queue == self.is_fifo();
+        let has_attributes = recipient.format.is_raw && recipient.format.protocol == Protocol::Sqs;
+        StoredMessage {
+            id,
+            sender_id: SERVICE_PRINCIPAL.into(),
+            message_group: self.message.message_group.clone().filter(|_| passes_ids),
+            deduplication_id: self.message.deduplication_id.clone().filter(|_| passes_ids),
+            trace_header: self.message.trace_header.clone(),
+            body: self.body(recipient),
+            attributes: match has_attributes {
+                true => self.message.attributes.kept(),
+                false => MessageAttributes::default(),
+            },
+        }
+    }
+
+    /// The request that an HTTP endpoint gets.
+    #[must_use]
+    pub fn for_webhook(&self, recipient: Recipient) -> WebhookRequest<'_> {
+        WebhookRequest {
+            message_type: NOTIFICATION.into(),
+            id: self.message.id,
+            topic_arn: self.header.topic_arn.clone(),
+            is_raw: recipient.format.is_raw,
+            message_group: self.message.message_group.clone(),
+            trace_header: self.message.trace_header.clone(),
+            body: self.body(recipient),
+        }
+    }
+
+    fn is_fifo(&self) -> bool {
+        self.message.deduplication_id.is_some()
+    }
+
+    fn text(&self, protocol: Protocol) -> &str {
+        self.header.texts[protocol as usize]
+            .as_deref()
+            .unwrap_or(&self.message.body)
+    }
+
+    fn body(&self, recipient: Recipient) -> Cow<'_, str> {
+        let Format { protocol, is_raw } = recipient.format;
+        if is_raw {
+            return Cow::Borrowed(self.text(protocol));
+        }
+        let Header {
+            base_url,
+            topic_arn,
+            ..
+        } = &self.header;
+        let subscription = MessageId(recipient.subscription);
+        let unsubscribe =
+            format!("{base_url}/?Action=Unsubscribe&SubscriptionArn={topic_arn}:{subscription}");
+        Cow::Owned(self.with_members(protocol, recipient.sequence, |members| {
+            envelope::write(
+                members,
+                self.signature(protocol),
+                Some(&unsubscribe),
+                &self.message.attributes,
+            )
+        }))
+    }
+
+    fn with_members<T>(
+        &self,
+        protocol: Protocol,
+        sequence: u64,
+        using: impl FnOnce(&Members<'_>) -> T,
+    ) -> T {
+        let sequence = self.is_fifo().then(|| sequence.to_string());
+        using(&[
+            ("Type", Some(NOTIFICATION)),
+            ("MessageId", Some(&self.message.id.to_string())),
+            ("SequenceNumber", sequence.as_deref()),
+            ("TopicArn", Some(&self.header.topic_arn)),
+            ("Subject", self.header.subject.as_deref()),
+            ("Message", Some(self.text(protocol))),
+            (
+                "Timestamp",
+                Some(&envelope::timestamp(self.header.timestamp_ms)),
+            ),
+        ])
+    }
+}
