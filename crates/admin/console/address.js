@@ -1,7 +1,7 @@
 // The part of the address after `#`: what is shown. It can be bookmarked and sent to a colleague.
 //
 // #/queues   #/queues/TENANT?find=orders&sort=waiting   #/queues/TENANT/QUEUE?tab=settings   #/cluster
-// #/tenants   #/tenants/TENANT?metric=sent&range=7d
+// #/tenants   #/tenants/TENANT?metric=sent&range=7d   #/topics/TENANT   #/topics/TENANT/TOPIC?show=problems
 
 /** @typedef {import("./types.js").Route} Route */
 
@@ -10,17 +10,13 @@ export const DEFAULT_TENANT = "000000000000";
 /** @returns {Route} */
 export function readAddress() {
   const [path, options] = location.hash.replace(/^#\/?/, "").split("?");
-  const [view, tenant, queue] = path.split("/").map(decoded);
-  /** @type {Route["view"]} */
-  let known = queue ? "queue" : "queues";
-  if (view === "cluster") known = view;
-  if (view === "tenants") known = tenant ? "tenant" : view;
-  return {
-    view: known,
-    tenant: tenant || (queue ? DEFAULT_TENANT : ""),
-    queue: queue ?? "",
-    options: new URLSearchParams(options),
-  };
+  const [view, tenant = "", name = ""] = path.split("/").map(decoded);
+  const route = { tenant, queue: "", topic: "", options: new URLSearchParams(options) };
+  if (view === "cluster") return { ...route, view };
+  if (view === "tenants") return { ...route, view: tenant ? "tenant" : view };
+  if (view === "topics") return { ...route, view: name ? "topic" : view, topic: name };
+  if (!name) return { ...route, view: "queues" };
+  return { ...route, view: "queue", tenant: tenant || DEFAULT_TENANT, queue: name };
 }
 
 /** @param {string} part */
@@ -44,6 +40,16 @@ export const queuesAddress = (tenant) => `#/queues/${encodeURIComponent(tenant)}
  */
 export const queueAddress = (tenant, queue) =>
   `${queuesAddress(tenant)}/${encodeURIComponent(queue)}`;
+
+/** @param {string} tenant */
+export const topicsAddress = (tenant) => `#/topics/${encodeURIComponent(tenant)}`;
+
+/**
+ * @param {string} tenant
+ * @param {string} topic
+ */
+export const topicAddress = (tenant, topic) =>
+  `${topicsAddress(tenant)}/${encodeURIComponent(topic)}`;
 
 /**
  * Changes an option of the view without a new entry in the browser's history.

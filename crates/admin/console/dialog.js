@@ -20,6 +20,10 @@ export function note(text) {
 /** @param {unknown} error */
 export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
 
+/** @param {Record<string, unknown>} [attributes] */
+export const input = (attributes) =>
+  element("input", { autocomplete: "off", spellcheck: "false", ...attributes });
+
 /**
  * A field with its label, and a hint below.
  *

@@ -1,4 +1,4 @@
-// The search box above a list of queues or tenants.
+// The search box above a list.
 
 import { setOption } from "./address.js";
 import { element } from "./dom.js";
@@ -6,7 +6,7 @@ import { element } from "./dom.js";
 /**
  * @param {string} label
  * @param {URLSearchParams} options of the address
- * @param {import("./grid.js").Grid<any>} grid
+ * @param {import("./grid.js").Grid<any> | null} grid the list, if it is one
  * @param {() => void} onChange
  */
 export function listSearch(label, options, grid, onChange) {
@@ -18,13 +18,12 @@ export function listSearch(label, options, grid, onChange) {
     "aria-keyshortcuts": "/",
     oninput: () => {
       setOption("find", input.value);
-      grid.element.scrollTop = 0;
-      grid.current = 0;
+      if (grid) [grid.element.scrollTop, grid.current] = [0, 0];
       onChange();
     },
   });
   input.addEventListener("keydown", (event) => {
-    if (event.key !== "ArrowDown" && event.key !== "Enter") return;
+    if (!grid || (event.key !== "ArrowDown" && event.key !== "Enter")) return;
     event.preventDefault();
     grid.element.focus();
   });

@@ -1,7 +1,7 @@
 // The frame of the page: it shows the view that the address names, the state of the cluster, and asks for the token.
 
 import { denial, identity, may } from "./access.js";
-import { readAddress, tenantAddress } from "./address.js";
+import { DEFAULT_TENANT, readAddress, tenantAddress, topicsAddress } from "./address.js";
 import { onTokenWanted, read, readCluster } from "./api.js";
 import { clusterView, verdict } from "./cluster.js";
 import { ask, field } from "./dialog.js";
@@ -11,6 +11,8 @@ import { queueView } from "./queue.js";
 import { queuesView } from "./queues.js";
 import { tenantView } from "./tenant.js";
 import { tenantsView } from "./tenants.js";
+import { topicView } from "./topic.js";
+import { topicsView } from "./topics.js";
 
 /** @typedef {import("./types.js").Route} Route */
 /** @typedef {import("./types.js").View} View */
@@ -26,6 +28,8 @@ const IDENTITY_INTERVAL_MS = 60_000;
 const VIEWS = {
   queues: [queuesView, "queues", "View"],
   queue: [queueView, "queues", "View"],
+  topics: [topicsView, "topics", "View"],
+  topic: [topicView, "topics", "View"],
   cluster: [clusterView, "cluster", "ViewCluster"],
   tenants: [tenantsView, "tenants", "ViewTenants"],
   tenant: [tenantView, "tenants", "ViewTenants"],
@@ -72,7 +76,10 @@ function showAddress() {
   const route = readAddress();
   const [create, section, permission] = VIEWS[route.view];
   if (section === "queues") route.tenant ||= identity.tenant ?? "";
-  const wanted = [route.view, route.tenant, route.queue].join("/");
+  // There is no list of the topics of all tenants.
+  if (section === "topics") route.tenant ||= identity.tenant ?? DEFAULT_TENANT;
+  byId("to-topics").setAttribute("href", topicsAddress(route.tenant));
+  const wanted = [route.view, route.tenant, route.queue, route.topic].join("/");
   if (wanted === shown) return;
   const isFirst = view === null;
   shown = wanted;
@@ -84,13 +91,13 @@ function showAddress() {
     if (link.getAttribute("data-view") === section) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
-  showScope(section === "queues" ? route.tenant : "");
+  showScope(["queues", "topics"].includes(section) ? route.tenant : "");
   // The focus was in the view that is gone. A screen reader reads on at the new one.
   if (!isFirst) main.focus();
 }
 
 /**
- * Names the tenant whose queues are shown.
+ * Names the tenant whose queues or topics are shown.
  *
  * @param {string} tenant empty for none
  */

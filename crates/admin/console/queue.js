@@ -6,6 +6,7 @@ import { run } from "./api.js";
 import { blockedGroupList } from "./blocked_groups.js";
 import { chart, record } from "./chart.js";
 import { button, element, setText } from "./dom.js";
+import { figureList } from "./figures.js";
 import { count, duration, rate, size } from "./format.js";
 import { setPaused } from "./message_actions.js";
 import { messageList } from "./messages.js";
@@ -27,6 +28,17 @@ const SETTINGS_INTERVAL_MS = 15_000;
 /** The titles of the tabs, by their names in the address. @type {Record<string, string>} */
 const TABS = { messages: "Messages", blocked: "Blocked groups", settings: "Settings" };
 
+/** @type {import("./figures.js").Figure<QueueNumbers>[]} */
+const FIGURES = [
+  ["Visible", (it) => count(it.Visible)],
+  ["In flight", (it) => count(it.InFlight)],
+  ["Delayed", (it) => count(it.Delayed)],
+  ["Oldest", (it) => (messagesIn(it) > 0 ? duration(it.OldestSeconds) : "–")],
+  ["Sent/s", (it) => rate(it.SentPerSecond)],
+  ["Deleted/s", (it) => rate(it.DeletedPerSecond)],
+  ["Stored", (it) => size(it.Bytes)],
+];
+
 /**
  * @param {Route} route
  * @returns {import("./types.js").View}
@@ -38,7 +50,7 @@ export function queueView({ tenant, queue, options }) {
   /** @type {QueueNumbers | undefined} */
   let numbers;
 
-  const figures = figureList();
+  const figures = figureList(FIGURES);
   const line = chart(600, 64);
   const lineage = element("p", { class: "lineage" });
   const messages = may("ReadMessages") ? messageList(tenant, queue) : null;
@@ -210,27 +222,5 @@ export function queueView({ tenant, queue, options }) {
       for (const part of [messages, blocked, moving]) part?.close();
       for (const it of [polling, reading]) it.stop();
     },
-  };
-}
-
-function figureList() {
-  /** @type {[string, (queue: QueueNumbers) => string][]} */
-  const figures = [
-    ["Visible", (it) => count(it.Visible)],
-    ["In flight", (it) => count(it.InFlight)],
-    ["Delayed", (it) => count(it.Delayed)],
-    ["Oldest", (it) => (messagesIn(it) > 0 ? duration(it.OldestSeconds) : "–")],
-    ["Sent/s", (it) => rate(it.SentPerSecond)],
-    ["Deleted/s", (it) => rate(it.DeletedPerSecond)],
-    ["Stored", (it) => size(it.Bytes)],
-  ];
-  const values = figures.map(() => element("dd", {}, "–"));
-  const pairs = figures.map(([name], index) =>
-    element("div", {}, element("dt", {}, name), values[index]),
-  );
-  return {
-    element: element("dl", { class: "figures" }, ...pairs),
-    show: (/** @type {QueueNumbers} */ queue) =>
-      figures.forEach(([, read], index) => setText(values[index], read(queue))),
   };
 }

@@ -1,14 +1,11 @@
 // What an operator does to a queue, each with a dialog that asks first.
 
 import { run } from "./api.js";
+import { attributeFields } from "./attribute_fields.js";
 import { commandLine } from "./command_line.js";
-import { ask, field, note } from "./dialog.js";
+import { ask, field, input, note } from "./dialog.js";
 import { element } from "./dom.js";
 import { counted } from "./format.js";
-
-/** @param {Record<string, unknown>} [attributes] */
-const input = (attributes) =>
-  element("input", { autocomplete: "off", spellcheck: "false", ...attributes });
 
 /**
  * @param {string} tenant
@@ -98,9 +95,7 @@ export function sendMessage(tenant, queue) {
         group: group.value,
         deduplication: deduplication.value,
         delay: delay.value,
-        attribute: Object.entries(attributes.read()).map(
-          ([name, { DataType, StringValue }]) => `${name}:${DataType}=${StringValue}`,
-        ),
+        attribute: attributes.asFlags(),
       }),
     act: async () => {
       const sent = await run(tenant, "SendMessage", {
@@ -114,37 +109,6 @@ export function sendMessage(tenant, queue) {
       note(`Message ${sent.MessageId} sent.`);
     },
   });
-}
-
-/** Rows for the attributes of a message, as many as one wants. */
-function attributeFields() {
-  const rows = element("div", { class: "attribute-rows" });
-  const add = () => {
-    const name = input({ "aria-label": "Attribute name", placeholder: "name" });
-    const type = element(
-      "select",
-      { "aria-label": "Attribute type" },
-      ...["String", "Number"].map((it) => element("option", {}, it)),
-    );
-    const value = input({ "aria-label": "Attribute value", placeholder: "value" });
-    const remove = element(
-      "button",
-      { type: "button", onclick: () => row.remove(), "aria-label": "Remove" },
-      "×",
-    );
-    const row = element("div", { class: "attribute-row" }, name, type, value, remove);
-    rows.append(row);
-    name.focus();
-  };
-  const read = () => {
-    const entries = [...rows.children].map((row) => {
-      const [name, type, value] = /** @type {HTMLInputElement[]} */ ([...row.children]);
-      return [name.value, { DataType: type.value, StringValue: value.value }];
-    });
-    return Object.fromEntries(entries.filter(([name]) => name));
-  };
-  const more = element("button", { type: "button", class: "quiet", onclick: add }, "Add attribute");
-  return { element: element("div", {}, rows, more), read };
 }
 
 /**

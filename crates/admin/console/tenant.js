@@ -1,7 +1,7 @@
 // One tenant: its state, plan and labels, above the sections for limits, usage, keys and audit records.
 
 import { identity, may } from "./access.js";
-import { queuesAddress } from "./address.js";
+import { queuesAddress, topicsAddress } from "./address.js";
 import { ApiError, read } from "./api.js";
 import { element, setText } from "./dom.js";
 import { counted, moment } from "./format.js";
@@ -26,6 +26,7 @@ export function tenantView({ tenant: idOrName, options }) {
   const facts = element("p", { class: "totals" });
   const labels = element("ul", { class: "label-list", "aria-label": "Labels" });
   const queues = element("a", { href: queuesAddress(idOrName), hidden: !may("View") }, "Queues");
+  const topics = element("a", { href: topicsAddress(idOrName), hidden: !may("View") }, "Topics");
   const missing = element("p", { class: "warning", role: "status", hidden: true });
   const sections = element("div", { class: "panels" });
   /** @type {{ element: HTMLElement, close: () => void }[]} */
@@ -54,6 +55,7 @@ export function tenantView({ tenant: idOrName, options }) {
     setText(facts, parts.filter(Boolean).join(" · "));
     labels.replaceChildren(...labelsOf(tenant).map((it) => element("li", { class: "tag" }, it)));
     queues.href = queuesAddress(id);
+    topics.href = topicsAddress(id);
     setText(queues, counted(tenant.queues, "queue"));
   }
 
@@ -74,7 +76,7 @@ export function tenantView({ tenant: idOrName, options }) {
       "section",
       { class: "view view-tenant" },
       !identity.tenant && element("a", { class: "back", href: "#/tenants" }, "All tenants"),
-      element("header", { class: "view-head" }, heading, state, facts, queues),
+      element("header", { class: "view-head" }, heading, state, facts, queues, topics),
       missing,
       labels,
       sections,

@@ -77,6 +77,41 @@ export interface MoveTask {
   StartedTimestamp?: number;
 }
 
+/** A topic in the response of `ListTopics`. */
+export interface TopicSummary {
+  Name: string;
+  Arn: string;
+  Subscriptions: number;
+}
+
+/** The response of `DescribeTopic`. Attributes that have their default are absent. */
+export interface Topic {
+  Name: string;
+  Arn: string;
+  Attributes: Record<string, string>;
+  Tags: Record<string, string>;
+  Published: number;
+  /** Whether every partition responded. */
+  Complete: boolean;
+  Subscriptions: Subscription[];
+}
+
+export interface Subscription {
+  Arn: string;
+  Protocol: "sqs" | "http" | "https";
+  /** A queue's ARN, or a URL. */
+  Endpoint: string;
+  State: "Confirmed" | "PendingConfirmation" | "Deleted";
+  Attributes: Record<string, string>;
+  Delivered: number;
+  Filtered: number;
+  Denied: number;
+  Failed: number;
+  DeadLettered: number;
+  Backlog: number;
+  LastError?: { Timestamp: number; Message: string };
+}
+
 export interface ClusterNode {
   node: string;
   state: string;
@@ -204,10 +239,11 @@ export interface AuditRecord {
 
 /** What the part of the address after `#` says. */
 export interface Route {
-  view: "queues" | "queue" | "cluster" | "tenants" | "tenant";
+  view: "queues" | "queue" | "topics" | "topic" | "cluster" | "tenants" | "tenant";
   /** Empty in a list of all tenants or of their queues. */
   tenant: string;
   queue: string;
+  topic: string;
   options: URLSearchParams;
 }
 
