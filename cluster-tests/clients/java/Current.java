@@ -1,4 +1,4 @@
-// The AWS SDK for Java, version 2, and Amazon's JMS library over it, against a running server.
+// The AWS SDK for Java, version 2 (SQS and SNS), and Amazon's JMS library over it, against a running server.
 
 import com.amazon.sqs.javamessaging.ProviderConfiguration;
 import com.amazon.sqs.javamessaging.SQSConnectionFactory;
@@ -11,7 +11,11 @@ import java.util.Map;
 import java.util.stream.IntStream;
 import software.amazon.awssdk.core.SdkBytes;
 import software.amazon.awssdk.http.urlconnection.UrlConnectionHttpClient;
+import software.amazon.awssdk.protocols.jsoncore.JsonNode;
 import software.amazon.awssdk.regions.Region;
+import software.amazon.awssdk.services.sns.SnsClient;
+import software.amazon.awssdk.services.sns.model.NotFoundException;
+import software.amazon.awssdk.services.sns.model.PublishBatchRequestEntry;
 import software.amazon.awssdk.services.sqs.SqsClient;
 import software.amazon.awssdk.services.sqs.model.MessageAttributeValue;
 import software.amazon.awssdk.services.sqs.model.QueueAttributeName;
@@ -20,6 +24,12 @@ import software.amazon.awssdk.services.sqs.model.SendMessageBatchRequestEntry;
 
 class Current {
     static final SqsClient SQS = SqsClient.builder()
+            .endpointOverride(URI.create(System.getenv("HIKYAKU_ENDPOINT")))
+            .region(Region.of(System.getenv("AWS_REGION")))
+            .httpClient(UrlConnectionHttpClient.create())
+            .build();
+
+    static final SnsClient SNS = SnsClient.builder()
             .endpointOverride(URI.create(System.getenv("HIKYAKU_ENDPOINT")))
             .region(Region.of(System.getenv("AWS_REGION")))
             .httpClient(UrlConnectionHttpClient.create())
@@ -91,10 +101,56 @@ class Current {
         connection.close();
     }
 
+    static void subscribe(String topic, String url, Map<String, String> attributes) {
+        String arn = SQS.getQueueAttributes(it -> it.queueUrl(url).attributeNames(QueueAttributeName.QUEUE_ARN))
+                .attributes().get(QueueAttributeName.QUEUE_ARN);
+        SNS.subscribe(it -> it.topicArn(topic).protocol("sqs").endpoint(arn).attributes(attributes));
+    }
+
+    // Under `dev`, a publish returns once its messages are in the queues.
+    static List<String> bodies(String url) {
+        var received = SQS.receiveMessage(it -> it.queueUrl(url).maxNumberOfMessages(10).waitTimeSeconds(10));
+        return received.messages().stream().map(it -> it.body()).toList();
+    }
+
+    static void topics() {
+        String topic = SNS.createTopic(it -> it.name("java")).topicArn();
+        String url = queue("subscriber", Map.of());
+        subscribe(topic, url, Map.of("FilterPolicyScope", "MessageBody", "FilterPolicy", "{\"city\":[\"大坂\"]}"));
+        SNS.publish(it -> it.topicArn(topic).message("{\"city\":\"江戸\"}"));
+        String id = SNS.publish(it -> it.topicArn(topic).message("{\"city\":\"大坂\"}")).messageId();
+        List<String> received = bodies(url);
+        is(1, received.size());
+        var envelope = JsonNode.parser().parse(received.get(0)).asObject();
+        is(id, envelope.get("MessageId").asString());
+        is("{\"city\":\"大坂\"}", envelope.get("Message").asString());
+        SNS.deleteTopic(it -> it.topicArn(topic));
+        try {
+            SNS.getTopicAttributes(it -> it.topicArn(topic));
+            throw new AssertionError("the topic still exists");
+        } catch (NotFoundException error) {
+            is(404, error.statusCode());
+        }
+    }
+
+    static void fifoTopics() {
+        var attributes = Map.of("FifoTopic", "true", "ContentBasedDeduplication", "true");
+        String topic = SNS.createTopic(it -> it.name("java.fifo").attributes(attributes)).topicArn();
+        String url = queue("subscriber.fifo", Map.of(QueueAttributeName.FIFO_QUEUE, "true"));
+        subscribe(topic, url, Map.of("RawMessageDelivery", "true"));
+        List<String> sent = IntStream.range(0, 10).mapToObj(Integer::toString).toList();
+        var entries = sent.stream().map(it -> PublishBatchRequestEntry.builder()
+                .id(it).message(it).messageGroupId("g").build()).toList();
+        is(10, SNS.publishBatch(it -> it.topicArn(topic).publishBatchRequestEntries(entries)).successful().size());
+        is(sent, bodies(url));
+    }
+
     public static void main(String[] arguments) throws Exception {
         messages();
         groups();
         jms();
+        topics();
+        fifoTopics();
         System.out.println(checks + " checks");
     }
 }

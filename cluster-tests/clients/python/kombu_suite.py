@@ -1,4 +1,4 @@
-"""kombu's SQS transport over a running server, without Celery: queues, acknowledgement, requeue."""
+"""kombu's SQS transport over a running server, without Celery: queues, acknowledgement, requeue, fan-out."""
 
 import os
 import time
@@ -6,7 +6,7 @@ import unittest
 import uuid
 from urllib.parse import quote, urlsplit
 
-from kombu import Connection, Consumer
+from kombu import Connection, Consumer, Exchange, Queue
 from kombu.asynchronous import Hub, set_event_loop
 
 ENDPOINT = urlsplit(os.environ["HIKYAKU_ENDPOINT"])
@@ -81,6 +81,26 @@ class PredefinedQueues(unittest.TestCase):
             self.assertEqual(message.payload, "by url")
             message.ack()
             queue.close()
+
+
+class Fanout(unittest.TestCase):
+    """A fanout exchange is an SNS topic; kombu subscribes each queue and writes its policy."""
+
+    def test_every_bound_queue_receives_a_message(self):
+        exchange = Exchange("kombu-" + uuid.uuid4().hex, type="fanout")
+        queues = [Queue(f"{exchange.name}-{number}", exchange) for number in range(2)]
+        sent, received = {"text": "\u6f22 <&>"}, []
+
+        def take(body, message):
+            received.append((message.delivery_info["sqs_queue"].rsplit("/", 1)[1], body))
+            message.ack()
+
+        with connect(supports_fanout=True, wait_time_seconds=1) as connection:
+            with Consumer(connection.default_channel, queues=queues, callbacks=[take]):
+                connection.Producer().publish(sent, exchange=exchange)
+                for _ in queues:
+                    connection.drain_events(timeout=10)
+        self.assertCountEqual(received, [(queue.name, sent) for queue in queues])
 
 
 class EventLoop(unittest.TestCase):
