@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from loads import Load
-from processes import BenchmarkError, Command, Server, free_ports, spawn, wait_until
+from processes import BenchmarkError, Command, Server, free_ports, require, run_tool, spawn, wait_until
 
 NODES = 3
 SYSTEM_PATH = "/usr/bin:/bin"
@@ -26,6 +26,11 @@ class Tools:
     rabbitmq_prefix: Path
     amqp_client: Path
     flush_library: Path
+
+
+def build_flush_library(library: Path) -> None:
+    source = Path(__file__).with_name("flushes.c")
+    run_tool([require("cc", "build flushes.c"), "-O2", "-Wall", "-shared", "-fPIC", "-o", library, source, "-ldl"])
 
 
 class Cluster(ABC):
@@ -91,7 +96,8 @@ class Hikyaku(Cluster):
         # With --keep, deleting the queues is not part of the measurement.
         flags = f"--endpoint http://127.0.0.1:{self.router_port} --access-key-id any --secret-access-key any --keep"
         fifo = ["--fifo", "--groups", str(load.fifo_groups)] if load.fifo_groups else []
-        return [self.tools.hikyaku, "bench", "--json", *flags.split(), *fifo]
+        topic = ["--topic", load.topic] if load.topic else []
+        return [self.tools.hikyaku, "bench", "--json", *flags.split(), *fifo, *topic]
 
     def delete_queues(self) -> None:
         for url in json.loads(self.call("ListQueues", {})).get("QueueUrls", []):
@@ -103,7 +109,7 @@ class Hikyaku(Cluster):
         except OSError:
             return False
 
-    def call(self, action: str, parameters: dict[str, str]) -> str:
+    def call(self, action: str, parameters: dict[str, str | list[str]]) -> str:
         headers = {"content-type": "application/x-amz-json-1.0", "x-amz-target": f"AmazonSQS.{action}"}
         status, body = self.request("POST", "/", json.dumps(parameters), headers)
         if status != 200:

@@ -12,10 +12,15 @@ class Load:
     rate: int
     batch: int = 1
     fifo_groups: int = 0
+    # "raw" or "envelope": producers publish to a topic that every queue subscribes to, and the rate counts publishes.
+    topic: str = ""
 
     @property
-    def clients(self) -> int:
-        """The number of producers, and of consumers."""
+    def producers(self) -> int:
+        return 16 if self.topic else self.consumers
+
+    @property
+    def consumers(self) -> int:
         return max(16, self.queues)
 
     @property

@@ -1,10 +1,14 @@
 """Measures a running cluster. The same code times both load generators, by their progress notes."""
 
 import json
+import os
+import platform
+import re
 import subprocess
 import threading
 import time
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from clusters import NODES, Cluster
@@ -57,6 +61,16 @@ class Phase:
     memory_mib: float
 
 
+def describe_machine(work: Path) -> str:
+    file_system = subprocess.check_output(["df", "--output=fstype", work], text=True).split()[-1]
+    if file_system in ("tmpfs", "ramfs"):
+        raise BenchmarkError(f"{work.parent} is in memory, where a flush does nothing; pass --data-dir")
+    model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    cpus = f"{len(os.sched_getaffinity(0))} CPUs ({model[1] if model else platform.machine()})"
+    return f"{cpus}, {memory_gib:.0f} GiB, Linux {platform.release().split('-')[0]}, {file_system}"
+
+
 def read_counters(cluster: Cluster) -> Counters:
     cpu_seconds = sum(server.cpu_seconds() for server in cluster.servers)
     return Counters(time.monotonic(), cpu_seconds, [server.flushes() for server in cluster.servers[:NODES]])
@@ -67,7 +81,7 @@ def memory_mib(cluster: Cluster) -> float:
 
 
 def run_phase(cluster: Cluster, load: Load, seconds: int, rate: int | None = None) -> Phase:
-    flags = f"--queues {load.queues} --producers {load.clients} --consumers {load.clients} --batch {load.batch}"
+    flags = f"--queues {load.queues} --producers {load.producers} --consumers {load.consumers} --batch {load.batch}"
     flags += f" --body-bytes {load.body_bytes} --seconds {seconds}"
     # At maximum throughput there is no warm-up, so that the CPU time and the messages cover the same interval.
     flags += f" --rate {rate} --warm-up 1" if rate else " --warm-up 0"

@@ -1,6 +1,7 @@
 """Child processes that never outlive the benchmark, and the resources that servers use."""
 
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -10,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from types import FrameType
 from typing import IO
 
 Command = Sequence[str | Path]
@@ -17,10 +19,29 @@ Command = Sequence[str | Path]
 # Below Linux's ephemeral ports, so that no outgoing connection takes one before its server listens.
 PORTS = range(21000, 22000)
 START_TIMEOUT_SECONDS = 90
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class BenchmarkError(Exception):
     """A failure that is reported without a traceback."""
+
+
+def stop(number: int, _frame: FrameType | None) -> None:
+    """Unwinds the stack, which kills the servers and deletes their files. Further signals do not interrupt that."""
+    for each in STOP_SIGNALS:
+        signal.signal(each, signal.SIG_IGN)
+    sys.exit(128 + number)
+
+
+def exit_on_signals() -> None:
+    for number in STOP_SIGNALS:
+        signal.signal(number, stop)
+
+
+def require(program: str, purpose: str) -> str:
+    if not shutil.which(program):
+        raise BenchmarkError(f"{program} is not in PATH; it is needed to {purpose}")
+    return program
 
 
 @contextmanager
