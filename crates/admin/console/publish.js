@@ -36,7 +36,7 @@ export function publishMessage(tenant, topic) {
       commandLine(tenant, "publish", [topic, message.value], {
         subject: subject.value,
         group: group.value,
-        deduplication: deduplication.value,
+        "deduplication-id": deduplication.value,
         attribute: attributes.asFlags(),
       }),
     act: async () => {
