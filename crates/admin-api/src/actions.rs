@@ -43,6 +43,10 @@ mod tests {
             ("RemoveMessages", true, Change),
             ("PauseQueue", true, Change),
             ("DeleteQueue", true, Change),
+            ("ListTopics", false, Repeatable),
+            ("DescribeTopic", false, Repeatable),
+            ("Subscribe", true, Change),
+            ("Publish", true, Change),
         ] {
             let declaration = Declaration::of_action(action);
             assert_eq!(declaration.is_audited(), is_audited, "{action}");

@@ -23,7 +23,7 @@ pub enum Permission {
     ViewTenants,
     /// Read plans.
     ViewPlans,
-    /// Read queues, their statistics and access keys, but no messages or secrets.
+    /// Read queues and topics, their statistics and access keys, but no messages or secrets.
     View,
     /// Read the status of the cluster, and the list of tokens.
     ViewCluster,
@@ -33,7 +33,7 @@ pub enum Permission {
     ReadAudit,
     /// Read messages.
     ReadMessages,
-    /// Change queues and their messages.
+    /// Change queues, topics and their messages.
     ManageQueues,
     /// Create and change access keys.
     ManageKeys,

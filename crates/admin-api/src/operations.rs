@@ -1,4 +1,4 @@
-//! The operations on a tenant's queues that the admin port offers in addition to the SQS actions.
+//! The operations on a tenant's queues and topics that the admin port offers in addition to the SQS actions.
 //!
 //! Each is one row of the table and a request type of the same name. Requests and responses are JSON in the style of SQS,
 //! and a `QueueUrl` may be a queue name. Released servers reject unknown request fields, so a field that is added later

@@ -1,4 +1,4 @@
-//! The SQS actions and the operations on queues, with tokens on the admin port and with keys on the client port.
+//! The SQS actions and the operations on queues and topics, with tokens on the admin port and with keys on the client port.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,17 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
     let queue = json!({ "QueueUrl": url });
     let redrive = json!({ "RedrivePolicy": json!({ "deadLetterTargetArn": failed, "maxReceiveCount": 9 }).to_string() });
     let id = "00000000-0000-4000-8000-000000000000";
+    let (topic, subscription) = (json!({ "Name": "events" }), target.subscription_arn());
     vec![
+        ("ListTopics", VIEWERS, "", json!({})),
+        ("DescribeTopic", VIEWERS, "", topic.clone()),
+        ("CreateTopic", "tenant", "", topic.clone()),
+        ("UpdateTopic", "tenant", "", json!({ "Name": "events", "Attributes": { "DisplayName": "a" } })),
+        ("Subscribe", "tenant", "", json!({ "Topic": "events", "Endpoint": "orders" })),
+        ("UpdateSubscription", "tenant", "", json!({ "Arn": subscription, "Attributes": { "RawMessageDelivery": "true" } })),
+        ("Unsubscribe", "tenant", "", json!({ "Arn": subscription })),
+        ("Publish", "tenant", "", json!({ "Topic": "events", "Message": "a" })),
+        ("DeleteTopic", "tenant", "", topic),
         ("ListQueues", VIEWERS, "", json!({ "QueueNamePrefix": "planted" })),
         ("ListQueueNumbers", VIEWERS, "", json!({ "QueueNamePrefix": "planted" })),
         ("GetQueueUrl", VIEWERS, "send consume", json!({ "QueueName": "orders", "QueueOwnerAWSAccountId": target.id })),
@@ -92,9 +102,12 @@ pub async fn check_admin_port(fixture: &Fixture) -> anyhow::Result<()> {
                     .sqs(&token, tenant, action, &table(&own, target)[row].3)
                     .await)
             };
-            fixture
-                .check_hidden(action, async |it| run(&own.id, it).await)
-                .await?;
+            // A topic's name always means the caller's own topic, so such a request would take effect.
+            if input.get("Name").or(input.get("Topic")).is_none() {
+                fixture
+                    .check_hidden(action, async |it| run(&own.id, it).await)
+                    .await?;
+            }
             if caller == "tenant" || !is_allowed(caller, roles) {
                 fixture
                     .check_hidden(action, async |it| run(&it.id, it).await)

@@ -51,7 +51,7 @@ pub struct Fixture {
     _files: TempDir,
 }
 
-/// A tenant with the queue `orders` and its dead-letter queue `failed`.
+/// A tenant with the queue `orders`, its dead-letter queue `failed`, and the topic `events`, to which `orders` is subscribed.
 #[derive(Clone, Default)]
 pub struct Tenant {
     pub id: String,
@@ -62,6 +62,8 @@ pub struct Tenant {
     pub receipt_handle: String,
     /// Of a move task.
     pub task_handle: String,
+    /// The last part of the subscription's ARN.
+    pub subscription_id: String,
 }
 
 /// A response of either port.
@@ -79,6 +81,11 @@ impl Tenant {
 
     pub fn arn(&self, queue: &str) -> String {
         format!("arn:aws:sqs:us-east-1:{}:{queue}", self.id)
+    }
+
+    pub fn subscription_arn(&self) -> String {
+        let (tenant, subscription) = (&self.id, &self.subscription_id);
+        format!("arn:aws:sns:us-east-1:{tenant}:events:{subscription}")
     }
 
     /// The text of a response without the identifiers that the request had.
@@ -315,6 +322,11 @@ impl Fixture {
         tenant.receipt_handle = received.string("/Messages/0/ReceiptHandle")?;
         let task = sqs("StartMessageMoveTask", json!({ "SourceArn": failed })).await;
         tenant.task_handle = task.string("/TaskHandle")?;
+        let topic = json!({ "Name": "events", "Tags": { "note": text } });
+        sqs("CreateTopic", topic).await.json()?;
+        let subscription = json!({ "Topic": "events", "Endpoint": "orders" });
+        let arn = sqs("Subscribe", subscription).await.string("/Arn")?;
+        tenant.subscription_id = arn.rsplit(':').next().context("an ARN")?.to_owned();
         Ok(tenant)
     }
 
@@ -458,6 +470,7 @@ impl Fixture {
         let url = self.foreign.url("orders");
         for (action, input) in [
             ("ListQueueTags", json!({ "QueueUrl": url })),
+            ("DescribeTopic", json!({ "Name": "events" })),
             (
                 "GetQueueAttributes",
                 json!({ "QueueUrl": url, "AttributeNames": ["All"] }),
@@ -466,7 +479,7 @@ impl Fixture {
             state.push(self.sqs(ADMIN_TOKEN, id, action, &input).await.json()?);
         }
         let state = Value::from(state);
-        ensure!(state.to_string().matches(MARKER).count() == 4, "{state}");
+        ensure!(state.to_string().matches(MARKER).count() == 5, "{state}");
         Ok(state)
     }
 }

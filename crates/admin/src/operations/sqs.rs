@@ -77,6 +77,8 @@ struct Listed {
 fn rule(action: &str) -> AuditRule {
     match action {
         "DeleteQueue"
+        | "DeleteTopic"
+        | "Unsubscribe"
         | "PurgeQueue"
         | "RemoveMessages"
         | "PauseQueue"
@@ -99,11 +101,17 @@ fn parameters(input: &[u8]) -> Vec<(&'static str, String)> {
         let items = value.as_array().into_iter().flatten().filter_map(text);
         Some(keys.chain(items).collect::<Vec<_>>().join(",")).filter(|it| !it.is_empty())
     };
+    let arn_part = |index: usize| Some(input["Arn"].as_str()?.split(':').nth(index)?.to_owned());
     let ids = input["MessageIds"].as_array().filter(|ids| !ids.is_empty());
     let parameters = [
         ("queue", queue(&input["QueueUrl"])),
         ("queue", queue(&input["QueueName"])),
         ("queue", queue(&input["SourceArn"])),
+        ("topic", text(&input["Name"])),
+        ("topic", text(&input["Topic"])),
+        ("topic", arn_part(5)),
+        ("subscription", arn_part(6)),
+        ("endpoint", input["Endpoint"].as_str().and_then(endpoint)),
         ("destination", queue(&input["DestinationQueueUrl"])),
         ("destination", queue(&input["DestinationArn"])),
         ("messages", ids.map(|ids| ids.len().to_string())),
@@ -116,9 +124,72 @@ fn parameters(input: &[u8]) -> Vec<(&'static str, String)> {
         ("tags", names(&input["Tags"])),
         ("tags", names(&input["tags"])),
         ("tags", names(&input["TagKeys"])),
+        ("removed_tags", names(&input["RemoveTags"])),
     ];
     let given = parameters.into_iter();
     given
         .filter_map(|(name, value)| Some((name, value?)))
         .collect()
+}
+
+/// A subscription's queue, or the scheme and host of its URL, whose other parts may be secret.
+fn endpoint(text: &str) -> Option<String> {
+    let Some((scheme, rest)) = text.split_once("://") else {
+        return (!text.contains(['@', '/', '?'])).then(|| text.to_owned());
+    };
+    let authority = rest.split(['/', '?', '#']).next()?;
+    let host = authority.rsplit('@').next()?;
+    // What looks like a port may be the start of a password with an unescaped slash.
+    let host = match host.rsplit_once(':') {
+        Some((name, _)) if !host.ends_with(']') => name,
+        Some(_) | None => host,
+    };
+    Some(format!("{scheme}://{host}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{endpoint, parameters};
+
+    #[test]
+    fn a_topic_is_audited_by_name_and_without_its_messages() {
+        let publish = json!({
+            "Topic": "events", "Message": "private", "Subject": "private",
+            "MessageAttributes": { "private": { "DataType": "String", "StringValue": "private" } },
+        });
+        let arn = "arn:aws:sns:us-east-1:000000000000:events:0a-1b";
+        for (input, expected) in [
+            (publish, "topic=events"),
+            (
+                json!({ "Name": "events", "Tags": { "a": "private" }, "RemoveTags": ["b"] }),
+                "topic=events tags=a removed_tags=b",
+            ),
+            (
+                json!({ "Arn": arn, "Attributes": { "FilterPolicy": "private" } }),
+                "topic=events subscription=0a-1b attributes=FilterPolicy",
+            ),
+        ] {
+            let audited = parameters(input.to_string().as_bytes());
+            let audited: Vec<_> = audited.iter().map(|(a, b)| format!("{a}={b}")).collect();
+            assert_eq!(audited.join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn only_the_scheme_and_host_of_a_url_are_audited() {
+        for (given, audited) in [
+            ("orders", Some("orders")),
+            (
+                "https://me:private@a.example:8/private?private",
+                Some("https://a.example"),
+            ),
+            ("http://[::1]/private", Some("http://[::1]")),
+            ("https://me:pri/vate@a.example", Some("https://me")),
+            ("me:private@a.example", None),
+        ] {
+            assert_eq!(endpoint(given).as_deref(), audited);
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use hikyaku_admin_api::operations::QueueRequest;
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
+use hikyaku_sns::action::Action as SnsAction;
 use hikyaku_sqs::action::Action;
 use tonic::Status;
 
@@ -27,12 +28,13 @@ const RPC_OPERATIONS: [&str; 11] = [
     "ChangeAccessKey",
 ];
 
-/// Whether an admin operation or SQS action has this name.
+/// Whether an admin operation, SQS action or SNS action has this name.
 pub(crate) fn is_action(name: &str) -> bool {
     let mut declared = v1::DECLARATIONS.iter().chain(QueueRequest::DECLARATIONS);
     declared.any(|it| it.name == name)
         || RPC_OPERATIONS.contains(&name)
         || Action::ALL.iter().any(|it| it.name() == name)
+        || SnsAction::ALL.iter().any(|it| it.name() == name)
 }
 
 pub(super) async fn list(
@@ -41,8 +43,9 @@ pub(super) async fn list(
 ) -> Result<v1::Page<v1::AuditRecord>, Status> {
     let limit = page_size(request.limit)?;
     if let Some(name) = request.action.as_deref().filter(|it| !is_action(it)) {
-        let reason =
-            format!("{name:?} is not an admin operation or SQS action; names are case-sensitive");
+        let reason = format!(
+            "{name:?} is not an admin operation, SQS action or SNS action; names are case-sensitive"
+        );
         return Err(invalid("action", reason));
     }
     let cursor = request.cursor.as_deref().map(str::parse).transpose();

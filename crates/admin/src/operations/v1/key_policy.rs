@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hikyaku_admin_api::v1::{CONSUME_ACTIONS, NewKey, SEND_ACTIONS};
 use hikyaku_aws::policy::IdentityPolicy;
 use hikyaku_metadata::{CreateAccessKeyError, KEY_POLICY_BYTES_MAX, TenantId};
+use hikyaku_sns::action::Action as SnsAction;
 use hikyaku_sqs::action::Action;
 use serde_json::{Map, Value, json};
 use tonic::Status;
@@ -13,6 +14,16 @@ use crate::operations::request::invalid;
 
 /// The longest pattern: a queue name.
 const PATTERN_BYTES_MAX: usize = 80;
+
+/// Each SNS action that is not implemented here has one of these in its name, in lower case.
+const UNIMPLEMENTED_SNS_SUBJECTS: [&str; 6] = [
+    "receive",
+    "sms",
+    "number",
+    "platform",
+    "endpoint",
+    "dataprotection",
+];
 
 /// The policy text of a new key; `None` if it has all permissions of its tenant.
 pub(super) fn of_new_key(tenant: TenantId, key: &NewKey) -> Result<Option<Arc<str>>, Status> {
@@ -53,14 +64,21 @@ pub(super) fn checked(document: &Map<String, Value>) -> Result<Arc<str>, Status>
 /// Patterns and the actions of other services are accepted, so that a policy from AWS works unchanged.
 fn is_valid_action(text: &str) -> bool {
     let lower = text.to_ascii_lowercase();
-    let name = lower
-        .strip_prefix("sqs:")
-        .filter(|it| !it.contains(['*', '?']));
-    name.is_none_or(|name| {
-        Action::ALL
-            .iter()
-            .any(|it| it.name().eq_ignore_ascii_case(name))
-    })
+    let Some((service, name)) = lower.split_once(':') else {
+        return true;
+    };
+    let is_named = |known: &str| known.eq_ignore_ascii_case(name);
+    match service {
+        _ if name.contains(['*', '?']) => true,
+        "sqs" => Action::ALL.iter().any(|it| is_named(it.name())),
+        "sns" => {
+            SnsAction::ALL.iter().any(|it| is_named(it.name()))
+                || UNIMPLEMENTED_SNS_SUBJECTS
+                    .iter()
+                    .any(|it| name.contains(it))
+        }
+        _ => true,
+    }
 }
 
 #[cfg(test)]
@@ -102,6 +120,12 @@ mod tests {
         );
         for action in ["SQS:purgequeue", "sqs:Purge*", "kms:Decrypt", "*"] {
             assert!(deny(action, "arn:aws:sqs:*:*:orders").is_ok(), "{action}");
+        }
+        for action in ["SNS:publish", "sns:List*", "sns:CreatePlatformEndpoint"] {
+            assert!(deny(action, "arn:aws:sns:*:*:events").is_ok(), "{action}");
+        }
+        for action in ["sns:Publsh", "sns:PurgeQueue", "sqs:Publish"] {
+            assert!(deny(action, "*").unwrap_err().message().contains(action));
         }
     }
 

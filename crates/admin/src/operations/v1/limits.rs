@@ -27,7 +27,7 @@ pub(super) async fn get(
         effective_limits: effective(node.catalogue().limits_of(tenant)),
         usage: v1::LimitUsage {
             stored_bytes: Some(stored.get(&tenant).copied().unwrap_or(0)),
-            queues: node.catalogue().queue_count_of(tenant) as u64,
+            queues: node.catalogue().limited_count_of(tenant) as u64,
             requests_per_second: load.map(|it| rounded(it.requests_per_second)),
             bytes_per_second: load.map(|it| rounded(it.bytes_per_second)),
             connections: load.map(|it| it.connections),
