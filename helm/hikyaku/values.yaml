@@ -21,6 +21,10 @@ config: {}
 #   orders: {VisibilityTimeout: 60}. Removing a queue here does not delete it.
 queues: {}
 
+# Topics of the default tenant to create or update, with their subscriptions by queue name or URL, such as
+#   events: {subscriptions: {orders: {RawMessageDelivery: true}}}. Removing one here does not delete it.
+topics: {}
+
 # Nodes store the messages.
 nodes:
   # Number of nodes: 1, 3, 5 or 7. On scale-in, the highest-numbered nodes are decommissioned before they stop.
@@ -159,6 +163,8 @@ networkPolicy:
   admin: []
   # Egress rules that let nodes and the controller reach the Kubernetes API. If empty, ports 443, 6443, 8443 and 16443 at any address.
   apiServer: []
+  # Egress rules that let the pods reach the endpoints of HTTP and HTTPS subscriptions, such as [{ports: [{port: 443}]}].
+  webhooks: []
 
 # Objects for the Prometheus Operator and the Grafana sidecar.
 monitoring:

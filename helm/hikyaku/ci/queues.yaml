@@ -9,3 +9,19 @@ queues:
     RedriveAllowPolicy: {redrivePermission: allowAll}
   jobs: {}
   jobs.fifo: {ContentBasedDeduplication: true}
+topics:
+  events:
+    DisplayName: Shop events
+    MaximumMessageSize: 1048576
+    tags: {team: shop}
+    subscriptions:
+      jobs: {}
+      orders:
+        RawMessageDelivery: true
+        FilterPolicy: {kind: [paid, null], total: [{numeric: [">", 9.5]}]}
+        DeadLetterQueue: orders-dead
+  steps.fifo:
+    ContentBasedDeduplication: true
+    subscriptions:
+      jobs.fifo: {}
+  idle: {}

@@ -1,4 +1,4 @@
-{{- if .Values.queues }}
+{{- if or .Values.queues .Values.topics }}
 {{- $name := include "hikyaku.name" . }}
 {{- $file := include "hikyaku.queueFile" . }}
 {{- $job := include "hikyaku.queueJob" . }}
@@ -54,14 +54,27 @@ template:
 {{- define "hikyaku.queueFile" -}}
 {{- range $queue, $attributes := .Values.queues }}
 [{{ toJson $queue }}]
-{{- range $key, $value := $attributes }}
+{{- include "hikyaku.queueFileKeys" $attributes }}
+{{- end }}
+{{- range $topic, $attributes := .Values.topics }}
+{{- $table := toJson (print "topic:" $topic) }}
+[{{ $table }}]
+{{- include "hikyaku.queueFileKeys" (omit $attributes "subscriptions") }}
+{{- range $endpoint, $subscription := $attributes.subscriptions }}
+[{{ $table }}.subscriptions.{{ toJson $endpoint }}]
+{{- include "hikyaku.queueFileKeys" $subscription }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "hikyaku.queueFileKeys" -}}
+{{- range $key, $value := . }}
 {{- if eq $key "tags" }}
 {{- $tags := list }}
 {{- range $tag, $text := $value }}{{ $tags = append $tags (printf "%s = %s" (toJson $tag) (toJson $text)) }}{{ end }}
 tags = { {{- join ", " $tags -}} }
 {{- else }}
-{{ toJson $key }} = {{ ternary (toJson $value) $value (kindIs "map" $value) | toJson }}
-{{- end }}
+{{ toJson $key }} = {{ ternary (toRawJson $value) $value (kindIs "map" $value) | toJson }}
 {{- end }}
 {{- end }}
 {{- end }}
