@@ -60,6 +60,9 @@ const FIRST_SEGMENT: &str = "1MiB";
 /// Less than the default, since a scratch volume of a container may have 64 MiB.
 const MIN_FREE: &str = "16MiB";
 
+/// Loopback and private networks, where webhooks run during development. Link-local addresses stay forbidden.
+const LOCAL_NETWORKS: &str = "127.0.0.0/8,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,::1,fc00::/7";
+
 /// Where the operator's commands look for a node.
 const OPERATORS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9326);
 
@@ -256,6 +259,9 @@ fn preset(data_dir: &Path, operators: SocketAddr) -> Preset {
             ("data_dir", data_dir.display().to_string()),
             ("storage.first_segment_bytes", FIRST_SEGMENT.to_owned()),
             ("storage.min_free_bytes", MIN_FREE.to_owned()),
+            ("topics.allowed_networks", LOCAL_NETWORKS.to_owned()),
+            // A test can receive a message as soon as it has published it.
+            ("topics.await_delivery", true.to_string()),
         ],
     }
 }

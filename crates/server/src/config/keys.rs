@@ -139,6 +139,20 @@ keys! {
     limits.stop_timeout_ms =>
         "Timeout for a graceful shutdown to finish requests and transfer leadership, in ms. Starts after \
          limits.stop_delay_ms";
+    topics.certificate_url =>
+        "Scheme and host to use in the SigningCertURL of SNS messages, http[s]://HOST[:PORT]. If empty, public_url or \
+         the host of the request is used";
+    topics.require_queue_policy =>
+        "Deliver to a queue only if its policy allows the topic, as AWS does. Otherwise, a queue without a policy \
+         accepts its own tenant's topics";
+    topics.allowed_networks =>
+        "Private, loopback and other internal networks that every tenant's HTTP subscriptions may connect to \
+         (ADDRESS[/BITS],...). If empty, only public addresses are allowed";
+    topics.backlog_messages =>
+        "Maximum number of undelivered messages per subscription and partition. Beyond it, messages go to the \
+         subscription's dead-letter queue, or matching publishes are throttled";
+    topics.await_delivery =>
+        "Delay the response to a publish briefly, until its messages are in the subscribed queues";
     raft.heartbeat_ms => "Interval between leader heartbeats, in ms";
     raft.election_min_ms => "Minimum random delay added to raft.election_max_ms to form the election timeout, in ms";
     raft.election_max_ms => "Base election timeout, and the maximum random delay added to it, in ms";

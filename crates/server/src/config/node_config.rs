@@ -15,6 +15,7 @@ use super::limits::Limits;
 use super::log::LogOutput;
 use super::metrics::MetricsConfig;
 use super::tls::TlsConfig;
+use super::topics::TopicsConfig;
 use super::traces::TracesConfig;
 
 /// The configuration of one node, whole.
@@ -46,6 +47,8 @@ pub struct Config {
     pub tls: TlsConfig,
     /// Limits for clients, tenants and stops.
     pub limits: Limits,
+    /// Topics and their deliveries.
+    pub topics: TopicsConfig,
     /// Timing of the Raft groups.
     pub raft: RaftConfig,
     /// The shared log.
@@ -74,6 +77,7 @@ impl Default for Config {
             admin: AdminConfig::default(),
             tls: TlsConfig::default(),
             limits: Limits::default(),
+            topics: TopicsConfig::default(),
             raft: RaftConfig::default(),
             storage: LogConfig::default(),
             log: LogOutput::default(),

@@ -73,6 +73,7 @@ impl Config {
         self.check_limits()?;
         self.check_raft()?;
         self.check_storage()?;
+        at_least("topics.backlog_messages", self.topics.backlog_messages, 1)?;
         let queues = self.metrics.queues.len();
         let rule = "lists too many queues; the maximum is";
         let most = Limit(SHOWN_QUEUES_MAX as u64);
