@@ -30,7 +30,7 @@ const EXTRA_REQUESTS: usize = 31;
 /// The most messages of one receive.
 const BATCH: usize = 10;
 
-/// How long a receive waits while it holds the subscription's own slot, and while it holds only shared ones.
+/// How long a receive waits while it holds the subscription's own slot, and while it holds a shared one.
 const LONG_WAIT: Duration = Duration::from_secs(20);
 const SHORT_WAIT: Duration = Duration::from_millis(200);
 
@@ -39,6 +39,12 @@ const VISIBILITY_TIMEOUT_MS: u64 = 60_000;
 
 /// The pause after the cluster failed to respond.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// How far a throttled pusher may catch up, so that the time of its receives does not lower the rate.
+const THROTTLE_SLACK: Duration = Duration::from_millis(50);
+
+/// The delay after a dead-letter queue did not take a message. It is long, since the endpoint gets another attempt first.
+const DEAD_LETTER_DELAY: Duration = Duration::from_secs(30);
 
 /// How long outcomes are collected for one report.
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
@@ -101,29 +107,32 @@ impl Pusher {
         loop {
             while deliveries.try_join_next().is_some() {}
             sleep_until(next_at).await;
-            let rate = self
-                .settings()
-                .and_then(|it| it.policy.max_receives_per_second());
             let mut slots = vec![self.slot().await];
-            let batch = rate.map_or(BATCH, |it| (it as usize / BATCH).clamp(1, BATCH));
             if has_backlog {
+                let batch = self.rate().map_or(BATCH, batch_at);
                 slots.extend(std::iter::from_fn(|| self.extra_slot()).take(batch - 1));
             }
-            let is_sharing = slots.iter().any(|(_, shared)| shared.is_some());
+            // Shared slots are scarce, so a batch of them is never held while waiting.
+            let wait = match slots[..] {
+                [(_, None)] => LONG_WAIT,
+                [(_, Some(_))] => SHORT_WAIT,
+                _ => Duration::ZERO,
+            };
             let request = ReceiveRequest {
                 max: slots.len() as u8,
                 visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
                 attempt_id: None,
-                wait: if is_sharing { SHORT_WAIT } else { LONG_WAIT },
+                wait,
                 consumer: None,
             };
             let Ok(received) = self.node.receive(&self.buffer, request).await else {
                 next_at = Instant::now() + PAUSE;
                 continue;
             };
-            has_backlog = !received.is_empty();
-            if let Some(rate) = rate {
-                next_at = Instant::now() + Duration::from_secs(received.len() as u64) / rate;
+            has_backlog = received.len() == slots.len();
+            if let Some(rate) = self.rate() {
+                let due_at = next_at.max(Instant::now() - THROTTLE_SLACK);
+                next_at = due_at + Duration::from_secs(received.len() as u64) / rate;
             }
             for (message, slot) in received.into_iter().zip(slots) {
                 deliveries.spawn(Arc::clone(&self).deliver(message, slot));
@@ -150,6 +159,11 @@ impl Pusher {
             extra,
             Some(Arc::clone(&self.shared).try_acquire_owned().ok()?),
         ))
+    }
+
+    /// The throttle policy's limit, in requests per second.
+    fn rate(&self) -> Option<u32> {
+        self.settings()?.policy.max_receives_per_second()
     }
 
     /// `None` once the subscription has ended.
@@ -216,7 +230,9 @@ impl Pusher {
             return delay;
         }
         let Some(is_kept) = self.dead_letter(&settings, request).await else {
-            return Some(PAUSE);
+            let reason = format!("{}; the dead-letter queue is unavailable", error.reason);
+            self.note(|_| {}, Some(&reason));
+            return Some(DEAD_LETTER_DELAY);
         };
         let count = |it: &mut Report| {
             it.failed += 1;
@@ -309,4 +325,9 @@ impl Pusher {
             }
         }
     }
+}
+
+/// The size of a batch under a limit of requests per second: those of a tenth of a second.
+fn batch_at(rate: u32) -> usize {
+    (rate as usize / 10).clamp(1, BATCH)
 }
