@@ -287,7 +287,8 @@ fn print_startup_hint(config: &Config, ephemeral: bool) -> std::io::Result<()> {
     writeln!(err)?;
     writeln!(
         err,
-        "  export AWS_ENDPOINT_URL_SQS={endpoint} AWS_REGION={region} AWS_DEFAULT_REGION={region}",
+        "  export AWS_ENDPOINT_URL_SQS={endpoint} AWS_REGION={region} AWS_DEFAULT_REGION={region} \
+         AWS_ENDPOINT_URL_SNS={endpoint}",
         region = config.region
     )?;
     if config.auth.accept_any_credentials {
