@@ -54,14 +54,18 @@ enum Command {
     Cluster(operator::cluster::Cluster),
     /// List, create, configure, pause, purge, redrive and delete queues.
     Queue(operator::queue::Queue),
+    /// List, create, configure and delete topics, and manage their subscriptions.
+    Topic(operator::topic::Topic),
     /// Monitor the depth and message rates of active queues.
     Top(operator::top::Top),
-    /// Create and update queues to match a TOML file.
+    /// Create and update queues and topics to match a TOML file.
     Apply(operator::apply::Apply),
-    /// Print queue definitions as a TOML file for `apply`.
+    /// Print queue and topic definitions as a TOML file for `apply`.
     Export(operator::apply::export::Export),
     /// Send a message to a queue and print its id.
     Send(operator::message::Send),
+    /// Publish a message to a topic and print its id.
+    Publish(operator::publish::Publish),
     /// Receive messages from a queue and print them.
     ///
     /// Without --delete, the messages become visible again when their visibility timeout expires.
@@ -140,10 +144,12 @@ fn main() -> ExitCode {
         Command::Partition(partition) => partition.run(),
         Command::Cluster(cluster) => cluster.run(),
         Command::Queue(queue) => queue.run(),
+        Command::Topic(topic) => topic.run(),
         Command::Top(top) => top.run(),
         Command::Apply(apply) => apply.run(),
         Command::Export(export) => export.run(),
         Command::Send(send) => send.run(),
+        Command::Publish(publish) => publish.run(),
         Command::Receive(receive) => receive.run(),
         Command::Peek(peek) => peek.run(),
         Command::Message(message) => message.run(),

@@ -122,6 +122,33 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         DEV,
         "hikyaku queue redrive failed --rate 100",
     ),
+    ("topic list", DEV, "hikyaku topic list"),
+    (
+        "topic create",
+        DEV,
+        "hikyaku topic create events DisplayName=Shop",
+    ),
+    ("topic show", DEV, "hikyaku topic show events"),
+    (
+        "topic subscribe",
+        DEV,
+        "hikyaku topic subscribe events mails 'FilterPolicy={\"kind\":[\"paid\"]}' DeadLetterQueue=failed",
+    ),
+    (
+        "topic set",
+        DEV,
+        "hikyaku topic set events SignatureVersion=2\nhikyaku topic set events --subscription mails RawMessageDelivery=true",
+    ),
+    (
+        "topic unsubscribe",
+        DEV,
+        "hikyaku topic unsubscribe events mails --yes",
+    ),
+    (
+        "topic delete",
+        DEV,
+        "hikyaku topic create old\nhikyaku topic delete old --yes",
+    ),
     ("top", DEV, "hikyaku top --interval 1"),
     (
         "apply",
@@ -130,6 +157,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ),
     ("export", DEV, "hikyaku export > queues.toml"),
     ("send", DEV, "hikyaku send orders 'order 1'"),
+    (
+        "publish",
+        DEV,
+        "hikyaku publish events 'order 1' --attribute kind=paid",
+    ),
     ("receive", DEV, "hikyaku receive orders --wait 5 --delete"),
     (
         "peek",

@@ -25,7 +25,7 @@ pub struct Audit {
     #[arg(long, value_name = "TIME", value_parser = Time::parse)]
     to: Option<Time>,
 
-    /// Show only this admin operation or SQS action, such as `PurgeQueue`.
+    /// Show only this admin operation, SQS action or SNS action, such as `PurgeQueue`.
     #[arg(long)]
     action: Option<String>,
 

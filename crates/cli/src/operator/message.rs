@@ -8,7 +8,7 @@ use super::{TenantArgs, block_on};
 use anyhow::{Context, ensure};
 use clap::Args;
 use serde_json::{Value, json};
-use std::io::Read;
+use std::io::{read_to_string, stdin};
 
 #[derive(Debug, Args)]
 pub struct Send {
@@ -63,15 +63,7 @@ pub struct Peek {
 
 impl Send {
     pub fn run(self) -> anyhow::Result<()> {
-        let body = match self.body {
-            Some(body) => body,
-            None => {
-                let mut body = String::new();
-                let read = std::io::stdin().read_to_string(&mut body);
-                read.context("cannot read the message body from standard input as UTF-8")?;
-                body
-            }
-        };
+        let body = body_or_input(self.body)?;
         let mut input = json!({ "QueueUrl": self.queue, "MessageBody": body });
         let given = [
             ("MessageGroupId", self.group.map(Value::from)),
@@ -86,10 +78,8 @@ impl Send {
                 input[name] = value;
             }
         }
-        for (name, value) in self.attribute {
-            let entry = &mut input["MessageAttributes"][&name];
-            ensure!(entry.is_null(), "attribute {name:?} is specified twice");
-            *entry = value;
+        if !self.attribute.is_empty() {
+            input["MessageAttributes"] = attributes(self.attribute)?;
         }
         let args = &self.args;
         block_on(async {
@@ -102,8 +92,25 @@ impl Send {
     }
 }
 
+/// The given body, or else all of standard input.
+pub(super) fn body_or_input(body: Option<String>) -> anyhow::Result<String> {
+    body.map_or_else(|| read_to_string(stdin()), Ok)
+        .context("cannot read the message body from standard input as UTF-8")
+}
+
+/// The parsed `--attribute` flags as a JSON object.
+pub(super) fn attributes(given: Vec<(String, Value)>) -> anyhow::Result<Value> {
+    let mut attributes = json!({});
+    for (name, value) in given {
+        let entry = &mut attributes[&name];
+        ensure!(entry.is_null(), "attribute {name:?} is specified twice");
+        *entry = value;
+    }
+    Ok(attributes)
+}
+
 /// Parses `NAME[:TYPE]=VALUE`. The server validates the parts.
-fn attribute(text: &str) -> Result<(String, Value), &'static str> {
+pub(super) fn attribute(text: &str) -> Result<(String, Value), &'static str> {
     let (name, value) = text
         .split_once('=')
         .ok_or("expected NAME=VALUE or NAME:TYPE=VALUE")?;

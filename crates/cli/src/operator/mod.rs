@@ -2,7 +2,7 @@
 //!
 //! Each command sends a request to the operators' port of one node, which may be any node of the cluster. It prints a table,
 //! or CSV, names or JSON for scripts. The exit code is 1 for an error, and 3 if the answer reports a problem or unfinished work. All
-//! commands may be repeated, but for `send` and `receive`, which then take another message.
+//! commands may be repeated, but for `send`, `publish` and `receive`, which then take another message.
 
 mod address;
 pub mod apply;
@@ -20,6 +20,7 @@ pub mod doctor;
 mod endpoint;
 pub mod escape;
 mod failover;
+mod file_entry;
 mod finalize;
 pub mod key;
 mod keyboard;
@@ -40,6 +41,7 @@ mod port;
 mod profile;
 mod progress;
 mod provisioning;
+pub mod publish;
 pub mod queue;
 pub mod queue_file;
 pub mod receive;
@@ -52,11 +54,16 @@ mod search;
 mod sink;
 mod sqs;
 pub mod stop;
+mod subscriber;
 mod table;
 pub mod tenant;
 mod times;
 pub mod token;
 pub mod top;
+pub mod topic;
+mod topic_file;
+mod topic_rules;
+mod topic_view;
 pub mod usage;
 pub mod version;
 

@@ -1,9 +1,16 @@
-//! The queues file: TOML with a table for each queue, and attributes as SQS names them.
+//! The queues file: TOML with a table for each queue and topic, and attributes as SQS and SNS name them.
 //!
 //! Names and values are validated here with the server's own parsers. Rules that depend on existing queues are checked
 //! when the changes are planned.
 
 use super::escape;
+use super::file_entry::{
+    DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Problem, TAGS, parse_target, tag_texts, text,
+    unknown_attribute,
+};
+use super::topic_file::{
+    SUBSCRIPTIONS, TOPIC_PREFIX, WantedTopic, parse_topic, subject, subscription_key,
+};
 use anyhow::{Context, anyhow, bail, ensure};
 use hikyaku_server::{read_text, read_text_from};
 use hikyaku_sqs::error::SqsError;
@@ -11,18 +18,12 @@ use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
 use hikyaku_sqs::queue_attributes::redrive::MAX_RECEIVE_COUNT as RECEIVES_MAX;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
-use hikyaku_sqs::queue_url::QueueRef;
 use hikyaku_sqs::tags::Tags;
 use std::collections::BTreeMap;
 use std::io::stdin;
 use std::path::Path;
 use toml::{Table, Value};
-use toml_edit::{Document, Item};
-
-/// Short forms of `RedrivePolicy`, which has an ARN.
-pub const DEAD_LETTER_QUEUE: &str = "DeadLetterQueue";
-pub const MAX_RECEIVE_COUNT: &str = "MaxReceiveCount";
-pub const TAGS: &str = "tags";
+use toml_edit::{Document, Item, TableLike};
 
 /// How often a message is received before it is a dead letter, if the file does not say.
 const DEFAULT_RECEIVES: u32 = 3;
@@ -30,16 +31,14 @@ const DEFAULT_RECEIVES: u32 = 3;
 /// Problems that one error lists.
 const PROBLEMS_SHOWN: usize = 50;
 
-/// The largest edit distance at which a key is suggested for an unknown one.
-const SUGGESTION_DISTANCE: usize = 3;
-
 /// A parsed file.
 #[derive(Debug, Default)]
 pub struct QueueFile {
     pub queues: Queues,
+    pub topics: BTreeMap<String, WantedTopic>,
     /// The file's name in errors.
     source: String,
-    /// Line numbers by queue and key; the empty key is the queue's header.
+    /// Line numbers by table and key; the empty key is the table's header.
     lines: BTreeMap<String, BTreeMap<String, usize>>,
 }
 
@@ -55,25 +54,6 @@ pub struct WantedQueue {
     pub dead_letters: Option<(String, u32)>,
     /// All tags, if the file has any for the queue.
     pub tags: Option<BTreeMap<String, String>>,
-}
-
-/// An invalid entry of a file.
-#[derive(Debug)]
-pub struct Problem {
-    queue: String,
-    key: String,
-    cause: String,
-}
-
-impl Problem {
-    /// A problem with a key of a queue; with the queue itself if the key is empty.
-    pub fn new(queue: &str, key: &str, cause: impl ToString) -> Self {
-        Self {
-            queue: queue.to_owned(),
-            key: key.to_owned(),
-            cause: cause.to_string(),
-        }
-    }
 }
 
 impl QueueFile {
@@ -112,6 +92,10 @@ impl QueueFile {
                     "{source}, line {line}: {name} is not a queue: each queue is a table, [{name}]"
                 );
             };
+            if name.starts_with(TOPIC_PREFIX) {
+                declared.push((name, table, item, line));
+                continue;
+            }
             // `[jobs.fifo]` without quotes is the table `fifo` in `jobs`.
             if let Some(Value::Table(fifo)) = table.get("fifo").cloned() {
                 table.remove("fifo");
@@ -135,7 +119,14 @@ impl QueueFile {
         let mut problems = Vec::new();
         for (name, table, item, line) in declared {
             let lines = table.keys().map(|key| (key.clone(), line_of(item, key)));
-            let lines = lines.chain([(String::new(), line)]).collect();
+            let mut lines: BTreeMap<_, _> = lines.chain([(String::new(), line)]).collect();
+            if let Some(topic) = name.strip_prefix(TOPIC_PREFIX) {
+                lines.extend(subscription_lines(item, line_of));
+                let wanted = parse_topic(topic, table, &mut problems);
+                file.topics.insert(topic.to_owned(), wanted);
+                file.lines.insert(name, lines);
+                continue;
+            }
             if file.lines.insert(name.clone(), lines).is_some() {
                 problems.push(Problem::new(&name, "", "the queue is declared twice"));
             }
@@ -146,27 +137,28 @@ impl QueueFile {
         Ok(file)
     }
 
-    /// File, line and queue, as the prefix of an error about a key.
-    pub fn position(&self, queue: &str, key: &str) -> String {
-        match self.line(queue, key) {
-            Some(line) => format!("{}, line {line}: queue {queue}", self.source),
-            None => format!("queue {queue}"),
+    /// File, line and queue or topic, as the prefix of an error about a key of a table.
+    pub fn position(&self, table: &str, key: &str) -> String {
+        let subject = subject(table);
+        match self.line(table, key) {
+            Some(line) => format!("{}, line {line}: {subject}", self.source),
+            None => subject,
         }
     }
 
-    fn line(&self, queue: &str, key: &str) -> Option<usize> {
-        let lines = self.lines.get(queue)?;
+    fn line(&self, table: &str, key: &str) -> Option<usize> {
+        let lines = self.lines.get(table)?;
         lines.get(key).or(lines.get("")).copied()
     }
 
     /// Fails with the problems in file order, if there are any.
     pub fn reject(&self, mut problems: Vec<Problem>) -> anyhow::Result<()> {
-        problems.sort_by_key(|it| self.line(&it.queue, &it.key));
-        let describe = |Problem { queue, key, cause }: &Problem| {
+        problems.sort_by_key(|it| self.line(&it.table, &it.key));
+        let describe = |Problem { table, key, cause }: &Problem| {
             let separator = if key.is_empty() { "" } else { ": " };
             escape::line(&format!(
                 "{}: {key}{separator}{cause}",
-                self.position(queue, key)
+                self.position(table, key)
             ))
         };
         let mut lines: Vec<String> = problems.iter().take(PROBLEMS_SHOWN).map(describe).collect();
@@ -180,6 +172,29 @@ impl QueueFile {
         );
         Ok(())
     }
+}
+
+/// The line numbers of a topic's subscriptions and of their keys.
+fn subscription_lines(
+    topic: &Item,
+    line_of: impl Fn(&Item, &str) -> usize,
+) -> Vec<(String, usize)> {
+    let mut lines = Vec::new();
+    let subscriptions = topic.get(SUBSCRIPTIONS).unwrap_or(&Item::None);
+    for (endpoint, item) in subscriptions
+        .as_table_like()
+        .into_iter()
+        .flat_map(TableLike::iter)
+    {
+        lines.push((
+            subscription_key(endpoint, ""),
+            line_of(subscriptions, endpoint),
+        ));
+        for (key, _) in item.as_table_like().into_iter().flat_map(TableLike::iter) {
+            lines.push((subscription_key(endpoint, key), line_of(item, key)));
+        }
+    }
+    lines
 }
 
 /// An error of the SQS parsers, with the detail that AWS's message omits.
@@ -226,6 +241,9 @@ fn parse_queue(name: &str, table: Table, problems: &mut Vec<Problem>) -> WantedQ
             "RedrivePolicy" if has_target => Err(anyhow!("conflicts with {DEAD_LETTER_QUEUE}")),
             TAGS => parse_tags(&name, value).map(|it| wanted.tags = Some(it)),
             "fifo" | "FifoQueue" => check_type(&name, value),
+            _ if is_misplaced_topic(&name, &key, &value) => Err(anyhow!(
+                "unknown attribute; to declare a topic, write [\"{TOPIC_PREFIX}{key}\"]"
+            )),
             "Hikyaku" => Err(anyhow!(
                 "quote a key that contains a dot: \"Hikyaku.Spread\""
             )),
@@ -246,28 +264,22 @@ fn parse_queue(name: &str, table: Table, problems: &mut Vec<Problem>) -> WantedQ
     wanted
 }
 
+/// Whether a key looks like `[topics.NAME]`, which is a key of the queue `topics`.
+fn is_misplaced_topic(queue: &QueueName, key: &str, value: &Value) -> bool {
+    matches!(queue.as_str(), "topic" | "topics")
+        && value.is_table()
+        && Attribute::from_name(key).is_none()
+}
+
 fn parse_attribute(key: &str, value: Value) -> anyhow::Result<String> {
     if Attribute::from_name(key).is_none() {
         let known = Attribute::ALL.into_iter().map(Attribute::as_str);
         let known = known.chain([DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, TAGS]);
-        let distance =
-            |known: &str| strsim::levenshtein(&known.to_lowercase(), &key.to_lowercase());
-        match known.map(|it| (distance(it), it)).min() {
-            Some((..=SUGGESTION_DISTANCE, nearest)) => {
-                bail!("unknown attribute; did you mean {nearest}?")
-            }
-            Some(_) | None => bail!("unknown attribute"),
-        }
+        return Err(unknown_attribute(key, known));
     }
     let value = text(value)?;
     AttributeChanges::parse([(key, &*value)]).map_err(explain)?;
     Ok(value)
-}
-
-fn parse_target(value: Value) -> anyhow::Result<String> {
-    let value = text(value)?;
-    let queue = QueueRef::parse(&value).map_err(|_| anyhow!("{value:?} is not a queue name"))?;
-    Ok(queue.name.to_string())
 }
 
 fn parse_receives(value: Value) -> anyhow::Result<u32> {
@@ -277,11 +289,7 @@ fn parse_receives(value: Value) -> anyhow::Result<u32> {
 }
 
 fn parse_tags(name: &QueueName, value: Value) -> anyhow::Result<BTreeMap<String, String>> {
-    let Value::Table(tags) = value else {
-        bail!("expected a table, such as {{ team = \"mail\" }}");
-    };
-    let tags = tags.into_iter().map(|(tag, value)| Ok((tag, text(value)?)));
-    let tags = Tags::new(name.as_str(), tags.collect::<anyhow::Result<_>>()?);
+    let tags = Tags::new(name.as_str(), tag_texts(value)?);
     Ok(tags.map_err(explain)?.into_map())
 }
 
@@ -294,17 +302,6 @@ fn check_type(name: &QueueName, value: Value) -> anyhow::Result<()> {
         }
         (Ok(false), true) => bail!("a queue whose name ends with .fifo is a FIFO queue"),
         (Err(_), _) => bail!("expected true or false"),
-    }
-}
-
-/// The text that SQS takes for a value: policies may be written as tables.
-fn text(value: Value) -> anyhow::Result<String> {
-    match value {
-        Value::String(text) => Ok(text),
-        Value::Integer(number) => Ok(number.to_string()),
-        Value::Boolean(flag) => Ok(flag.to_string()),
-        Value::Table(_) | Value::Array(_) => Ok(serde_json::to_string(&value)?),
-        Value::Float(_) | Value::Datetime(_) => bail!("expected a string or an integer"),
     }
 }
 

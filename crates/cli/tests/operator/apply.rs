@@ -5,10 +5,10 @@ use crate::{Output, shown};
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_hikyaku");
+pub const PROGRAM: &str = env!("CARGO_BIN_EXE_hikyaku");
 const ARN: &str = "arn:aws:sqs:us-east-1:000000000000";
 
-fn with_input(server: &Server, command: &mut Command, input: &[u8]) -> Output {
+pub fn with_input(server: &Server, command: &mut Command, input: &[u8]) -> Output {
     command
         .env_clear()
         .env("HOME", "/nonexistent")
@@ -27,7 +27,7 @@ fn with_input(server: &Server, command: &mut Command, input: &[u8]) -> Output {
     }
 }
 
-fn try_apply(server: &Server, text: &str, flags: &[&str]) -> Output {
+pub fn try_apply(server: &Server, text: &str, flags: &[&str]) -> Output {
     let file = tempfile::NamedTempFile::with_suffix("queues.toml").unwrap();
     std::fs::write(&file, text).unwrap();
     with_input(
@@ -41,20 +41,20 @@ fn try_apply(server: &Server, text: &str, flags: &[&str]) -> Output {
 }
 
 #[track_caller]
-fn apply(server: &Server, text: &str, flags: &[&str]) -> Output {
+pub fn apply(server: &Server, text: &str, flags: &[&str]) -> Output {
     let output = try_apply(server, text, flags);
     assert_eq!(output.code, 0, "{output:?}");
     output
 }
 
-fn names(server: &Server) -> String {
+pub fn names(server: &Server) -> String {
     shown(
         &["queue", "list", "-o", "name", "--admin", &server.operators],
         &[],
     )
 }
 
-fn export(server: &Server) -> String {
+pub fn export(server: &Server) -> String {
     shown(&["export", "--admin", &server.operators], &[])
 }
 

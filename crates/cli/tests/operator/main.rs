@@ -6,6 +6,7 @@
 )]
 
 mod apply;
+mod apply_topics;
 mod connection;
 mod contexts;
 mod dev;
@@ -16,6 +17,7 @@ mod queues;
 mod server;
 mod stop;
 mod tenancy;
+mod topics;
 
 use std::process::Command;
 

@@ -1,7 +1,8 @@
 //! Compares one queue with its declaration. No I/O.
 
-use super::state::{QueueState, Strings};
-use crate::operator::queue_file::{Problem, WantedQueue, explain};
+use super::state::QueueState;
+use crate::operator::file_entry::{Problem, Strings};
+use crate::operator::queue_file::{WantedQueue, explain};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
@@ -37,19 +38,20 @@ pub enum Redrive {
     Target(String, u32),
 }
 
-/// A difference between the file and the tenant's queues.
+/// A difference between the file and the tenant's queues or topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    pub queue: String,
+    /// The name of the file's table.
+    pub table: String,
     pub what: String,
     pub before: String,
     pub after: String,
 }
 
 impl Change {
-    pub fn new(queue: &str, what: &str, before: &str, after: &str) -> Self {
+    pub fn new(table: &str, what: &str, before: &str, after: &str) -> Self {
         Self {
-            queue: queue.to_owned(),
+            table: table.to_owned(),
             what: what.to_owned(),
             before: before.to_owned(),
             after: after.to_owned(),
@@ -202,7 +204,7 @@ fn validate(
 }
 
 /// Whether two texts of an attribute mean the same; those of policies are JSON.
-fn is_same(one: &str, other: &str) -> bool {
+pub fn is_same(one: &str, other: &str) -> bool {
     let json = |text: &str| {
         let value: Option<Value> = serde_json::from_str(text).ok();
         value.filter(Value::is_object)

@@ -1,14 +1,21 @@
 //! Executes a plan.
 //!
-//! Queues and their redrive allow policies come before the redrive policies that depend on them. Deletions come last, so
-//! that a failed update deletes nothing.
+//! Queues and their redrive allow policies come before the redrive policies that depend on them, and topics follow.
+//! Deletions come last, so that a failed update deletes nothing.
 
 use super::diff::{QueueDiff, Redrive};
 use super::plan::Plan;
 use super::state::Sqs;
+use super::topic_diff::TopicDiff;
 use crate::operator::endpoint::is_missing_queue;
+use crate::operator::file_entry::Strings;
 use crate::operator::queue_file::QueueFile;
+use crate::operator::subscriber::full_attributes;
+use crate::operator::topic_file::{subscription_key, table_name};
 use anyhow::Context;
+use hikyaku_admin_api::topics::{
+    CreateTopic, DeleteTopic, Subscribe, Unsubscribe, UpdateSubscription,
+};
 use serde_json::json;
 
 /// Stops at the first error. Applying the file again resumes from there.
@@ -33,6 +40,23 @@ pub async fn execute(sqs: &mut impl Sqs, file: &QueueFile, plan: &Plan) -> anyho
                 .await
                 .with_context(|| stopped(name))?;
         }
+    }
+    for diff in &plan.topics.declared {
+        update_topic(sqs, diff)
+            .await
+            .with_context(|| stopped(&diff.table))?;
+    }
+    for (arn, change) in &plan.topics.unsubscribed {
+        let request = Unsubscribe { arn: arn.clone() };
+        sqs.admin(&request)
+            .await
+            .with_context(|| stopped(&change.table))?;
+    }
+    for name in &plan.topics.deleted {
+        let request = DeleteTopic { name: name.clone() };
+        sqs.admin(&request)
+            .await
+            .with_context(|| stopped(&table_name(name)))?;
     }
     for name in &plan.deleted {
         match sqs.call("DeleteQueue", &json!({ "QueueUrl": name })).await {
@@ -72,4 +96,47 @@ async fn set_redrive(sqs: &mut impl Sqs, name: &str, redrive: &Redrive) -> anyho
     };
     let input = json!({ "QueueUrl": name, "Attributes": { "RedrivePolicy": policy } });
     sqs.call("SetQueueAttributes", &input).await.map(drop)
+}
+
+async fn update_topic(sqs: &mut impl Sqs, diff: &TopicDiff) -> anyhow::Result<()> {
+    let update = &diff.update;
+    let topic_arn = match &diff.arn {
+        Some(arn) => {
+            if !(update.attributes.is_empty()
+                && update.tags.is_empty()
+                && update.remove_tags.is_empty())
+            {
+                sqs.admin(update).await?;
+            }
+            arn.clone()
+        }
+        None => {
+            let request = CreateTopic {
+                name: update.name.clone(),
+                attributes: non_empty(&update.attributes),
+                tags: update.tags.clone(),
+            };
+            sqs.admin(&request).await?.arn
+        }
+    };
+    for (arn, attributes) in diff.update_subscriptions.iter().cloned() {
+        sqs.admin(&UpdateSubscription { arn, attributes }).await?;
+    }
+    for (endpoint, attributes) in &diff.subscribe {
+        let request = Subscribe {
+            topic: update.name.clone(),
+            endpoint: endpoint.clone(),
+            attributes: full_attributes(&topic_arn, non_empty(attributes))?,
+        };
+        sqs.admin(&request)
+            .await
+            .with_context(|| subscription_key(endpoint, ""))?;
+    }
+    Ok(())
+}
+
+/// An empty value means the default, which a new topic or subscription has anyway.
+fn non_empty(attributes: &Strings) -> Strings {
+    let all = attributes.clone().into_iter();
+    all.filter(|(_, value)| !value.is_empty()).collect()
 }

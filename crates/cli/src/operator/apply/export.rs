@@ -1,15 +1,20 @@
-//! `hikyaku export`: writes the queues of a tenant as a file that `apply` reads.
+//! `hikyaku export`: writes the queues and topics of a tenant as a file that `apply` reads.
 
 use super::state::{QueueState, Sqs, list_names, read_tags};
+use super::topic_state::{read_topic, topic_names};
 use crate::operator::endpoint::is_missing_queue;
 use crate::operator::escape;
-use crate::operator::queue_file::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, TAGS};
+use crate::operator::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings, TAGS};
 use crate::operator::sqs::TenantQueues;
+use crate::operator::subscriber::{CONFIRMED, short_attributes, short_endpoint};
+use crate::operator::topic_file::{SUBSCRIPTIONS, table_name};
 use crate::operator::{TenantArgs, block_on};
 use anyhow::{Context, ensure};
 use clap::Args;
+use hikyaku_admin_api::topics::TopicDescription;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
+use std::collections::BTreeMap;
 use std::io::{Write, stdout};
 
 #[derive(Debug, Args)]
@@ -34,7 +39,7 @@ impl Export {
     }
 }
 
-/// All queues, with their tags and the attributes that differ from the defaults.
+/// All queues and topics, with their tags and the attributes that differ from the defaults.
 pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
     let mut tables = Vec::new();
     for name in list_names(sqs).await? {
@@ -48,6 +53,9 @@ pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
             tags => tags?,
         };
         tables.push(table(&parsed, &queue));
+    }
+    for name in topic_names(sqs).await? {
+        tables.extend(read_topic(sqs, &name).await?.iter().flat_map(topic_tables));
     }
     Ok(tables.join("\n"))
 }
@@ -69,10 +77,45 @@ fn table(name: &QueueName, queue: &QueueState) -> String {
             ));
         }
     }
-    for (tag, value) in &queue.tags {
-        lines.push(format!("{TAGS}.{} = {}", key(tag), string(value)));
+    lines.join("\n") + "\n" + &tag_lines(&queue.tags)
+}
+
+/// The table of a topic, and one for each of its endpoints.
+fn topic_tables(topic: &TopicDescription) -> Vec<String> {
+    let header = key(&table_name(&topic.name));
+    let mut endpoints = BTreeMap::new();
+    // URLs that differ only in their passwords share a table. `apply` compares it with a confirmed subscription, if any.
+    let (confirmed, others): (Vec<_>, Vec<_>) = topic
+        .subscriptions
+        .iter()
+        .partition(|it| it.state == CONFIRMED);
+    for subscription in confirmed.into_iter().chain(others) {
+        let endpoint = short_endpoint(&topic.arn, &subscription.endpoint);
+        endpoints
+            .entry(endpoint)
+            .or_insert(&subscription.attributes);
     }
-    lines.join("\n") + "\n"
+    let (attributes, tags) = (attribute_lines(&topic.attributes), tag_lines(&topic.tags));
+    let mut tables = vec![format!("[{header}]\n{attributes}{tags}")];
+    for (endpoint, attributes) in endpoints {
+        let attributes = attribute_lines(&short_attributes(&topic.arn, attributes));
+        tables.push(format!(
+            "[{header}.{SUBSCRIPTIONS}.{}]\n{attributes}",
+            key(&endpoint)
+        ));
+    }
+    tables
+}
+
+fn attribute_lines(attributes: &Strings) -> String {
+    let line = |(name, value): (&String, &String)| format!("{} = {}\n", key(name), scalar(value));
+    attributes.iter().map(line).collect()
+}
+
+fn tag_lines(tags: &Strings) -> String {
+    let line =
+        |(tag, value): (&String, &String)| format!("{TAGS}.{} = {}\n", key(tag), string(value));
+    tags.iter().map(line).collect()
 }
 
 fn key(name: &str) -> String {

@@ -1,4 +1,4 @@
-//! `hikyaku apply`: makes the queues of a tenant match a file. The whole file is validated before the first change.
+//! `hikyaku apply`: makes the queues and topics of a tenant match a file. The whole file is validated before the first change.
 
 mod diff;
 mod execute;
@@ -7,6 +7,9 @@ mod plan;
 mod state;
 #[cfg(test)]
 mod tests;
+mod topic_diff;
+mod topic_plan;
+pub mod topic_state;
 
 use super::connection::RefusedAction;
 use super::escape;
@@ -14,6 +17,7 @@ use super::output::{is_interactive, prompt};
 use super::queue_file::QueueFile;
 use super::sqs::TenantQueues;
 use super::table::Table;
+use super::topic_file::{TOPIC_PREFIX, subject};
 use super::{TenantArgs, block_on, note};
 use anyhow::ensure;
 use clap::Args;
@@ -32,7 +36,7 @@ pub struct Apply {
     #[command(flatten)]
     args: TenantArgs,
 
-    /// TOML file with one table per queue, using SQS attribute names. `-` reads standard input.
+    /// TOML file with one table per queue and topic, using SQS and SNS attribute names. `-` reads standard input.
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,
 
@@ -60,25 +64,32 @@ impl Apply {
         let changes = plan.changes();
         let table = table(&changes);
         report_kept(&plan);
-        let needs_confirmation = !self.yes && !plan.deleted.is_empty();
+        let needs_confirmation = !self.yes && !deletions(&plan).is_empty();
         if !self.dry_run {
             if needs_confirmation {
-                confirm_deletion(&self.file, file, plan.deleted.len(), &table)?;
+                confirm_deletion(&self.file, file, &plan, &table)?;
             }
             execute(&mut queues, file, &plan).await?;
-        } else if needs_confirmation && file.queues.is_empty() {
+        } else if needs_confirmation && deletes_all_queues(file, &plan) {
             note("warning: the file declares no queues, so the real run needs --yes");
         }
         let output = &self.args.connection.output;
         if changes.is_empty() && plan.omitted().next().is_none() {
-            note("no changes: the queues match the file");
+            note(match file.topics.is_empty() {
+                true => "no changes: the queues match the file",
+                false => "no changes: the queues and topics match the file",
+            });
         }
         if changes.is_empty() && output.is_text() {
             return Ok(());
         }
         let json = |change: &Change| {
+            let (kind, name) = match change.table.strip_prefix(TOPIC_PREFIX) {
+                Some(topic) => ("topic", topic),
+                None => ("queue", &*change.table),
+            };
             json!({
-                "queue": change.queue,
+                kind: name,
                 "what": change.what,
                 "before": change.before,
                 "after": change.after,
@@ -88,7 +99,7 @@ impl Apply {
     }
 }
 
-/// Creates and updates the queues of a file in a server that is starting in this process.
+/// Creates and updates the queues and topics of a file in a server that is starting in this process.
 pub async fn apply_at_start(mut tenant: LocalTenant, file: &QueueFile) -> anyhow::Result<()> {
     let plan = Plan::new(&mut tenant, file, Pruning::default()).await?;
     report_kept(&plan);
@@ -106,11 +117,12 @@ pub async fn apply_at_start(mut tenant: LocalTenant, file: &QueueFile) -> anyhow
 fn confirm_deletion(
     path: &Path,
     file: &QueueFile,
-    count: usize,
-    plan: &Table,
+    plan: &Plan,
+    table: &Table,
 ) -> anyhow::Result<()> {
+    let count = plan.deleted.len();
     ensure!(
-        !file.queues.is_empty(),
+        !deletes_all_queues(file, plan),
         "the file declares no queues, so --delete-others would delete all queues ({count}): confirm with --yes"
     );
     let terminal: Box<dyn BufRead> = if is_interactive() {
@@ -123,12 +135,42 @@ fn confirm_deletion(
     } else {
         return Ok(());
     };
-    note(&plan.text(true, Style::new()));
-    let queues = match count {
-        1 => "1 queue with its messages".to_owned(),
-        _ => format!("{count} queues with their messages"),
-    };
-    prompt(&format!("apply this plan and delete {queues}"), terminal)
+    note(&table.text(true, Style::new()));
+    let deletions = deletions(plan).join(", ");
+    prompt(&format!("apply this plan and delete {deletions}"), terminal)
+}
+
+fn deletes_all_queues(file: &QueueFile, plan: &Plan) -> bool {
+    file.queues.is_empty() && !plan.deleted.is_empty()
+}
+
+/// What a plan deletes, in words.
+fn deletions(plan: &Plan) -> Vec<String> {
+    let counts = [
+        (
+            plan.deleted.len(),
+            "queue with its messages",
+            "queues with their messages",
+        ),
+        (
+            plan.topics.deleted.len(),
+            "topic with its subscriptions",
+            "topics with their subscriptions",
+        ),
+        (
+            plan.topics.unsubscribed.len(),
+            "subscription",
+            "subscriptions",
+        ),
+    ];
+    let words = counts
+        .into_iter()
+        .filter_map(|(count, one, several)| match count {
+            0 => None,
+            1 => Some(format!("1 {one}")),
+            _ => Some(format!("{count} {several}")),
+        });
+    words.collect()
 }
 
 /// Reports the queues and settings that stay although the file does not declare them.
@@ -137,14 +179,15 @@ fn report_kept(plan: &Plan) {
         note(&format!("keeping queue {queue}: {referrer} refers to it"));
     }
     for Change {
-        queue,
+        table,
         what,
         before,
         ..
     } in plan.omitted()
     {
         note(&escape::line(&format!(
-            "queue {queue}: {what} = {before} is not in the file"
+            "{}: {what} = {before} is not in the file",
+            subject(table)
         )));
     }
     if plan.omitted().next().is_some() {
@@ -156,7 +199,7 @@ fn table(changes: &[Change]) -> Table {
     let mut table = Table::new(&["QUEUE", "CHANGE", "BEFORE", "AFTER"]);
     for change in changes {
         table.row([
-            &*change.queue,
+            &*change.table,
             &*change.what,
             &*change.before,
             &*change.after,

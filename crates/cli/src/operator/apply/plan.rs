@@ -2,8 +2,10 @@
 
 use super::diff::{Change, QueueDiff, Redrive};
 use super::state::{QueueState, Sqs, any_arn, list_names, read_tags};
+use super::topic_plan::TopicPlan;
 use crate::operator::connection::RefusedAction;
-use crate::operator::queue_file::{DEAD_LETTER_QUEUE, Problem, QueueFile, WantedQueue};
+use crate::operator::file_entry::{DEAD_LETTER_QUEUE, Problem};
+use crate::operator::queue_file::{QueueFile, WantedQueue};
 use anyhow::{Context, ensure};
 use clap::Args;
 use hikyaku_sqs::arn::QueueArn;
@@ -24,14 +26,16 @@ pub struct Plan {
     pub queues: BTreeMap<String, QueueDiff>,
     /// Queues to delete.
     pub deleted: Vec<String>,
-    /// Undeclared queues that are not deleted, each with a queue that refers to it.
+    /// Undeclared queues that are not deleted, each with a table that refers to it.
     pub kept: BTreeMap<String, String>,
+    pub topics: TopicPlan,
 }
 
 // How to treat queues and settings that the file omits.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct Pruning {
-    /// Delete queues that are not in the file, including their messages. Dead-letter queues in use are kept.
+    /// Delete queues that are not in the file, including their messages. Dead-letter queues in use are kept. If the file
+    /// has topics, also delete the topics and subscriptions that are not in it.
     #[arg(long)]
     pub delete_others: bool,
 
@@ -79,8 +83,17 @@ impl Plan {
                 problems.push(Problem::new(name, key, cause));
             }
         }
+        plan.topics = TopicPlan::new(
+            sqs,
+            file,
+            home.as_ref(),
+            pruning.reset_omitted,
+            &mut problems,
+        )
+        .await?;
         file.reject(problems)?;
         if pruning.delete_others {
+            plan.topics.delete_others(sqs, file).await?;
             plan.delete_others(sqs, file).await?;
         }
         Ok(plan)
@@ -95,12 +108,21 @@ impl Plan {
             .deleted
             .iter()
             .map(|name| Change::new(name, "deleted", "", ""));
-        created.chain(updated).chain(deleted).collect()
+        let topics = self.topics.updates().chain(self.topics.deletions());
+        created
+            .chain(updated)
+            .chain(topics)
+            .chain(deleted)
+            .collect()
     }
 
     /// Settings that the file omits and that stay.
     pub fn omitted(&self) -> impl Iterator<Item = &Change> {
-        self.queues.values().flat_map(|diff| &diff.omitted)
+        let topics = self.topics.declared.iter().flat_map(|diff| &diff.omitted);
+        self.queues
+            .values()
+            .flat_map(|diff| &diff.omitted)
+            .chain(topics)
     }
 
     /// Checks that the new dead-letter queue of `source` will exist and accept it.
@@ -168,6 +190,13 @@ impl Plan {
             for source in allowed_sources(wanted.attributes.get(ALLOW_POLICY)) {
                 references.push((source.name.to_string(), name.clone()));
             }
+        }
+        for diff in &self.topics.declared {
+            references.extend(
+                diff.queues
+                    .iter()
+                    .map(|queue| (queue.clone(), diff.table.clone())),
+            );
         }
         while let Some((name, referrer)) = references.pop() {
             if !others.remove(&name) {

@@ -2,8 +2,10 @@
 
 use crate::operator::connection::RefusedAction;
 use crate::operator::endpoint::is_missing_queue;
+use crate::operator::file_entry::Strings;
 use crate::operator::sqs::TenantQueues;
 use anyhow::{Context, ensure};
+use hikyaku_admin_api::operations::QueueOperation;
 use hikyaku_server::LocalTenant;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
@@ -12,23 +14,41 @@ use hikyaku_sqs::queue_attributes::redrive::RedrivePolicy;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The largest page of `ListQueues`.
 const PAGE_QUEUES: usize = 1_000;
-
-/// Attributes or tags, by name.
-pub type Strings = BTreeMap<String, String>;
 
 /// Runs SQS actions for one tenant. `QueueUrl` may be a queue's name.
 pub trait Sqs {
     /// Returns the action's output; `null` if it has none.
     async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value>;
+
+    /// Runs an admin operation.
+    async fn admin<O: QueueOperation>(&mut self, request: &O) -> anyhow::Result<O::Response> {
+        let output = self
+            .call(O::DECLARATION.name, &serde_json::to_value(request)?)
+            .await?;
+        Ok(serde_json::from_value(output)?)
+    }
+
+    /// Whether it has admin operations, which an SQS endpoint does not.
+    fn is_admin(&self) -> bool {
+        true
+    }
 }
 
 impl Sqs for TenantQueues {
     async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
         self.run(action, input).await
+    }
+
+    async fn admin<O: QueueOperation>(&mut self, request: &O) -> anyhow::Result<O::Response> {
+        self.operate(request).await
+    }
+
+    fn is_admin(&self) -> bool {
+        matches!(self, Self::Operator { .. })
     }
 }
 

@@ -3,8 +3,9 @@
 use super::execute::execute;
 use super::export::export;
 use super::plan::{Plan, Pruning};
-use super::state::{Sqs, Strings, strings};
+use super::state::{Sqs, strings};
 use crate::operator::connection::RefusedAction;
+use crate::operator::file_entry::Strings;
 use crate::operator::queue_file::QueueFile;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
@@ -108,6 +109,10 @@ impl Sqs for Tenant {
         }
         Ok(Value::Null)
     }
+
+    fn is_admin(&self) -> bool {
+        false
+    }
 }
 
 fn wait<T>(future: impl Future<Output = anyhow::Result<T>>) -> T {
@@ -174,6 +179,10 @@ const FRAGMENTS: &[&str] = &[
     "\"\\u001b\" = 1.5",
     "tags = 1",
     "queues {",
+    "[\"topic:jobs\"]",
+    "[\"topic:jobs\".subscriptions.jobs.fifo]",
+    "[[\"topic:jobs\".subscriptions]]",
+    "subscriptions = { \"\\u001b\" = 1 }",
     "é",
 ];
 

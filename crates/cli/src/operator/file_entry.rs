@@ -1,0 +1,75 @@
+//! The keys, values and errors that the queues and the topics of a queues file have in common.
+
+use anyhow::{anyhow, bail};
+use hikyaku_sqs::queue_url::QueueRef;
+use std::collections::BTreeMap;
+use toml::Value;
+
+/// Short forms of `RedrivePolicy`, which has an ARN.
+pub const DEAD_LETTER_QUEUE: &str = "DeadLetterQueue";
+pub const MAX_RECEIVE_COUNT: &str = "MaxReceiveCount";
+pub const TAGS: &str = "tags";
+
+/// The largest edit distance at which a key is suggested for an unknown one.
+const SUGGESTION_DISTANCE: usize = 3;
+
+/// Attributes or tags, by name.
+pub type Strings = BTreeMap<String, String>;
+
+/// An invalid entry of a file.
+#[derive(Debug)]
+pub struct Problem {
+    pub table: String,
+    pub key: String,
+    pub cause: String,
+}
+
+impl Problem {
+    /// A problem with a key of a table; with the table itself if the key is empty.
+    pub fn new(table: &str, key: &str, cause: impl ToString) -> Self {
+        Self {
+            table: table.to_owned(),
+            key: key.to_owned(),
+            cause: cause.to_string(),
+        }
+    }
+}
+
+/// The error for a key that is not among the known ones.
+pub fn unknown_attribute<'a>(key: &str, known: impl Iterator<Item = &'a str>) -> anyhow::Error {
+    let distance = |known: &str| strsim::levenshtein(&known.to_lowercase(), &key.to_lowercase());
+    match known.map(|it| (distance(it), it)).min() {
+        Some((..=SUGGESTION_DISTANCE, nearest)) => {
+            anyhow!("unknown attribute; did you mean {nearest}?")
+        }
+        Some(_) | None => anyhow!("unknown attribute"),
+    }
+}
+
+/// The name of a dead-letter queue.
+pub fn parse_target(value: Value) -> anyhow::Result<String> {
+    let value = text(value)?;
+    let queue = QueueRef::parse(&value).map_err(|_| anyhow!("{value:?} is not a queue name"))?;
+    Ok(queue.name.to_string())
+}
+
+/// The texts of a table of tags.
+pub fn tag_texts(value: Value) -> anyhow::Result<Strings> {
+    let Value::Table(tags) = value else {
+        bail!("expected a table, such as {{ team = \"mail\" }}");
+    };
+    tags.into_iter()
+        .map(|(tag, value)| Ok((tag, text(value)?)))
+        .collect()
+}
+
+/// The text that the API takes for a value: policies may be written as tables.
+pub fn text(value: Value) -> anyhow::Result<String> {
+    match value {
+        Value::String(text) => Ok(text),
+        Value::Integer(number) => Ok(number.to_string()),
+        Value::Boolean(flag) => Ok(flag.to_string()),
+        Value::Table(_) | Value::Array(_) => Ok(serde_json::to_string(&value)?),
+        Value::Float(_) | Value::Datetime(_) => bail!("expected a string or an integer"),
+    }
+}

@@ -1,0 +1,286 @@
+//! `hikyaku topic`: the topics of a tenant, and their subscriptions.
+
+use super::apply::topic_state::list_topics;
+use super::endpoint::is_missing_queue;
+use super::file_entry::DEAD_LETTER_QUEUE;
+use super::output::confirm;
+use super::queue::{arn, pair};
+use super::sqs::TenantQueues;
+use super::subscriber::{
+    CONFIRMED, full_attributes, is_masked, is_queue_name, masked, short_endpoint, subscriptions_of,
+};
+use super::table::Table;
+use super::{TenantArgs, block_on, note, topic_view};
+use anyhow::{bail, ensure};
+use clap::{Args, Subcommand};
+use hikyaku_admin_api::topics::{
+    CreateTopic, DeleteTopic, DescribeTopic, Subscribe, TopicDescription, Unsubscribe,
+    UpdateSubscription, UpdateTopic,
+};
+use hikyaku_sns::subscription_attributes;
+use serde_json::json;
+
+#[derive(Debug, Args)]
+pub struct Topic {
+    #[command(flatten)]
+    args: TenantArgs,
+
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List topics with their subscription counts.
+    List {
+        /// List only topics whose names start with this prefix.
+        #[arg(default_value = "", hide_default_value = true)]
+        prefix: String,
+    },
+    /// Create a topic and show it. Also succeeds if the topic already exists with the same attributes.
+    Create {
+        /// The name of the topic. A name that ends with `.fifo` creates a FIFO topic.
+        topic: String,
+
+        /// SNS topic attributes, such as `DisplayName=Orders`.
+        #[arg(value_name = "NAME=VALUE", value_parser = pair)]
+        attributes: Vec<(String, String)>,
+    },
+    /// Show a topic, and for each subscription its delivery counts, backlog and last error.
+    Show {
+        /// The name of the topic.
+        topic: String,
+    },
+    /// Subscribe a queue or a URL to a topic, and print the subscription's ARN.
+    Subscribe {
+        /// The name of the topic.
+        topic: String,
+
+        /// A queue's name or ARN, or an HTTP or HTTPS URL.
+        endpoint: String,
+
+        /// SNS subscription attributes, such as `RawMessageDelivery=true`. `DeadLetterQueue=QUEUE` sets `RedrivePolicy`.
+        #[arg(value_name = "NAME=VALUE", value_parser = pair)]
+        attributes: Vec<(String, String)>,
+    },
+    /// Set attributes of a topic, or of one of its subscriptions.
+    Set {
+        /// The name of the topic.
+        topic: String,
+
+        /// SNS attributes, such as `DisplayName=Orders`. An empty value restores the default.
+        #[arg(value_name = "NAME=VALUE", value_parser = pair, required = true)]
+        attributes: Vec<(String, String)>,
+
+        /// Change the subscription with this endpoint or ARN instead of the topic.
+        #[arg(long, value_name = "ENDPOINT")]
+        subscription: Option<String>,
+    },
+    /// Delete a subscription.
+    Unsubscribe {
+        /// The name of the topic.
+        topic: String,
+
+        /// The subscription's endpoint or ARN.
+        endpoint: String,
+
+        /// Skip the confirmation prompt.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Delete a topic and its subscriptions. The subscribed queues are kept.
+    Delete {
+        /// The name of the topic.
+        topic: String,
+
+        /// Skip the confirmation prompt.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+impl Topic {
+    pub fn run(self) -> anyhow::Result<()> {
+        let args = &self.args;
+        block_on(async {
+            let tenant = &mut TenantQueues::open(args).await?;
+            match self.command {
+                Command::List { prefix } => list(args, tenant, &prefix).await,
+                Command::Create { topic, attributes } => {
+                    create(args, tenant, &topic, attributes).await
+                }
+                Command::Show { topic } => show(args, tenant, &topic).await,
+                Command::Subscribe {
+                    topic,
+                    endpoint,
+                    attributes,
+                } => subscribe(args, tenant, &topic, &endpoint, attributes).await,
+                Command::Set {
+                    topic,
+                    attributes,
+                    subscription,
+                } => match subscription {
+                    Some(endpoint) => set_subscription(tenant, &topic, &endpoint, attributes).await,
+                    None => set(tenant, topic, attributes).await,
+                },
+                Command::Unsubscribe {
+                    topic,
+                    endpoint,
+                    yes,
+                } => unsubscribe(tenant, &topic, &endpoint, yes).await,
+                Command::Delete { topic, yes } => delete(tenant, &topic, yes).await,
+            }
+        })
+    }
+}
+
+async fn list(args: &TenantArgs, tenant: &mut TenantQueues, prefix: &str) -> anyhow::Result<()> {
+    let topics = list_topics(tenant, prefix).await?;
+    let mut table = Table::new(&["TOPIC", "SUBSCRIPTIONS"]);
+    for topic in &topics {
+        table.row([topic.name.clone(), topic.subscriptions.to_string()]);
+    }
+    args.connection.output.print(&table, || json!(topics))
+}
+
+async fn create(
+    args: &TenantArgs,
+    tenant: &mut TenantQueues,
+    topic: &str,
+    attributes: Vec<(String, String)>,
+) -> anyhow::Result<()> {
+    let request = CreateTopic {
+        name: topic.to_owned(),
+        attributes: attributes.into_iter().collect(),
+        ..CreateTopic::default()
+    };
+    tenant.operate(&request).await?;
+    show(args, tenant, topic).await
+}
+
+async fn show(args: &TenantArgs, tenant: &mut TenantQueues, topic: &str) -> anyhow::Result<()> {
+    topic_view::print(&args.connection.output, &describe(tenant, topic).await?)
+}
+
+async fn subscribe(
+    args: &TenantArgs,
+    tenant: &mut TenantQueues,
+    topic: &str,
+    endpoint: &str,
+    attributes: Vec<(String, String)>,
+) -> anyhow::Result<()> {
+    ensure!(!is_masked(endpoint), "replace **** by the password");
+    let topic_arn = describe(tenant, topic).await?.arn;
+    let request = Subscribe {
+        topic: topic.to_owned(),
+        endpoint: endpoint.to_owned(),
+        attributes: full_attributes(&topic_arn, attributes.into_iter().collect())?,
+    };
+    let subscribed = tenant.operate(&request).await?;
+    let endpoint = short_endpoint(&topic_arn, endpoint);
+    if is_queue_name(&endpoint) {
+        if arn(tenant, &endpoint)
+            .await
+            .is_err_and(|it| is_missing_queue(&it))
+        {
+            note(&format!(
+                "warning: queue {endpoint} does not exist, so deliveries fail until it is created"
+            ));
+        }
+    } else {
+        let subscriptions = describe(tenant, topic).await?.subscriptions;
+        if subscriptions
+            .iter()
+            .any(|it| it.arn == subscribed.arn && it.state != CONFIRMED)
+        {
+            note("the endpoint gets no messages until it confirms the subscription");
+        }
+    }
+    let table = Table::value("SUBSCRIPTION", &subscribed.arn);
+    args.connection.output.print(&table, || json!(subscribed))
+}
+
+async fn set(
+    tenant: &mut TenantQueues,
+    name: String,
+    attributes: Vec<(String, String)>,
+) -> anyhow::Result<()> {
+    for (key, _) in &attributes {
+        // `DeliveryPolicy` is an attribute of both.
+        let is_of_subscription = key == DEAD_LETTER_QUEUE
+            || (key != "DeliveryPolicy" && subscription_attributes::NAMES.contains(&&**key));
+        ensure!(
+            !is_of_subscription,
+            "{key} is an attribute of a subscription: pass --subscription"
+        );
+    }
+    let request = UpdateTopic {
+        name,
+        attributes: attributes.into_iter().collect(),
+        ..UpdateTopic::default()
+    };
+    tenant.operate(&request).await
+}
+
+async fn set_subscription(
+    tenant: &mut TenantQueues,
+    topic: &str,
+    endpoint: &str,
+    attributes: Vec<(String, String)>,
+) -> anyhow::Result<()> {
+    let topic = describe(tenant, topic).await?;
+    let request = UpdateSubscription {
+        arn: subscription_arn(&topic, endpoint)?,
+        attributes: full_attributes(&topic.arn, attributes.into_iter().collect())?,
+    };
+    tenant.operate(&request).await
+}
+
+async fn unsubscribe(
+    tenant: &mut TenantQueues,
+    topic: &str,
+    endpoint: &str,
+    yes: bool,
+) -> anyhow::Result<()> {
+    let arn = subscription_arn(&describe(tenant, topic).await?, endpoint)?;
+    confirm(
+        &format!("unsubscribe {:?} from topic {topic}", masked(endpoint)),
+        yes,
+    )?;
+    tenant.operate(&Unsubscribe { arn }).await
+}
+
+async fn delete(tenant: &mut TenantQueues, topic: &str, yes: bool) -> anyhow::Result<()> {
+    // The server accepts the deletion of a missing topic, which would hide a mistyped name.
+    let TopicDescription {
+        name,
+        subscriptions,
+        ..
+    } = describe(tenant, topic).await?;
+    let count = subscriptions.len();
+    confirm(
+        &format!("delete topic {name} and its subscriptions ({count})"),
+        yes,
+    )?;
+    tenant.operate(&DeleteTopic { name }).await
+}
+
+async fn describe(tenant: &mut TenantQueues, topic: &str) -> anyhow::Result<TopicDescription> {
+    let name = topic.to_owned();
+    tenant.operate(&DescribeTopic { name }).await
+}
+
+/// The one subscription that has this endpoint or ARN.
+fn subscription_arn(topic: &TopicDescription, endpoint: &str) -> anyhow::Result<String> {
+    let (name, shown) = (&topic.name, masked(endpoint));
+    match &*subscriptions_of(topic, endpoint) {
+        [subscription] => Ok(subscription.arn.clone()),
+        [] => bail!(
+            "topic {name} has no subscription {shown:?}; list them with `hikyaku topic show {name}`"
+        ),
+        several => {
+            let arns: Vec<_> = several.iter().map(|it| &*it.arn).collect();
+            bail!("{shown:?} is ambiguous: it matches {}", arns.join(", "))
+        }
+    }
+}

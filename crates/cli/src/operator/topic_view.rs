@@ -1,0 +1,78 @@
+//! How `hikyaku topic show` prints a topic and the outcomes of its deliveries.
+
+use super::output::{OutputArgs, note, write};
+use super::subscriber::{short_attributes, short_endpoint};
+use super::table::{Table, pairs};
+use clap::builder::styling::Style;
+use hikyaku_admin_api::topics::{DeliveryError, TopicDescription};
+use hikyaku_admin_api::v1::time;
+use serde_json::json;
+
+/// The width of the attributes in a table; a filter policy may have 256 KB.
+const ATTRIBUTES_CHARACTERS: usize = 60;
+
+/// Prints the subscriptions. The default table format has the topic's own settings above them.
+pub fn print(output: &OutputArgs, topic: &TopicDescription) -> anyhow::Result<()> {
+    if !topic.complete {
+        note("warning: a partition leader is unavailable, so message counts may be too low");
+    }
+    if output.is_text() && output.has_headers() && !output.selects_columns() {
+        write(&settings(topic).text(false, Style::new()))?;
+        if topic.subscriptions.is_empty() {
+            return Ok(());
+        }
+        write("\n")?;
+    }
+    output.print(&subscriptions(topic), || json!(topic))
+}
+
+fn settings(topic: &TopicDescription) -> Table {
+    let mut page = Table::page();
+    page.row(["ARN", &*topic.arn]);
+    page.row(["published", &*topic.published.to_string()]);
+    page.row(["subscriptions", &*topic.subscriptions.len().to_string()]);
+    for (name, value) in &topic.attributes {
+        page.row([name.as_str(), value.as_str()]);
+    }
+    for (name, value) in &topic.tags {
+        page.row([format!("tag {name}"), value.clone()]);
+    }
+    page
+}
+
+fn subscriptions(topic: &TopicDescription) -> Table {
+    let mut table = Table::new(&[
+        "ENDPOINT",
+        "STATE",
+        "DELIVERED",
+        "FILTERED",
+        "DENIED",
+        "FAILED",
+        "DEAD-LETTERED",
+        "BACKLOG",
+        "ATTRIBUTES",
+        "LAST ERROR",
+    ])
+    .cut("ATTRIBUTES", ATTRIBUTES_CHARACTERS);
+    for subscription in &topic.subscriptions {
+        let error = subscription.last_error.as_ref();
+        table.row([
+            short_endpoint(&topic.arn, &subscription.endpoint),
+            subscription.state.clone(),
+            subscription.delivered.to_string(),
+            subscription.filtered.to_string(),
+            subscription.denied.to_string(),
+            subscription.failed.to_string(),
+            subscription.dead_lettered.to_string(),
+            subscription.backlog.to_string(),
+            pairs(&short_attributes(&topic.arn, &subscription.attributes)),
+            error.map_or_else(String::new, describe),
+        ]);
+    }
+    table
+}
+
+fn describe(error: &DeliveryError) -> String {
+    let second_ms = error.timestamp - error.timestamp % 1_000;
+    format!("{} {}", time::format(second_ms), error.message)
+}

@@ -1,0 +1,231 @@
+//! Topics in the queues file, against a real server.
+
+use crate::apply::{PROGRAM, apply, export, names, try_apply, with_input};
+use crate::server::{Server, free_address};
+use crate::topics::line;
+use std::process::Command;
+
+const NO_CHANGES: &str = "no changes: the queues and topics match the file\n";
+const PRUNE_ALL: &[&str] = &["--delete-others", "--reset-omitted"];
+
+const EXPORTED: &str = r#"[failed]
+
+["jobs.fifo"]
+
+[orders]
+
+[topics]
+
+["topic:events"]
+DisplayName = "007"
+SignatureVersion = 2
+tags."cost centre" = "7"
+
+["topic:events".subscriptions.orders]
+DeadLetterQueue = "failed"
+FilterPolicy = '{"kind":["paid",null]}'
+RawMessageDelivery = true
+
+["topic:jobs.fifo"]
+ContentBasedDeduplication = true
+
+["topic:jobs.fifo".subscriptions."jobs.fifo"]
+"#;
+
+#[test]
+fn dev_creates_topics_and_their_export_applies_to_another_tenant() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("\u{feff}{}", EXPORTED.replace('\n', "\r\n"))).unwrap();
+    let server = Server::start(&["--queues", file.path().to_str().unwrap()]);
+    // The client port holds requests until the file is applied.
+    let endpoint = format!("--endpoint-url=http://{}", server.clients);
+    let queues = line(&server, &format!("export {endpoint}"));
+    assert_eq!(
+        queues,
+        "[failed]\n\n[\"jobs.fifo\"]\n\n[orders]\n\n[topics]\n"
+    );
+    assert_eq!(export(&server), EXPORTED);
+    assert_eq!(apply(&server, EXPORTED, PRUNE_ALL).notes, NO_CHANGES);
+    apply(&server, EXPORTED, &["--tenant", "111111111111"]);
+    assert_eq!(line(&server, "export --tenant 111111111111"), EXPORTED);
+
+    let mut command = Command::new(PROGRAM);
+    let rejected = with_input(
+        &server,
+        command.args(["apply", "-f", "-", &endpoint]),
+        b"[new]\n['topic:new']",
+    );
+    assert!(
+        rejected.code == 1 && rejected.notes.contains("--admin"),
+        "{rejected:?}"
+    );
+    assert!(!names(&server).contains("new"));
+}
+
+#[test]
+fn values_that_read_back_differently_are_applied_once() {
+    let server = Server::start(&[]);
+    let file = format!(
+        r#"[orders]
+        ["topic:events"]
+        DisplayName = ""
+        SignatureVersion = 1
+        DeliveryPolicy.http.defaultThrottlePolicy.maxReceivesPerSecond = 5
+        Policy.Statement = [{{ Effect = "Allow", Principal.AWS = "111111111111", Action = "sns:Publish", Resource = "*" }}]
+        ["topic:events".subscriptions."arn:aws:sqs:us-east-1:000000000000:orders"]
+        RawMessageDelivery = "False"
+        FilterPolicy = {{}}
+        FilterPolicyScope = "MessageBody"
+        RedrivePolicy = '{{ "deadLetterTargetArn": "arn:aws:sqs:us-east-1:000000000000:orders" }}'
+        ["topic:events".subscriptions."https://me:private@{}/"]
+        FilterPolicy = '{{ "total": [ {{ "numeric": [">", 9.50] }} ] }}'
+        DeliveryPolicy.healthyRetryPolicy = {{ minDelayTarget = 1, maxDelayTarget = 2, numRetries = 3 }}"#,
+        free_address()
+    );
+    let first = apply(&server, &file, &[]);
+    let exported = export(&server);
+    assert!(
+        !format!("{first:?}{exported}").contains("private"),
+        "{first:?}{exported}"
+    );
+    for (text, flags) in [(&file, &[][..]), (&file, PRUNE_ALL), (&exported, PRUNE_ALL)] {
+        let again = apply(&server, text, flags);
+        assert_eq!((&*again.shown, &*again.notes), ("", NO_CHANGES), "{text}");
+    }
+    let elsewhere = try_apply(&server, &exported, &["--tenant", "222222222222"]);
+    assert!(
+        elsewhere.code == 1 && elsewhere.notes.contains("replace ****"),
+        "{elsewhere:?}"
+    );
+}
+
+#[test]
+fn only_a_file_with_topics_deletes_topics_and_subscriptions() {
+    let server = Server::start(&[]);
+    let queues = "[a]\n[b]\n[failed]\n";
+    let topics =
+        "['topic:old']\n['topic:events']\nsubscriptions = { a.DeadLetterQueue = 'failed', b = {} }";
+    apply(&server, &format!("{queues}{topics}"), &[]);
+    let before = export(&server);
+    assert_eq!(apply(&server, queues, PRUNE_ALL).shown, "");
+    let file = "[new]\n['topic:events'.subscriptions.a]";
+    let plan = apply(
+        &server,
+        file,
+        &["--delete-others", "--dry-run", "-o", "csv", "--no-headers"],
+    );
+    let expected =
+        "new,created,,\ntopic:events,subscription b: deleted,,\ntopic:old,deleted,,\nb,deleted,,\n";
+    assert_eq!(plan.shown, expected);
+    assert_eq!(export(&server), before);
+
+    apply(&server, file, &[]);
+    assert_eq!(
+        line(&server, "topic list -o csv --no-headers"),
+        "events,2\nold,0\n"
+    );
+    apply(&server, file, &["--delete-others"]);
+    assert_eq!(
+        line(&server, "topic list -o csv --no-headers"),
+        "events,1\n"
+    );
+    assert_eq!(names(&server), "a\nfailed\nnew\n");
+    apply(&server, "", &["--delete-others", "--yes"]);
+    assert_eq!(line(&server, "topic list -o name"), "events\n");
+}
+
+#[test]
+fn changed_settings_are_updated_and_omitted_ones_are_reset_on_request() {
+    let server = Server::start(&[]);
+    apply(&server, EXPORTED, &[]);
+    let file =
+        "['topic:events']\nDisplayName = 'Shop'\nsubscriptions.orders.FilterPolicy.kind = ['new']";
+    let output = apply(&server, file, &["-o", "jsonl"]);
+    let rows: Vec<serde_json::Value> = output
+        .shown
+        .lines()
+        .map(|it| serde_json::from_str(it).unwrap())
+        .collect();
+    let rows: Vec<_> = rows
+        .iter()
+        .map(|it| ["topic", "what", "after"].map(|key| it[key].clone()))
+        .collect();
+    let filter = [
+        "events",
+        "subscription orders: FilterPolicy",
+        r#"{"kind":["new"]}"#,
+    ];
+    assert_eq!(rows, [["events", "DisplayName", "Shop"], filter]);
+    for setting in [
+        "SignatureVersion = 2",
+        "tag cost centre = 7",
+        "subscription orders: RawMessageDelivery = true",
+    ] {
+        assert!(
+            output.notes.contains(&format!("topic events: {setting}")),
+            "{output:?}"
+        );
+    }
+    apply(&server, file, &["--reset-omitted"]);
+    let expected = "[\"topic:events\"]\nDisplayName = \"Shop\"\n\n\
+                    [\"topic:events\".subscriptions.orders]\nFilterPolicy = '{\"kind\":[\"new\"]}'\n\n";
+    let exported = export(&server);
+    assert!(exported.contains(expected), "{exported}");
+}
+
+#[test]
+fn an_invalid_topic_changes_nothing_and_errors_name_the_line() {
+    let server = Server::start(&[]);
+    for (entry, cause) in [
+        ("DisplayNam = 'a'", "did you mean DisplayName?"),
+        ("SignatureVersion = 3", "topic t: SignatureVersion: "),
+        (
+            "ContentBasedDeduplication = true",
+            "topic t: ContentBasedDeduplication: ",
+        ),
+        ("Policy = '{'", "topic t: Policy: "),
+        ("fifo = true", "ends with .fifo"),
+        ("tags = { 'aws:a' = 'b' }", "topic t: tags: "),
+        ("subscriptions = ['a']", "expected a table"),
+        ("subscriptions.a = true", "subscription a: expected a table"),
+        ("subscriptions.b.fifo = {}", "\"b.fifo\""),
+        ("subscriptions.'b.fifo' = {}", "FIFO SQS Queues"),
+        ("subscriptions.missing = {}", "queue missing does not exist"),
+        (
+            "subscriptions.'ftp://me:private@localhost' = {}",
+            "me:****@",
+        ),
+        (
+            "subscriptions.a.DeadLetterQueue = 'missing'",
+            "queue missing does not exist",
+        ),
+        (
+            "subscriptions.a = { DeadLetterQueue = 'a', RedrivePolicy = '' }",
+            "conflicts",
+        ),
+        (
+            "subscriptions.a.FilterPolicy.kind = []",
+            "subscription a: FilterPolicy: ",
+        ),
+        ("subscriptions.a.RawDelivery = true", "unknown attribute"),
+        (
+            "subscriptions = { a = {}, 'arn:aws:sqs:us-east-1:000000000000:a' = {} }",
+            "twice",
+        ),
+        ("['topic:a b']", "topic a b: invalid name"),
+        ("[topics.events]", "write [\"topic:events\"]"),
+    ] {
+        let output = try_apply(
+            &server,
+            &format!("[a]\n[b.fifo]\n['topic:t']\n{entry}"),
+            &[],
+        );
+        let is_explained =
+            output.notes.contains("queues.toml, line 4: ") && output.notes.contains(cause);
+        assert!(
+            output.code == 1 && is_explained && !output.notes.contains("private"),
+            "{entry}: {output:?}"
+        );
+    }
+    assert_eq!(export(&server), "");
+}

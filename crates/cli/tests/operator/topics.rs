@@ -1,0 +1,233 @@
+//! `topic` and `publish` against a real server.
+
+use crate::apply::{PROGRAM, apply, with_input};
+use crate::server::{Server, free_address};
+use crate::{Output, run};
+use serde_json::{Value, json};
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Runs a command line whose arguments have no spaces.
+pub fn try_line(server: &Server, line: &str) -> Output {
+    let arguments: Vec<_> = line.split(' ').collect();
+    run(&arguments, &[("HIKYAKU_ADMIN_ADDRESS", &server.operators)])
+}
+
+#[track_caller]
+pub fn line(server: &Server, line: &str) -> String {
+    let output = try_line(server, line);
+    assert_eq!(output.code, 0, "{line}: {output:?}");
+    output.shown
+}
+
+/// Repeats a command until its output contains a text: counts and audit records appear shortly after their cause.
+#[track_caller]
+fn eventually(server: &Server, command: &str, expected: &str) -> String {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let shown = line(server, command);
+        if shown.contains(expected) {
+            return shown;
+        }
+        assert!(Instant::now() < deadline, "{command}: {shown}");
+        sleep(Duration::from_millis(100));
+    }
+}
+
+fn describe(server: &Server, topic: &str) -> Value {
+    serde_json::from_str(&line(server, &format!("topic show {topic} -o json"))).unwrap()
+}
+
+#[test]
+fn show_explains_why_a_message_did_not_arrive() {
+    let server = Server::start(&[]);
+    let deny =
+        "Policy.Statement = [{ Effect = 'Deny', Principal = '*', Action = 'sqs:SendMessage' }]";
+    apply(
+        &server,
+        &format!("[all]\n[paid]\n[failed]\n[closed]\n{deny}"),
+        &[],
+    );
+    line(&server, "topic create events");
+    for rest in [
+        "all",
+        r#"paid FilterPolicy={"kind":["paid"]}"#,
+        "closed DeadLetterQueue=failed",
+    ] {
+        line(
+            &server,
+            &format!("topic subscribe events {rest} RawMessageDelivery=true"),
+        );
+    }
+    let missing = try_line(
+        &server,
+        "topic subscribe events missing RawMessageDelivery=true",
+    );
+    assert!(
+        missing.notes.contains("queue missing does not exist"),
+        "{missing:?}"
+    );
+    line(
+        &server,
+        "publish events hello -a kind=new -a total:Number=7",
+    );
+
+    let counts = "topic show events -o csv --columns endpoint,state,delivered,filtered,denied,failed,dead_lettered,backlog";
+    let expected = "all,Confirmed,1,0,0,0,0,0\nclosed,Confirmed,0,0,1,0,1,0\n\
+                    missing,Confirmed,0,0,0,1,0,0\npaid,Confirmed,0,1,0,0,0,0\n";
+    eventually(&server, counts, expected);
+    let errors = line(
+        &server,
+        "topic show events -o csv --no-headers --columns endpoint,last_error",
+    );
+    let has_error: Vec<_> = errors.lines().map(|it| !it.ends_with(',')).collect();
+    assert_eq!(has_error, [false, true, true, false], "{errors}");
+    let page = line(&server, "topic show events");
+    for text in [
+        "published      1\n",
+        "DeadLetterQueue=failed",
+        r#"FilterPolicy={"kind":["paid"]}"#,
+    ] {
+        assert!(page.contains(text), "{page}");
+    }
+    assert!(line(&server, "peek all -o json").contains("\"total\""));
+    for queue in ["all", "failed"] {
+        assert_eq!(line(&server, &format!("receive {queue} --raw")), "hello\n");
+    }
+}
+
+#[test]
+fn topics_and_subscriptions_are_changed_and_deleted_only_with_confirmation() {
+    let server = Server::start(&[]);
+    line(&server, "queue create jobs");
+    line(&server, "topic create events DisplayName=Shop");
+    line(&server, "topic create other --tenant 111111111111");
+    let arn = line(&server, "topic subscribe events jobs DeadLetterQueue=jobs");
+    assert_eq!(
+        line(&server, "topic list -o csv"),
+        "topic,subscriptions\nevents,1\n"
+    );
+    assert_eq!(line(&server, "topic list x -o json"), "[]\n");
+    assert_eq!(
+        line(&server, "--tenant 111111111111 topic list -o name"),
+        "other\n"
+    );
+
+    line(&server, "topic set events DisplayName= SignatureVersion=2");
+    line(
+        &server,
+        "topic set events --subscription jobs RawMessageDelivery=true DeadLetterQueue=",
+    );
+    let topic = describe(&server, "events");
+    assert_eq!(topic["Attributes"], json!({ "SignatureVersion": "2" }));
+    assert_eq!(
+        topic["Subscriptions"][0]["Attributes"],
+        json!({ "RawMessageDelivery": "true" })
+    );
+
+    let endpoint = format!("topic list --endpoint-url http://{}", server.clients);
+    for (command, cause) in [
+        ("topic unsubscribe events jobs", "--yes"),
+        ("topic delete events", "--yes"),
+        ("topic delete evnets --yes", "does not exist"),
+        (
+            "topic unsubscribe events mails --yes",
+            "no subscription \"mails\"",
+        ),
+        ("topic set events RawMessageDelivery=true", "--subscription"),
+        (
+            "topic subscribe events https://me:****@127.0.0.1:1",
+            "password",
+        ),
+        ("topic set events SignatureVersion=3", "SignatureVersion"),
+        (
+            "topic set events --subscription jobs FilterPolicy={",
+            "FilterPolicy",
+        ),
+        ("publish events a -a k=1 -a k=2", "twice"),
+        ("publish events a --columns size", "unknown column"),
+        (&endpoint, "--admin"),
+    ] {
+        let output = try_line(&server, command);
+        assert!(
+            output.code == 1 && output.notes.contains(cause),
+            "{command}: {output:?}"
+        );
+    }
+    assert_eq!(describe(&server, "events"), topic);
+
+    line(
+        &server,
+        &format!("topic unsubscribe events {} --yes", arn.trim()),
+    );
+    assert_eq!(describe(&server, "events")["Subscriptions"], json!([]));
+    line(&server, "topic delete events --yes");
+    assert_eq!(line(&server, "topic list -o name"), "");
+}
+
+#[test]
+fn a_fifo_topic_takes_standard_input_and_deduplicates() {
+    let server = Server::start(&[]);
+    line(&server, "queue create steps.fifo");
+    line(&server, "topic create steps.fifo");
+    line(&server, "topic subscribe steps.fifo steps.fifo");
+    let publish = || {
+        let words = "publish steps.fifo --subject news --group g --deduplication-id d".split(' ');
+        with_input(
+            &server,
+            Command::new(PROGRAM).args(words),
+            "one\nü".as_bytes(),
+        )
+        .shown
+    };
+    let id = publish();
+    assert_eq!(publish(), id);
+    let envelope: Value = serde_json::from_str(&line(&server, "receive steps.fifo --raw")).unwrap();
+    let members = ["MessageId", "Subject", "Message"].map(|it| envelope[it].clone());
+    assert_eq!(members, [id.trim(), "news", "one\nü"]);
+}
+
+#[test]
+fn output_has_no_control_characters_and_the_audit_log_no_secrets() {
+    let server = Server::start(&[]);
+    let url = format!("https://me:private@{}/hook", free_address());
+    line(&server, "topic create events DisplayName=a\u{202e}b");
+    let subscribed = try_line(
+        &server,
+        &format!("topic subscribe events {url} FilterPolicy={{\"\u{202e}\":[1]}}"),
+    );
+    assert!(
+        subscribed.notes.contains("until it confirms"),
+        "{subscribed:?}"
+    );
+    line(
+        &server,
+        "publish events private --subject private -a private=private",
+    );
+    for format in ["table", "json", "csv"] {
+        let shown = line(&server, &format!("topic show events -o {format}"));
+        assert!(
+            shown.contains("me:****@") && shown.contains("PendingConfirmation"),
+            "{shown}"
+        );
+        assert!(
+            !shown.contains("private") && !shown.contains('\u{202e}'),
+            "{shown}"
+        );
+    }
+    line(&server, &format!("topic unsubscribe events {url} --yes"));
+
+    let log = eventually(&server, "audit -o jsonl", "Unsubscribe");
+    assert!(!log.contains("private"), "{log}");
+    let records = log
+        .lines()
+        .map(|it| serde_json::from_str::<Value>(it).unwrap());
+    let of_topic = records.filter(|it| it["details"]["topic"] == "events");
+    let actions: Vec<_> = of_topic.map(|it| it["action"].clone()).collect();
+    assert_eq!(
+        actions,
+        ["CreateTopic", "Subscribe", "Publish", "Unsubscribe"]
+    );
+    line(&server, "audit --action SetTopicAttributes");
+}
