@@ -111,6 +111,29 @@ async fn bench_measures_the_receives_of_a_backlog_until_it_is_gone() -> anyhow::
     Ok(())
 }
 
+#[tokio::test]
+async fn bench_verifies_each_queue_of_a_topic_and_leaves_no_topic() -> anyhow::Result<()> {
+    let server = Server::start().await?;
+    let load = "--queues 3 --producers 2 --consumers 3 --preload 21 --rate 40 --seconds 2";
+    let raw = format!("--topic raw --batch 1 {load}");
+    let envelope = format!("--topic envelope --batch 2 --fifo --high-throughput {load}");
+    let reports = tokio::try_join!(measured(&server, &raw), measured(&server, &envelope))?;
+    for (delivery, report) in [("raw", reports.0), ("envelope", reports.1)] {
+        assert_eq!(report["plan"]["topic"], delivery);
+        assert_eq!(report["preload"]["messages"], 21);
+        assert_eq!(report["check"]["duplicates"], 0);
+        let published = 21.0 + number(&report, "/send/messages");
+        let received = number(&report, "/check/received");
+        assert!(received >= 3.0 * published, "{report:#}");
+    }
+    let mut connection = server.connect().await?;
+    let (status, topics) = connection
+        .get("/?Action=ListTopics&Version=2010-03-31")
+        .await?;
+    assert!(status == 200 && !topics.contains("TopicArn"), "{topics}");
+    Ok(())
+}
+
 /// A run that sends and is measuring, and the queue it sends to.
 async fn sending(server: &Server, flags: &str) -> anyhow::Result<(Child, String)> {
     let mut child = bench(

@@ -45,7 +45,9 @@ pub struct Options {
     /// The number of queues to create.
     #[arg(long, default_value_t = 1)]
     pub(crate) queues: u32,
-    /// Publish to an SNS topic that every queue subscribes to. --rate and --preload then count published messages.
+    /// Publish through an SNS topic.
+    ///
+    /// Every queue subscribes to the topic. --rate and --preload count published messages.
     #[arg(long, value_enum, value_name = "DELIVERY")]
     pub(crate) topic: Option<Delivery>,
     /// Use FIFO queues.
