@@ -5,6 +5,7 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, ready};
 
@@ -17,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 pub(crate) struct Tally {
     queue: OnceLock<Arc<QueueRecord>>,
     quantities: Mutex<Quantities>,
+    extra_cost: AtomicUsize,
 }
 
 /// The charges for the responses of one connection that are not written yet.
@@ -56,6 +58,16 @@ impl Tally {
     /// Notes a successful delete.
     pub(crate) fn deleted(&self) {
         lock(&self.quantities).messages_deleted += 1;
+    }
+
+    /// Notes CPU time that the size of the request does not show, in the cost units of fair shares. It is not billed.
+    pub(crate) fn add_cost(&self, cost: usize) {
+        self.extra_cost.fetch_add(cost, Ordering::Relaxed);
+    }
+
+    /// The sum of [`Self::add_cost`].
+    pub(crate) fn extra_cost(&self) -> usize {
+        self.extra_cost.load(Ordering::Relaxed)
     }
 
     /// The charge for the queue's owner, as at AWS, or else for the caller. `None` if the caller is anonymous, too.

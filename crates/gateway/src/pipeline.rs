@@ -321,7 +321,8 @@ impl Pipeline<'_> {
                 .await
         };
         let response_bytes = result.as_ref().map_or(0, |output| output.body.len());
-        self.turn.end(response_bytes);
+        self.turn
+            .end(response_bytes + tally.extra_cost() * BYTES_PER_COST);
         if S::is_billed(result.as_ref().err())
             && let Some(charge) = tally.into_charge(request.caller.tenant().id, S::label(action))
         {

@@ -11,7 +11,7 @@
 use std::cmp::Ordering;
 
 use super::fault::PolicyFault;
-use super::key::{Found, Key, Kind, NamedKey};
+use super::key::{Found, Key, Kind, NamedKey, is_service_key};
 use super::request::PolicyRequest;
 use super::text::PolicyText;
 use super::{moment, pattern};
@@ -170,7 +170,7 @@ impl Condition {
     /// organisation in the configuration this includes conditions on it.
     pub(super) fn undecidable(&self, organisation: bool) -> Option<&str> {
         let known = match &self.key {
-            Key::Unknown(_) => false,
+            Key::Unknown(name) => is_service_key(name),
             Key::Named(NamedKey::PrincipalOrgId | NamedKey::ResourceOrgId) => organisation,
             Key::Named(_) | Key::RequestTag(_) | Key::ResourceTag(_) => true,
         };

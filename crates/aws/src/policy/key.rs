@@ -14,6 +14,9 @@ const MAX_USER_AGENT_BYTES: usize = 512;
 /// The older name of `aws:SourceAccount`. It is known only for the requests of a service.
 const SOURCE_OWNER: &str = "aws:SourceOwner";
 
+/// The keys that have a value only for the requests to, or of, one service.
+const SERVICE_KEYS: [&str; 3] = [SOURCE_OWNER, "sns:Protocol", "sns:Endpoint"];
+
 const REQUEST_TAG: &str = "aws:RequestTag/";
 const RESOURCE_TAG: &str = "aws:ResourceTag/";
 
@@ -139,7 +142,7 @@ impl Key {
                 known.map(|(.., kind)| kind)
             }
             Self::RequestTag(_) | Self::ResourceTag(_) => Some(Kind::Text),
-            Self::Unknown(_) => None,
+            Self::Unknown(name) => is_service_key(name).then_some(Kind::Text),
         }
     }
 
@@ -168,12 +171,19 @@ impl Key {
                     .filter(|found| !found.is_empty())
             }
             Self::Unknown(name) => {
-                let mut keys = context.service_keys.iter();
-                keys.find_map(|known| tag(name, *known))
-                    .map(|it| vec![Found::Text(it)])
+                let (service, _) = name.split_once(':')?;
+                let is_known =
+                    is_service_key(name) && service.eq_ignore_ascii_case(request.action.service);
+                let values = context.service_keys.iter().filter_map(|it| tag(name, *it));
+                is_known.then(|| values.map(Found::Text).collect())
             }
         }
     }
+}
+
+/// Whether a key is known for some requests, though not for all.
+pub(super) fn is_service_key(name: &str) -> bool {
+    SERVICE_KEYS.iter().any(|it| it.eq_ignore_ascii_case(name))
 }
 
 impl NamedKey {

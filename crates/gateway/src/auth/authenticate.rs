@@ -201,7 +201,10 @@ impl Keys {
             .map(|(name, value)| (name.as_str(), value.as_bytes()))
             .collect();
         let claim = match self.claim(request, &headers, services) {
-            Err(Refusal::NoCredentials) if self.anonymous || is_link(request) => {
+            // The ARN in a link is not percent-encoded, as a signed query has to be.
+            Err(refusal)
+                if is_link(request) || (self.anonymous && refusal == Refusal::NoCredentials) =>
+            {
                 return Ok(CheckedHead {
                     tenant: Arc::new(Tenant::none()),
                     is_use_due: false,

@@ -54,8 +54,7 @@ impl PolicyCache {
         let policy = match ResourcePolicy::parse_within(text, limits) {
             Ok(policy) => {
                 // Logged once for each text, since the parsed policy is cached.
-                let undecidable = policy.undecidable(self.organisation.is_some()).into_iter();
-                for key in undecidable.filter(|it| !is_known_to_topics(it)) {
+                for key in policy.undecidable(self.organisation.is_some()) {
                     let queue = &record.name;
                     tracing::warn!(%queue, key, "policy condition uses a key that cannot be evaluated");
                 }
@@ -85,13 +84,6 @@ impl PolicyCache {
         let cached = all.get(&queue).filter(|cached| cached.text == text)?;
         Some(Arc::clone(&cached.policy))
     }
-}
-
-/// Whether a condition key has a value for subscriptions or deliveries, though not for other requests.
-fn is_known_to_topics(key: &str) -> bool {
-    ["aws:SourceOwner", "sns:Protocol", "sns:Endpoint"]
-        .iter()
-        .any(|it| it.eq_ignore_ascii_case(key))
 }
 
 /// The policy of a queue, if it has one.

@@ -7,6 +7,7 @@ pub(crate) mod records;
 pub(crate) mod render;
 pub(crate) mod signer;
 mod signing_key;
+mod signing_slots;
 
 use std::sync::Arc;
 

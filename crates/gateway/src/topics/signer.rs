@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::Node;
-use hikyaku_metadata::{AddCertificate, CertificateRecord};
+use hikyaku_metadata::{AddCertificate, CertificateRecord, TenantId};
 use hikyaku_sns::envelope::{Signature, Signer, certificate_url};
 use tokio::sync::Mutex;
 
 use super::signing_key::SigningKey;
+use super::signing_slots::{SigningSlot, SigningSlots};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -20,7 +21,10 @@ const KEY_LIFE_MS: u64 = 180 * DAY_MS;
 
 /// The current key, once there is one.
 #[derive(Default)]
-pub(crate) struct SigningKeys(Arc<Mutex<Option<Arc<Key>>>>);
+pub(crate) struct SigningKeys {
+    current: Arc<Mutex<Option<Arc<Key>>>>,
+    slots: SigningSlots,
+}
 
 struct Key {
     id: String,
@@ -28,11 +32,12 @@ struct Key {
     key: SigningKey,
 }
 
-/// Signs the envelopes of one request.
+/// Signs the envelopes of one request. Others may wait until it is dropped.
 pub(crate) struct EnvelopeSigner {
     key: Arc<Key>,
     uses_sha256: bool,
     certificate_url: String,
+    _slot: SigningSlot,
 }
 
 impl SigningKeys {
@@ -40,6 +45,7 @@ impl SigningKeys {
     pub(crate) async fn signer(
         &self,
         node: &Node,
+        tenant: TenantId,
         base_url: &str,
         uses_sha256: bool,
     ) -> Result<EnvelopeSigner, AwsError> {
@@ -48,11 +54,12 @@ impl SigningKeys {
             certificate_url: certificate_url(base_url, &key.id),
             key,
             uses_sha256,
+            _slot: self.slots.take(tenant).await,
         })
     }
 
     async fn current(&self, node: &Node) -> Result<Arc<Key>, AwsError> {
-        let mut current = Arc::clone(&self.0).lock_owned().await;
+        let mut current = Arc::clone(&self.current).lock_owned().await;
         let now_ms = node.clock().wall_ms();
         // A certificate starts a day early, for verifiers whose clocks are behind.
         let is_usable = |it: &Arc<Key>| {

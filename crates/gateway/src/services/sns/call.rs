@@ -57,7 +57,8 @@ impl Call<'_> {
 
     /// Whether the request has a signature, verified or not. A link has none.
     pub(super) fn is_signed(&self) -> bool {
-        self.accepted_regions.is_none_or(|it| it.signed.is_some())
+        !self.tenant.principal.is_anonymous()
+            && self.accepted_regions.is_none_or(|it| it.signed.is_some())
     }
 
     /// Waits until this node's catalogue has every change that was acknowledged before.
@@ -78,7 +79,7 @@ impl Call<'_> {
             .unwrap_or(self.base_url);
         self.topics
             .signing_keys
-            .signer(self.node, base_url, uses_sha256)
+            .signer(self.node, self.tenant.id, base_url, uses_sha256)
             .await
     }
 }

@@ -77,7 +77,7 @@ pub(super) async fn confirm(
     Ok(call.topic_arn(call.topic()?).subscription(token.id))
 }
 
-/// Sends an endpoint its token. A queue that is missing, or does not accept the topic, gets nothing.
+/// Sends an endpoint its token. A queue that is missing, full, or does not accept the topic gets nothing.
 pub(super) async fn send_token(
     call: &Call<'_>,
     record: &SubscriptionRecord,
@@ -116,7 +116,7 @@ pub(super) async fn send_token(
         is_raw: false,
         message_group: queue.is_fifo().then(|| id.to_string().into()),
         trace_header: None,
-        body: cpu_bound::run_long(|| confirmation.envelope(&signer)).into(),
+        body: cpu_bound::run_long(move || confirmation.envelope(&signer)).into(),
     };
     let mut stored = match named {
         Some(_) => request.into_message(id),
@@ -125,8 +125,10 @@ pub(super) async fn send_token(
     stored.deduplication_id.clone_from(&stored.message_group);
     let message = outgoing(&stored);
     let size = std::iter::once(message.size_bytes.into());
-    for room in quotas::admit_messages(call, queue.tenant, size).await {
-        room?;
+    let room = quotas::admit_messages(call, queue.tenant, size).await;
+    // The subscription has changed already, and the limit may be that of another tenant.
+    if room.iter().any(Result::is_err) {
+        return Ok(());
     }
     match node.send(&queue, vec![message]).await.pop() {
         Some(Err(SendFailure::Call(error))) => Err(of_call(error)),

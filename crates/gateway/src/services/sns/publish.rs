@@ -26,6 +26,10 @@ use crate::topics::fan_out::FanOut;
 use crate::topics::plans::Plan;
 use crate::topics::records::facts_of;
 
+/// For fair shares, in units of a small request: what a signed message costs, and how many subscriptions cost one.
+const SIGNED_COST: usize = 16;
+const SUBSCRIPTIONS_PER_COST: usize = 16;
+
 pub(super) async fn single(
     topic: TopicArn,
     message: WireMessage<'_>,
@@ -143,6 +147,8 @@ async fn publish_to(
             .of(node.catalogue(), call.topic()?.descriptor.id);
         let plan = plan.ok_or_else(|| SnsError::no_topic(call.action))?;
         let fan_out = FanOut::new(node, &topics.queues, &plan, &topic_arn, messages);
+        call.tally
+            .add_cost(fan_out.subscribers.len() * messages.len() / SUBSCRIPTIONS_PER_COST);
         if fan_out.has_unresolved_queue && !is_current {
             continue;
         }
@@ -220,6 +226,7 @@ async fn encode(
         .map(|(position, (message, id))| {
             let mut publication = Publication::new(MessageId(id), message, occasion);
             if let Some(signer) = &signer {
+                call.tally.add_cost(SIGNED_COST);
                 fan_out
                     .envelopes_of(position)
                     .for_each(|protocol| publication.sign(protocol, signer));

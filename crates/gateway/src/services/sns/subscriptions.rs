@@ -27,6 +27,7 @@ use super::confirmations::{change, send_token};
 use super::errors::{is_conflict, of_change};
 use crate::auth::authorise::{Resource, evaluate};
 use crate::ids::draw_uuid;
+use crate::limits::quotas;
 use crate::topics::queue_access::{DEAD_LETTER_QUEUE_NEEDS_POLICY, QUEUE_NEEDS_POLICY};
 use crate::topics::records::{attributes_of, protocol_of, shown_endpoint, state_name};
 use crate::webhooks;
@@ -76,6 +77,10 @@ async fn new_record(
                 ErrorCode::AuthorizationError,
                 "Not authorized to subscribe internal endpoints",
             ));
+        }
+        // The confirmation needs room in the topic owner's storage.
+        for room in quotas::admit_messages(call, topic.tenant, std::iter::once(1)).await {
+            room?;
         }
     }
     let is_own_queue = queue
