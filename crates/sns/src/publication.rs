@@ -265,3 +265,32 @@ impl<'a> Publication<'a> {
         ])
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What 0.7.0 stores of a signed message with a subject and a text for HTTPS.
+    const STORED: &[u8] = b"\x01\x9c\0\0\0{\"topic\":\"T\",\"base\":\"B\",\"time\":1500,\"subject\":\"s\",\"texts\":[null,null,\"web\"],\
+        \"signatures\":[{\"uses_sha256\":true,\"value\":\"V\",\"certificate_url\":\"C\"},null,null]}\
+        \x01AAAAAAAAAAAAAAAA\0\0\0\0\0\0\x02\0\0\0hi";
+
+    #[test]
+    fn a_stored_publication_of_the_first_version_is_read_and_rendered() {
+        let publication = Publication::decode(STORED).unwrap();
+        assert_eq!(publication.encode(), STORED);
+        let body = |format| {
+            let recipient = Recipient {
+                subscription: [0; 16],
+                format: Format::from_byte(format).unwrap(),
+                sequence: 0,
+            };
+            publication.for_webhook(recipient).body.into_owned()
+        };
+        assert_eq!([body(1), body(3), body(5)], ["hi", "hi", "web"]);
+        let envelope: serde_json::Value = serde_json::from_str(&body(2)).unwrap();
+        let members = ["Subject", "Timestamp", "SignatureVersion", "Signature"]
+            .map(|it| envelope[it].as_str().unwrap());
+        assert_eq!(members, ["s", "1970-01-01T00:00:01.500Z", "2", "V"]);
+    }
+}

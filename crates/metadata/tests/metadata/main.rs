@@ -32,4 +32,5 @@ mod stories;
 mod tenant_settings;
 mod tenants;
 mod tenants_model;
+mod topics;
 mod world;

@@ -23,4 +23,5 @@ mod standard;
 mod stored_bytes;
 mod support;
 mod time_of_day;
+mod topics;
 mod unread;
