@@ -37,6 +37,14 @@ impl Seen {
         }
     }
 
+    /// The outcome of an input that was read twice.
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            accepted: self.accepted && other.accepted,
+            kind: hash((self.kind, other.kind)),
+        }
+    }
+
     /// It was refused with this text, which may repeat parts of it.
     pub fn refused(text: &str) -> Self {
         // The words that the reader chose begin the text and end it.

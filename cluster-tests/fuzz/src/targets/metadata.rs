@@ -7,17 +7,18 @@
 use std::collections::BTreeMap;
 
 use hikyaku_metadata::{
-    AbandonMove, AccessKeyState, Attributes, CancelMoveTask, ChangeAccessKey, ChangeSettings,
-    ClusterRecord, ClusterSettings, Command, CreateAccessKey, CreateQueue, CreateTenant,
-    DeleteQueue, DescriptorDelivered, Envelope, Found, GroupKey, JoinNode, Metadata, MoveProgress,
-    MoveTaskBlocked, MoveTaskReported, NodeRecord, NodeState, PartitionEmptied, PurgeQueue,
-    QueueRecord, ReplacePolicy, ReplicaDamaged, ReplicaId, ReplicaPromoted, ReplicaRemoved,
-    Replicas, Reply, SealedSecret, SetAttributes, SetNodeState, SetReplication, SetTenantState,
-    StartMove, StartMoveTask, TagQueue, TenantId, TenantRecord, TenantState, UntagQueue,
-    WidenSpread, decode_entry, encode_entry,
+    AbandonMove, AccessKeyState, Attributes, CancelMoveTask, CertificateRecord, ChangeAccessKey,
+    ChangeSettings, ClusterRecord, ClusterSettings, Command, CreateAccessKey, CreateQueue,
+    CreateTenant, DeleteQueue, DescriptorDelivered, Envelope, Found, GroupKey, JoinNode, Metadata,
+    MoveProgress, MoveTaskBlocked, MoveTaskReported, NodeRecord, NodeState, PartitionEmptied,
+    PurgeQueue, QueueRecord, ReplacePolicy, ReplicaDamaged, ReplicaId, ReplicaPromoted,
+    ReplicaRemoved, Replicas, Reply, SealedSecret, SetAttributes, SetNodeState, SetReplication,
+    SetTenantState, StartMove, StartMoveTask, SubscriptionRecord, TagQueue, TenantId, TenantRecord,
+    TenantState, UntagQueue, WidenSpread, decode_entry, encode_entry,
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, PartitionId, QueueId, RequestId};
 
+use super::metadata_topics;
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};
 
@@ -32,7 +33,10 @@ const MEMORY: Bound = Bound {
 /// The whole state.
 pub const CHECKPOINTS: Target = Target {
     name: "metadata_checkpoints",
-    seeds: || vec![Metadata::new().encode(), prepared().encode()],
+    seeds: || {
+        let states = [Metadata::new(), prepared(), with_topics()];
+        states.iter().map(Metadata::encode).collect()
+    },
     words: &["orders", "orders.fifo"],
     memory: MEMORY,
     judge: || {
@@ -48,45 +52,28 @@ pub const CHECKPOINTS: Target = Target {
     },
 };
 
-/// Log entries, applied to a cluster with some queues.
+/// Log entries, applied to a cluster with some queues, without and with topics.
 pub const ENTRIES: Target = Target {
     name: "metadata_entries",
     seeds: || {
         let one = |envelope: &Envelope| encode_entry(NOW, std::slice::from_ref(envelope));
-        let entries = envelopes();
-        let mut seeds: Vec<Vec<u8>> = entries.iter().map(one).collect();
-        seeds.push(encode_entry(NOW, &entries));
+        let (entries, for_topics) = (envelopes(), topic_envelopes());
+        let mut seeds: Vec<Vec<u8>> = entries.iter().chain(&for_topics).map(one).collect();
+        seeds.extend([encode_entry(NOW, &entries), encode_entry(NOW, &for_topics)]);
         seeds
     },
     words: &["orders", "orders.fifo", "{}"],
     memory: MEMORY,
     judge: || {
-        let prepared = prepared();
+        let (prepared, with_topics) = (prepared(), with_topics());
         Box::new(move |input| {
-            let mut metadata = prepared.clone();
-            let applied = metadata.apply_entry(LAST_INDEX + 1, input);
-            let (now, envelopes) = match decode_entry(input) {
-                Ok(entry) => entry,
-                Err(error) => {
-                    assert!(applied.is_err() && metadata == prepared);
-                    return Seen::refused(&error.to_string());
-                }
-            };
-            let written = encode_entry(now, &envelopes);
-            assert_eq!(decode_entry(&written).as_ref(), Ok(&(now, envelopes)));
-            let mut kinds = Vec::new();
-            for outcome in applied.expect("an entry that can be read is applied") {
-                let reply = outcome.reply.encode();
-                assert_eq!(Reply::decode(&reply), Ok(outcome.reply));
-                kinds.push((reply[1], reply.get(2).copied(), outcome.changed.len()));
-            }
-            assert_sound(&metadata);
-            Seen::accepted(kinds)
+            let before = apply_input(&prepared, LAST_INDEX + 1, input);
+            before.and(apply_input(&with_topics, LAST_INDEX + 3, input))
         })
     },
 };
 
-/// Commands, replies, records of queues, of replicas, of tenants and of the cluster; the first byte says which.
+/// Commands, replies, and each kind of record; the first byte says which.
 pub const VALUES: Target = Target {
     name: "metadata_values",
     seeds: values,
@@ -97,7 +84,7 @@ pub const VALUES: Target = Target {
             let Some((kind, bytes)) = input.split_first() else {
                 return Seen::refused("nothing");
             };
-            let read = match kind % 6 {
+            let read = match kind % 8 {
                 0 => Envelope::decode(bytes).map(|envelope| {
                     assert_eq!(Envelope::decode(&envelope.encode()), Ok(envelope));
                 }),
@@ -113,17 +100,46 @@ pub const VALUES: Target = Target {
                 4 => TenantRecord::decode(bytes).map(|record| {
                     assert_eq!(TenantRecord::decode(&record.encode()), Ok(record));
                 }),
+                6 => SubscriptionRecord::decode(bytes).map(|record| {
+                    assert_eq!(SubscriptionRecord::decode(&record.encode()), Ok(record));
+                }),
+                7 => CertificateRecord::decode(bytes).map(|record| {
+                    assert_eq!(CertificateRecord::decode(&record.encode()), Ok(record));
+                }),
                 _ => ClusterRecord::decode(bytes).map(|record| {
                     assert_eq!(ClusterRecord::decode(&record.encode()), Ok(record));
                 }),
             };
             match read {
-                Ok(()) => Seen::accepted((kind % 6, bytes.get(25), magnitude(bytes.len()))),
+                Ok(()) => Seen::accepted((kind % 8, bytes.get(25), magnitude(bytes.len()))),
                 Err(error) => Seen::refused(&error.to_string()),
             }
         })
     },
 };
+
+/// Applies an input to a copy of a state as the entry `index`.
+fn apply_input(state: &Metadata, index: u64, input: &[u8]) -> Seen {
+    let mut metadata = state.clone();
+    let applied = metadata.apply_entry(index, input);
+    let (now, envelopes) = match decode_entry(input) {
+        Ok(entry) => entry,
+        Err(error) => {
+            assert!(applied.is_err() && metadata == *state);
+            return Seen::refused(&error.to_string());
+        }
+    };
+    let written = encode_entry(now, &envelopes);
+    assert_eq!(decode_entry(&written).as_ref(), Ok(&(now, envelopes)));
+    let mut kinds = Vec::new();
+    for outcome in applied.expect("an entry that can be read is applied") {
+        let reply = outcome.reply.encode();
+        assert_eq!(Reply::decode(&reply), Ok(outcome.reply));
+        kinds.push((reply[1], reply.get(2).copied(), outcome.changed.len()));
+    }
+    assert_sound(&metadata);
+    Seen::accepted(kinds)
+}
 
 /// Checks a state: it keeps its invariants, and comes back as it is written.
 fn assert_sound(metadata: &Metadata) -> Vec<u8> {
@@ -228,13 +244,35 @@ fn prepared() -> Metadata {
     ];
     let mut metadata = Metadata::new();
     for (index, commands) in (1..).zip(entries) {
-        let requests = (1_000 * u128::from(index)..).zip(commands);
-        let envelopes: Vec<Envelope> = requests.map(envelope).collect();
-        let entry = encode_entry(NOW - 10_000 + index, &envelopes);
-        let applied = metadata.apply_entry(index, &entry);
-        applied.expect("an entry that was written is applied");
+        apply(&mut metadata, index, commands);
     }
     metadata
+}
+
+/// The prepared state after two more entries, which add a topic with subscriptions.
+fn with_topics() -> Metadata {
+    let mut metadata = prepared();
+    apply(
+        &mut metadata,
+        LAST_INDEX + 1,
+        metadata_topics::first_entry(),
+    );
+    let subscriptions = metadata_topics::second_entry(&metadata);
+    apply(&mut metadata, LAST_INDEX + 2, subscriptions);
+    metadata
+}
+
+fn apply(metadata: &mut Metadata, index: u64, commands: Vec<Command>) {
+    let requests = (1_000 * u128::from(index)..).zip(commands);
+    let envelopes: Vec<Envelope> = requests.map(envelope).collect();
+    let entry = encode_entry(NOW - 10_000 + index, &envelopes);
+    let applied = metadata.apply_entry(index, &entry);
+    applied.expect("an entry that was written is applied");
+}
+
+fn topic_envelopes() -> Vec<Envelope> {
+    let commands = metadata_topics::commands(&with_topics());
+    (100..).zip(commands).map(envelope).collect()
 }
 
 fn join(node: u64) -> JoinNode {
@@ -420,11 +458,11 @@ fn envelopes() -> Vec<Envelope> {
 
 fn values() -> Vec<Vec<u8>> {
     let tagged = |tag: u8| move |bytes: Vec<u8>| [vec![tag], bytes].concat();
-    let envelopes_of = envelopes();
+    let envelopes_of = [topic_envelopes(), envelopes()].concat();
     let commands = envelopes_of.iter().map(|envelope| envelope.encode());
-    let mut metadata = prepared();
+    let mut metadata = with_topics();
     let entry = encode_entry(NOW, &envelopes_of);
-    let outcomes = metadata.apply_entry(LAST_INDEX + 1, &entry);
+    let outcomes = metadata.apply_entry(LAST_INDEX + 3, &entry);
     let outcomes = outcomes.expect("an entry that was written is applied");
     let replies = outcomes.into_iter().map(|outcome| outcome.reply.encode());
     let prepared = prepared();
@@ -441,6 +479,8 @@ fn values() -> Vec<Vec<u8>> {
             tagged(3)(replicas.encode()),
             tagged(4)(owner.encode()),
             tagged(5)(cluster().encode()),
+            tagged(6)(metadata_topics::subscription(QueueId(5), 2).encode()),
+            tagged(7)(metadata_topics::certificate("a").encode()),
         ])
         .collect()
 }

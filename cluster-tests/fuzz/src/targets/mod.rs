@@ -2,15 +2,21 @@
 
 mod answers;
 mod corpus;
+mod filters;
 mod frames;
 mod handles;
 mod metadata;
+mod metadata_topics;
 mod names;
 mod policies;
+mod publications;
 mod queue;
+mod queue_topics;
 mod requests;
 mod sigv4;
 mod snapshots;
+mod sns_corpus;
+mod sns_requests;
 mod usage;
 mod wire;
 
@@ -20,12 +26,15 @@ use crate::target::Target;
 pub const TARGETS: &[Target] = &[
     requests::JSON,
     requests::QUERY,
+    sns_requests::QUERY,
+    filters::POLICIES,
     sigv4::HEADER,
     sigv4::PRESIGNED,
     names::NAMES,
     policies::POLICIES,
     handles::RECEIPT_HANDLES,
     handles::STORED_MESSAGES,
+    publications::STORED,
     queue::CHECKPOINTS,
     queue::ENTRIES,
     queue::VALUES,

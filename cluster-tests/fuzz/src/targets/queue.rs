@@ -7,12 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_queue::{
-    ChosenMessage, Command, DeduplicationScope, Descriptor, Extensions, LATEST_LOG_TIME, MessageId,
-    MoveOrder, MoveTaskId, Name, Operation, Partition, PartitionId, Paused, QueueId, QueueKind,
-    QueueState, ReceiptHandle, Reply, RequestId, SendMessage, VisibilityChange, decode_head,
-    encode_head,
+    ChosenMessage, Command, DeduplicationScope, Descriptor, Extensions, FormatLevel,
+    LATEST_LOG_TIME, MessageId, MoveOrder, MoveTaskId, Name, Operation, Partition, PartitionId,
+    Paused, QueueId, QueueKind, QueueState, ReceiptHandle, Reply, RequestId, SendMessage,
+    VisibilityChange, decode_head, encode_head, encode_head_with_level,
 };
 
+use super::queue_topics;
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};
 
@@ -26,7 +27,7 @@ const MEMORY: Bound = Bound {
 pub const CHECKPOINTS: Target = Target {
     name: "queue_checkpoints",
     seeds: || {
-        let states = [empty(), standard(), fifo(), prepared()];
+        let states = [empty(), standard(), fifo(), prepared(), with_topics()];
         states.iter().map(Partition::encode).collect()
     },
     words: &[],
@@ -44,7 +45,7 @@ pub const CHECKPOINTS: Target = Target {
     },
 };
 
-/// Log entries, applied to a partition with something of everything.
+/// Log entries, applied to a partition with something of everything, without and with topics.
 pub const ENTRIES: Target = Target {
     name: "queue_entries",
     seeds: || {
@@ -56,32 +57,10 @@ pub const ENTRIES: Target = Target {
     words: &["g", "d", "again"],
     memory: MEMORY,
     judge: || {
-        let state = prepared().encode();
+        let states = [prepared().encode(), with_topics().encode()];
         Box::new(move |input| {
-            let mut partition = Partition::decode(&state).expect("a state that was written");
-            let index = partition.applied().index + 1;
-            let applied = partition.apply_entry(index, input);
-            let (now, commands) = match decode_head(input) {
-                Ok(head) => head,
-                Err(error) => {
-                    assert_eq!(applied.err(), Some(error), "an entry that cannot be read");
-                    return Seen::refused(&error.to_string());
-                }
-            };
-            let written = encode_head(now, &commands);
-            assert_eq!(decode_head(&written).as_ref(), Ok(&(now, commands)));
-            let outcomes = applied.expect("an entry that can be read is applied");
-            let mut kinds = Vec::new();
-            for outcome in &outcomes {
-                let reply = outcome.reply.encode();
-                assert_eq!(Reply::decode(&reply).as_ref(), Ok(&outcome.reply));
-                kinds.push((
-                    std::mem::discriminant(&outcome.reply),
-                    magnitude(reply.len()),
-                ));
-            }
-            assert_sound(&partition);
-            Seen::accepted(kinds)
+            let [before, after] = states.each_ref().map(|state| apply_input(state, input));
+            before.and(after)
         })
     },
 };
@@ -123,6 +102,34 @@ pub const VALUES: Target = Target {
     },
 };
 
+/// Applies an input to a state as its next entry.
+fn apply_input(state: &[u8], input: &[u8]) -> Seen {
+    let mut partition = Partition::decode(state).expect("a state that was written");
+    let index = partition.applied().index + 1;
+    let applied = partition.apply_entry(index, input);
+    let (now, commands) = match decode_head(input) {
+        Ok(head) => head,
+        Err(error) => {
+            assert_eq!(applied.err(), Some(error), "an entry that cannot be read");
+            return Seen::refused(&error.to_string());
+        }
+    };
+    let written = encode_head(now, &commands);
+    assert_eq!(decode_head(&written).as_ref(), Ok(&(now, commands)));
+    let outcomes = applied.expect("an entry that can be read is applied");
+    let mut kinds = Vec::new();
+    for outcome in &outcomes {
+        let reply = outcome.reply.encode();
+        assert_eq!(Reply::decode(&reply).as_ref(), Ok(&outcome.reply));
+        kinds.push((
+            std::mem::discriminant(&outcome.reply),
+            magnitude(reply.len()),
+        ));
+    }
+    assert_sound(&partition);
+    Seen::accepted(kinds)
+}
+
 /// Checks a state: it keeps its invariants, and comes back as it is written.
 fn assert_sound(partition: &Partition) -> Vec<u8> {
     partition.validate();
@@ -141,6 +148,8 @@ const NOW: u64 = 1_700_000_100_000;
 const PARTITION: PartitionId = PartitionId(3);
 const STANDARD: QueueId = QueueId(7);
 const FIFO: QueueId = QueueId(8);
+const TOPIC: QueueId = QueueId(10);
+const FIFO_TOPIC: QueueId = QueueId(11);
 
 /// Up to this index, a state has room for what may still happen to it.
 const LATE_INDEX: u64 = 1 << 39;
@@ -295,6 +304,47 @@ fn prepared() -> Partition {
     partition
 }
 
+/// The prepared state at the latest level, with topics that have backlogs and queues that took deliveries.
+fn with_topics() -> Partition {
+    let mut partition = prepared();
+    let put = |id, kind| Operation::PutDescriptor(descriptor(id, kind));
+    let commands = [
+        command(25, TOPIC, put(TOPIC, QueueKind::Standard)),
+        command(26, FIFO_TOPIC, put(FIFO_TOPIC, by_group())),
+        command(27, TOPIC, queue_topics::publish(pair(10, None), 100)),
+        command(
+            28,
+            FIFO_TOPIC,
+            queue_topics::publish(pair(10, Some("g")), 100),
+        ),
+        command(29, STANDARD, queue_topics::deliver(pair(10, None), 1)),
+    ];
+    let entry = encode_head_with_level(NOW - 500, 0, FormatLevel::LATEST, &commands);
+    let applied = partition.apply_entry(partition.applied().index + 1, &entry);
+    let outcomes = applied.expect("an entry that was written is applied");
+    assert!(matches!(outcomes[2].reply, Reply::Sent(_)), "it published");
+    partition
+}
+
+fn pair(first: u8, message_group: Option<&str>) -> [SendMessage; 2] {
+    [first, first + 1].map(|number| message(number, message_group))
+}
+
+/// The commands of topics; some repeat a message or an item, or meet a full backlog.
+fn topic_commands() -> Vec<Command> {
+    let operations = [
+        (TOPIC, queue_topics::publish(pair(12, None), 100)),
+        (TOPIC, queue_topics::publish(pair(12, None), 1)),
+        (FIFO_TOPIC, queue_topics::publish(pair(11, Some("g")), 100)),
+        (STANDARD, queue_topics::deliver(pair(11, None), 2)),
+        (FIFO, queue_topics::deliver(pair(10, Some("g")), 1)),
+    ];
+    let later = queue_topics::after_publish().map(|operation| (TOPIC, operation));
+    let all = operations.into_iter().chain(later);
+    all.map(|(queue, operation)| command(32, queue, operation))
+        .collect()
+}
+
 /// Entries of one operation each, and one of them all.
 fn operations() -> Vec<Vec<Command>> {
     let one = |operation| vec![command(30, STANDARD, operation)];
@@ -375,6 +425,7 @@ fn operations() -> Vec<Vec<Command>> {
             max: 100,
         }),
     ];
+    entries.extend(topic_commands().into_iter().map(|it| vec![it]));
     let all = entries.iter().flatten().cloned();
     let numbered = (40..).zip(all).map(|(request, command)| Command {
         request_id: RequestId(request),
@@ -388,7 +439,7 @@ fn values() -> Vec<Vec<u8>> {
     let tagged = |tag: u8| move |bytes: Vec<u8>| [vec![tag], bytes].concat();
     let commands = operations().into_iter().flatten();
     let commands = commands.map(|command| command.encode()).map(tagged(0));
-    let mut partition = prepared();
+    let mut partition = with_topics();
     let index = partition.applied().index + 1;
     let all = operations().pop().expect("there are some");
     let outcomes = partition.apply_entry(index, &encode_head(NOW, &all));
