@@ -142,7 +142,9 @@ impl<'a> Request<'a> {
                 regions,
             )
         };
-        let after = || given.next_token.map(page_start).transpose();
+        // Some clients request the first page with an empty token.
+        let next_token = given.next_token.filter(|it| !it.is_empty());
+        let after = || next_token.map(page_start).transpose();
         let tags = || tags::parse(given.tags.iter().map(|it| (it.key, it.value)));
         let attributes = given.attributes.iter();
         let attributes = attributes

@@ -19,7 +19,7 @@ use crate::cpu_bound;
 use crate::ids::draw_uuid;
 use crate::limits::quotas;
 use crate::topics::queue_access::NamedQueue;
-use crate::topics::records::attributes_of;
+use crate::topics::records::{attributes_of, delivery_policy_of};
 use crate::topics::render::outgoing;
 
 /// Makes the change that `decide` wants for a subscription, if any, and decides again if another change came first.
@@ -114,6 +114,7 @@ pub(super) async fn send_token(
         id,
         topic_arn: topic_arn.into(),
         is_raw: false,
+        delivery_policy: Some(delivery_policy_of(topic, record).to_json().into()),
         message_group: queue.is_fifo().then(|| id.to_string().into()),
         trace_header: None,
         body: cpu_bound::run_long(move || confirmation.envelope(&signer)).into(),

@@ -13,7 +13,6 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::SubscriptionId;
 use hikyaku_sns::arn::{SubscriptionArn, parse_uuid};
-use hikyaku_sns::delivery_policy::DeliveryPolicy;
 use hikyaku_sns::endpoint;
 use hikyaku_sns::error::{ErrorCode, SnsError};
 use hikyaku_sns::request::GivenAttributes;
@@ -29,7 +28,7 @@ use crate::auth::authorise::{Resource, evaluate};
 use crate::ids::draw_uuid;
 use crate::limits::quotas;
 use crate::topics::queue_access::{DEAD_LETTER_QUEUE_NEEDS_POLICY, QUEUE_NEEDS_POLICY};
-use crate::topics::records::{attributes_of, protocol_of, shown_endpoint, state_name};
+use crate::topics::records::{delivery_policy_of, protocol_of, shown_endpoint, state_name};
 use crate::webhooks;
 
 /// Subscribes an endpoint, or finds its subscription. Returns the ARN, and whether it is confirmed.
@@ -281,10 +280,7 @@ pub(super) fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
     let mut all = own.describe();
     all.extend(always.map(|(name, value)| (name.to_owned(), value)));
     if let Endpoint::Url(_) = record.endpoint {
-        let policy = DeliveryPolicy::effective(
-            attributes_of(topic).get("DeliveryPolicy"),
-            own.delivery_policy(),
-        );
+        let policy = delivery_policy_of(topic, record);
         all.insert("EffectiveDeliveryPolicy".to_owned(), policy.to_json());
     }
     Ok(all.into())
