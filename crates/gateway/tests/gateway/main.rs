@@ -27,4 +27,6 @@ mod tenant_limits;
 mod tenants;
 mod terraform;
 mod tls;
+mod topics;
 mod unsigned;
+mod webhooks;

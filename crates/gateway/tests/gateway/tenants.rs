@@ -31,7 +31,7 @@ const DAVE: Signer = Signer {
 
 const INVALID: (u16, &str) = (403, "InvalidClientTokenId");
 
-fn sealing(byte: u8) -> SealingKeys {
+pub fn sealing(byte: u8) -> SealingKeys {
     let secret = Zeroizing::new([byte; SEALING_KEY_BYTES]);
     SealingKeys::new(SealingKey::new(secret), None)
 }

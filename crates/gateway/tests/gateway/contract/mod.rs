@@ -5,7 +5,7 @@
 //! runner asks them in both dialects and compares everything that comes back: status, headers, error
 //! names, every member. A row without cases says why, or where it is held; how many rows the contract has
 //! for a topic stands here, so that none is lost. The list of errors has a table in a different
-//! format, see `errors`.
+//! format, see `errors`. The tables for SNS are in `sns`.
 //!
 //! The parts know nothing of the crates that they test: `model` has AWS's names as data, `json` and
 //! `query` write requests and read answers by it.
@@ -13,9 +13,11 @@
 mod errors;
 mod json;
 mod model;
-mod outcome;
+pub mod outcome;
 pub mod query;
-mod runner;
+mod rows;
+pub mod runner;
+pub mod sns;
 mod table;
 mod text;
 mod xml;

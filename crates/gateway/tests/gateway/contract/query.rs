@@ -53,7 +53,7 @@ fn put(name: &str, of: &Type, value: &Value, form: &mut String) {
     }
 }
 
-fn put_pair(name: &str, text: &str, form: &mut String) {
+pub fn put_pair(name: &str, text: &str, form: &mut String) {
     form.push('&');
     form.push_str(name);
     form.push('=');
@@ -116,7 +116,7 @@ fn read_success(action: &str, document: &Element, request_id: &str) -> Result<Ou
     Ok(outcome)
 }
 
-fn is_text(element: &Element, text: &str) -> Result<(), String> {
+pub fn is_text(element: &Element, text: &str) -> Result<(), String> {
     match element.text()? {
         found if found == text => Ok(()),
         found => Err(format!("{} is {found}, not {text}", element.name)),

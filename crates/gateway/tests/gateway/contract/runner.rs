@@ -15,11 +15,9 @@ use tokio::time::Instant;
 
 use super::model::model;
 use super::outcome::Outcome;
-use super::table::{
-    Act, Answer, Ask, Case, Dialect, Expected, HttpAnswer, HttpRequest, Row, Table,
-};
+use super::table::{Act, Answer, Ask, Case, Dialect, Expected, HttpAnswer, HttpRequest};
 use super::text::Known;
-use super::{json, outcome, query};
+use super::{json, outcome, query, rows};
 use crate::harness::{self, Setup, TestServer};
 
 const HOST: &str = "queues.example:9324";
@@ -49,14 +47,7 @@ impl Clock for PausedClock {
 
 /// Runs all cases of a table, and panics with all that fail. `rows` is the number of rows that the table must have.
 pub async fn hold(rows: usize, text: &str) {
-    let table = Table::read(text);
-    assert_eq!(table.0.len(), rows, "rows were lost or added");
-    let held =
-        |row: &Row| row.elsewhere.is_some() != row.cases.iter().any(|case| !case.steps.is_empty());
-    let unheld = table.0.iter().find(|row| !held(row));
-    if let Some(row) = unheld {
-        panic!("{} has no cases", row.topic);
-    }
+    let texts = rows::read(rows, text);
     let mut faults = Vec::new();
     for dialect in [Dialect::Json, Dialect::Query] {
         let clock = PausedClock::start();
@@ -66,16 +57,15 @@ pub async fn hold(rows: usize, text: &str) {
             ..Setup::default()
         });
         let server = server.await;
-        for row in &table.0 {
-            let cases = row.cases.iter();
-            for case in cases.filter(|case| case.dialects.contains(&dialect)) {
-                let mut case_run = CaseRun::begin(dialect, &server, &clock);
-                if let Err(fault) = case_run.run(case).await {
-                    faults.push(format!(
-                        "{}: {} in {dialect:?}\n{fault}",
-                        row.topic, case.title
-                    ));
-                }
+        for text in &texts {
+            let case = Case::read(text);
+            if !case.dialects.contains(&dialect) {
+                continue;
+            }
+            let mut case_run = CaseRun::begin(dialect, &server, &clock);
+            if let Err(fault) = case_run.run(&case).await {
+                let (row, title) = (&text.row, &case.title);
+                faults.push(format!("{row}: {title} in {dialect:?}\n{fault}"));
             }
         }
     }
@@ -88,7 +78,7 @@ pub async fn hold(rows: usize, text: &str) {
 }
 
 /// A small log that takes messages of 1 MiB.
-fn room_for_large_messages() -> LogConfig {
+pub fn room_for_large_messages() -> LogConfig {
     LogConfig {
         segment_bytes: 8 << 20,
         max_entry_bytes: 2 << 20,
@@ -338,6 +328,6 @@ fn is_request_id(answer: &harness::Answer, known: &mut Known) -> Result<(), Stri
     known.matches("«uuid request»", id)
 }
 
-fn is_so(holds: bool, fault: String) -> Result<(), String> {
+pub fn is_so(holds: bool, fault: String) -> Result<(), String> {
     if holds { Ok(()) } else { Err(fault) }
 }

@@ -1,8 +1,6 @@
-//! The tables of the contract: plain text, so that a row reads as the contract does.
+//! The steps of the SQS tables; `rows` describes what surrounds them.
 //!
 //! ```text
-//! == DelaySeconds                          a row of the contract, by its topic
-//! -- why, or where it is held              instead of cases
 //! * more than 900 seconds [json]           a case; in both dialects unless it says otherwise
 //!   queue q {"DelaySeconds": "5"}          a queue of the case's own: «q», «q.name», «q.path», «q.arn»
 //!   > SendMessage {"QueueUrl": "«q»", ...  a request, its members named as in JSON
@@ -26,20 +24,11 @@
 //!     | body
 //! ```
 //!
-//! What stands in « » is explained in `text`. Lines that begin with # are comments.
+//! What stands in « » is explained in `text`.
 
 use serde_json::Value;
 
-/// A file of rows.
-pub struct Table(pub Vec<Row>);
-
-/// A row of the contract.
-pub struct Row {
-    pub topic: String,
-    pub cases: Vec<Case>,
-    /// Why there are no cases.
-    pub elsewhere: Option<String>,
-}
+use super::rows::CaseText;
 
 /// One story about a row.
 pub struct Case {
@@ -110,60 +99,16 @@ pub struct HttpAnswer {
     pub body: String,
 }
 
-/// How far a line is indented at least that goes on with the one before.
-const CONTINUED: usize = 6;
-
-impl Table {
-    pub fn read(text: &str) -> Self {
-        let mut rows: Vec<Row> = Vec::new();
-        for (line, text) in logical_lines(text) {
-            let told = |fault: &str| -> ! { panic!("line {line}: {fault}: {text}") };
-            if let Some(topic) = text.strip_prefix("== ") {
-                rows.push(Row {
-                    topic: topic.to_owned(),
-                    cases: Vec::new(),
-                    elsewhere: None,
-                });
-                continue;
-            }
-            let Some(row) = rows.last_mut() else {
-                told("nothing comes before the first row");
-            };
-            if let Some(reason) = text.strip_prefix("-- ") {
-                row.elsewhere = Some(reason.to_owned());
-            } else if let Some(title) = text.strip_prefix("* ") {
-                row.cases.push(Case::titled(line, title));
-            } else {
-                let Some(case) = row.cases.last_mut() else {
-                    told("a step belongs to a case");
-                };
-                if !case.take(line, text.trim()) {
-                    told("no step begins like this");
-                }
-            }
-        }
-        Self(rows)
-    }
-}
-
-/// Lines without comments and empty ones, and with those that go on.
-fn logical_lines(text: &str) -> Vec<(usize, String)> {
-    let mut lines: Vec<(usize, String)> = Vec::new();
-    for (number, line) in (1..).zip(text.lines()) {
-        let indent = line.len() - line.trim_start().len();
-        match lines.last_mut() {
-            _ if line.trim().is_empty() || line.starts_with('#') => {}
-            Some((_, before)) if indent >= CONTINUED => {
-                before.push(' ');
-                before.push_str(line.trim());
-            }
-            _ => lines.push((number, line.to_owned())),
-        }
-    }
-    lines
-}
-
 impl Case {
+    pub fn read(text: &CaseText) -> Self {
+        let mut case = Self::titled(text.line, &text.title);
+        for (line, step) in &text.steps {
+            let is_step = case.take(*line, step);
+            assert!(is_step, "line {line}: no step begins like this: {step}");
+        }
+        case
+    }
+
     fn titled(line: usize, title: &str) -> Self {
         let (title, dialects): (_, &'static [Dialect]) = match title {
             title if title.ends_with(" [json]") => (&title[..title.len() - 7], &[Dialect::Json]),
@@ -267,11 +212,11 @@ fn answer(expected: Expected, apart: bool) -> Act {
     })
 }
 
-fn json(text: &str) -> Value {
+pub fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
-fn seconds(text: &str) -> u64 {
+pub fn seconds(text: &str) -> u64 {
     let number = text
         .strip_suffix(" s")
         .unwrap_or_else(|| panic!("no seconds: {text}"));

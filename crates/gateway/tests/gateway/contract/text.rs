@@ -7,6 +7,7 @@
 //!
 //! In what is expected, besides the same: «uuid», «handle», «md5», «sequence», «token», «s» and «ms»
 //! stand for any text of that kind, and «uuid m» gives it the name m. Times lie within the case.
+//! So do «hex», «base64», «clock» (`03:04:05.678Z`) and «any», which is the rest of the text.
 //! «request» is the id of the request.
 
 use std::collections::BTreeMap;
@@ -110,6 +111,16 @@ impl Known {
                 let length = run(|c| c.is_ascii_alphanumeric() || "+/=-_".contains(c));
                 (length, (1..=1_024).contains(&length))
             }
+            "hex" => (run(hex), run(hex) > 0),
+            "base64" => {
+                let length = run(|c| c.is_ascii_alphanumeric() || "+/=".contains(c));
+                (length, length > 0 && length % 4 == 0)
+            }
+            "clock" => {
+                let shape = text.chars().map(|c| if c.is_numeric() { '0' } else { c });
+                (13, shape.take(13).eq("00:00:00.000Z".chars()))
+            }
+            "any" => (text.len(), !text.is_empty()),
             "ms" => (digits, self.is_time(&text[..digits], 1)),
             "s" => (digits, self.is_time(&text[..digits], 1_000)),
             _ => panic!("«{mark}» means nothing and is not known"),

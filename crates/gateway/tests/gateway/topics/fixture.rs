@@ -1,0 +1,160 @@
+//! A finalized server with the tenants Alice and Bob, and their requests to SNS.
+
+use std::sync::Arc;
+
+use hikyaku_gateway::{Access, GatewayConfig};
+use hikyaku_metadata::{CreateTenant, Limit, SettingsPatch, TenantId, UpdateTenant};
+use serde_json::{Value, json};
+
+use crate::contract::outcome::Outcome;
+use crate::contract::runner::PausedClock;
+use crate::contract::sns::{state, wire};
+use crate::harness::{Setup, TestServer, bodies};
+use crate::signers::{ALICE, BOB, FixedClock, Signer, form_request, now, send};
+use crate::tenant_isolation::arn_of;
+use crate::tenants::sealing;
+
+/// The code and the message of an error.
+pub type Rejection = (String, String);
+
+/// See the module. A publish waits for its deliveries.
+pub struct Fixture(pub TestServer);
+
+pub fn tenant(signer: Signer) -> TenantId {
+    TenantId::parse(signer.tenant).unwrap()
+}
+
+impl Fixture {
+    pub async fn start() -> Self {
+        Self::start_with(GatewayConfig::default()).await
+    }
+
+    pub async fn start_with(mut config: GatewayConfig) -> Self {
+        config.topics.await_delivery = true;
+        let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
+        let server = TestServer::start_as(Setup {
+            access: access.with_sealing_keys(sealing(1)),
+            clock: PausedClock::start(),
+            config,
+            ..Setup::default()
+        });
+        let server = server.await;
+        server.node.finalize(false).await.unwrap();
+        let bob = CreateTenant {
+            tenant: tenant(BOB),
+            name: "bob".to_owned(),
+        };
+        server.node.create_tenant(bob).await.unwrap();
+        Self(server)
+    }
+
+    pub async fn try_sns(
+        &self,
+        caller: Signer,
+        action: &str,
+        members: Value,
+    ) -> Result<Value, Rejection> {
+        let mut request = form_request(&wire::form(action, &members));
+        caller.sign("sns", now(), &mut request);
+        let answer = send(&mut self.0.client().await, request).await;
+        match wire::read(action, &answer).unwrap_or_else(|it| panic!("{it}: {answer:?}")) {
+            Outcome::NoOutput => Ok(Value::Null),
+            Outcome::Output(output) => Ok(output),
+            Outcome::Error { shape, message } => Err((shape, message)),
+        }
+    }
+
+    pub async fn sns(&self, caller: Signer, action: &str, members: Value) -> Value {
+        let output = self.try_sns(caller, action, members).await;
+        output.unwrap_or_else(|error| panic!("{action}: {error:?}"))
+    }
+
+    pub async fn operate(&self, owner: Signer, action: &str, members: Value) -> Value {
+        state::operate(&self.0, owner, action, members).await
+    }
+
+    /// Creates a topic, and returns its ARN.
+    pub async fn topic(&self, owner: Signer, name: &str) -> String {
+        let created = self
+            .sns(owner, "CreateTopic", json!({ "Name": name }))
+            .await;
+        created["TopicArn"].as_str().unwrap().to_owned()
+    }
+
+    /// Creates a queue whose policy allows this topic, and returns its ARN.
+    pub async fn queue(&self, owner: Signer, name: &str, topic: &str) -> String {
+        let arn = arn_of(owner, name);
+        let policy = json!({ "Statement": [{
+            "Effect": "Allow",
+            "Principal": { "Service": "sns.amazonaws.com" },
+            "Action": "sqs:SendMessage",
+            "Resource": arn,
+            "Condition": { "ArnEquals": { "aws:SourceArn": topic } },
+        }] });
+        let members = json!({ "QueueName": name, "Attributes": { "Policy": policy.to_string() } });
+        self.operate(owner, "CreateQueue", members).await;
+        arn
+    }
+
+    /// Subscribes an endpoint with raw delivery, and returns the subscription's ARN.
+    pub async fn subscribe(&self, caller: Signer, topic: &str, endpoint: &str) -> String {
+        let members = json!({
+            "TopicArn": topic,
+            "Protocol": if endpoint.starts_with("http") { "http" } else { "sqs" },
+            "Endpoint": endpoint,
+            "Attributes": { "RawMessageDelivery": "true" },
+            "ReturnSubscriptionArn": "true",
+        });
+        let subscribed = self.sns(caller, "Subscribe", members).await;
+        subscribed["SubscriptionArn"].as_str().unwrap().to_owned()
+    }
+
+    /// Sets an attribute of a subscription.
+    pub async fn set(&self, caller: Signer, arn: &str, name: &str, value: Value) {
+        let members =
+            json!({ "SubscriptionArn": arn, "AttributeName": name, "AttributeValue": value });
+        self.sns(caller, "SetSubscriptionAttributes", members).await;
+    }
+
+    /// Allows Bob these actions on a topic of Alice.
+    pub async fn allow_bob(&self, topic: &str, actions: &[&str]) {
+        let members = json!({
+            "TopicArn": topic, "Label": "bob", "AWSAccountId": [BOB.tenant], "ActionName": actions,
+        });
+        self.sns(ALICE, "AddPermission", members).await;
+    }
+
+    pub async fn publish(&self, caller: Signer, topic: &str, body: &str) -> Result<(), Rejection> {
+        let members = json!({ "TopicArn": topic, "Message": body });
+        self.try_sns(caller, "Publish", members).await.map(drop)
+    }
+
+    /// Empties a queue, and returns the sorted bodies.
+    pub async fn drain(&self, owner: Signer, queue: &str) -> Vec<String> {
+        let messages = state::drain(&self.0, owner, queue).await;
+        let mut bodies: Vec<String> = bodies(&messages).into_iter().map(Into::into).collect();
+        bodies.sort();
+        bodies
+    }
+
+    pub async fn set_limit(&self, owner: Signer, limit: Limit, value: Option<u64>) {
+        let patch = SettingsPatch {
+            limits: [(limit, value)].into(),
+            ..SettingsPatch::default()
+        };
+        let tenant = tenant(owner);
+        let updated = self.0.node.update_tenant(UpdateTenant { tenant, patch });
+        updated.await.unwrap();
+    }
+
+    pub async fn metrics(&self) -> String {
+        self.0.client().await.get("/metrics").await.body
+    }
+
+    /// The value of a series.
+    pub async fn metric(&self, series: &str) -> f64 {
+        let (page, prefix) = (self.metrics().await, format!("{series} "));
+        let value = page.lines().find_map(|line| line.strip_prefix(&prefix));
+        value.expect(series).parse().unwrap()
+    }
+}

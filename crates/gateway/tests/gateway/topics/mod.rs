@@ -1,0 +1,7 @@
+//! Topics among the other features of the gateway. The rules of the SNS API are in `contract::sns`.
+
+mod access;
+mod backlog;
+mod fixture;
+mod limits;
+mod observability;
