@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use hikyaku_bench::query::{Form, elements};
 use hikyaku_cluster_tests::process::{Server, binary};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -129,6 +130,15 @@ async fn queues(server: &Server) -> anyhow::Result<Vec<Value>> {
     Ok(listed["QueueUrls"].as_array().cloned().unwrap_or_default())
 }
 
+async fn topics(server: &Server) -> anyhow::Result<usize> {
+    let listed = server
+        .connect()
+        .await?
+        .query(Form::new("ListTopics"))
+        .await?;
+    Ok(elements(&listed, "TopicArn").count())
+}
+
 #[tokio::test]
 async fn a_local_cluster_passes_every_default_fault_and_leaves_no_files() -> anyhow::Result<()> {
     let ended = Run::start("--seconds 1 --rate 200 --seed 1", &[])?
@@ -144,6 +154,8 @@ async fn a_local_cluster_passes_every_default_fault_and_leaves_no_files() -> any
         "{:?}",
         rows("checks")
     );
+    assert_eq!(ended.report["topics_skipped"], Value::Null);
+    assert!(ended.report["traffic"]["published"].as_u64() > Some(0));
     assert!(ended.page()?.contains("<strong>PASS</strong>"));
     assert_eq!(
         fs::read_dir(&ended.folder)?.count(),
@@ -192,6 +204,12 @@ async fn one_mishandled_message_in_ten_thousand_fails_the_run_by_its_rule() -> a
         lost.report["violations"][0]["message"]
             .as_str()
             .is_some_and(|it| it.contains(MARKER))
+    );
+    assert!(lost.stderr.contains("continuing without topics"));
+    assert!(
+        lost.report["topics_skipped"]
+            .to_string()
+            .contains("InvalidAction")
     );
     let page = lost.page()?;
     assert!(page.contains("&lt;script&gt;") && !page.contains("<script"));
@@ -266,11 +284,13 @@ async fn it_needs_consent_undoes_its_fault_on_ctrl_c_and_touches_only_its_own_qu
 
     let run = Run::against(server.address(), "--rate 100 --yes", &fault)?;
     run.wait_for_file("injected").await?;
-    assert_eq!(queues(&server).await?.len(), 4);
+    assert_eq!(queues(&server).await?.len(), 8);
+    assert_eq!(topics(&server).await?, 2);
     let ended = run.interrupt().await?;
     ended.expect(4, Some("the run was interrupted"))?;
     assert!(ended.folder.path().join("undone").exists());
     assert_eq!(queues(&server).await?, [other.as_str()]);
+    assert_eq!(topics(&server).await?, 0);
     assert_eq!(server.connect().await?.counts(&other).await?.visible, 1);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A small SQS client: AWS JSON 1.0 over one HTTP/1.1 connection.
+//! A small SQS and SNS client: AWS JSON 1.0 and Query over one HTTP/1.1 connection.
 //!
 //! It runs over any byte stream, a TCP connection of the machine or of the simulation, and never
 //! retries: one call is one HTTP attempt, so that its outcome can be written into a history. It
@@ -16,15 +16,17 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use plain::Plain;
 use wire::{
-    batch_results, entry_id, incoming, json_value, lacks, list, send_entry, sequence, text,
+    accepted, batch_results, entry_id, incoming, json_value, lacks, list, send_entry, text,
 };
 
 mod moves;
 mod plain;
+mod topics;
 mod types;
 mod wire;
 
 pub use hikyaku_bench::CallError;
+pub use topics::Filter;
 pub use types::{Accepted, Counts, EntryError, EntryResult, Incoming, Outgoing, Wanted};
 
 #[cfg(test)]
@@ -54,7 +56,7 @@ impl Connection {
         )))
     }
 
-    /// Signs its calls, and connects whenever it has to. It sends nothing but SQS actions.
+    /// Signs its calls, and connects whenever it has to. It sends nothing but SQS and SNS actions.
     pub fn signed(client: SqsClient) -> Self {
         Self(Transport::Signed(Box::new(client)))
     }
@@ -134,12 +136,7 @@ impl Connection {
         let entries: Vec<Value> = messages.iter().enumerate().map(send_entry).collect();
         let body = json!({ "QueueUrl": queue_url, "Entries": entries });
         let answer = self.call("SendMessageBatch", &body).await?;
-        batch_results(&answer, messages.len(), |entry| {
-            Ok(Accepted {
-                message_id: text(entry, "MessageId")?,
-                sequence: sequence(entry)?,
-            })
-        })
+        batch_results(&answer, messages.len(), accepted)
     }
 
     /// Sends one message to a standard queue.

@@ -35,7 +35,7 @@ pub struct Operation {
     pub client: u32,
     /// The account that called.
     pub tenant: String,
-    /// The name of the caller's queue; empty when the action has none.
+    /// The name of the caller's queue or topic; empty when the action has none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub queue: String,
     /// Before the first byte was written, microseconds.
@@ -78,7 +78,7 @@ impl<T> Outcome<T> {
     }
 }
 
-/// The actions of SQS that change or show messages and queues.
+/// The actions of SQS and SNS that change or show messages and queues.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
@@ -120,6 +120,13 @@ pub enum Action {
     Send {
         /// In the order of the request.
         entries: Vec<SendEntry>,
+    },
+    /// `PublishBatch` to a topic with raw subscriptions.
+    Publish {
+        /// In the order of the request, with the topic's ids and sequence numbers.
+        entries: Vec<SendEntry>,
+        /// For each subscribed queue, the places of the entries that match its filter.
+        matched: BTreeMap<String, Vec<usize>>,
     },
     /// `ReceiveMessage`.
     Receive(Receive),
@@ -358,7 +365,7 @@ impl Action {
     /// How many entries it has, each with an outcome of its own.
     pub fn entries(&self) -> usize {
         match self {
-            Action::Send { entries } => entries.len(),
+            Action::Send { entries } | Action::Publish { entries, .. } => entries.len(),
             Action::Delete { entries } => entries.len(),
             Action::ChangeVisibility { entries } => entries.len(),
             _ => 1,
@@ -380,7 +387,9 @@ impl Action {
             Action::GetAttributes { outcome } => outcome.is_info().into(),
             Action::ListQueues { outcome } => outcome.is_info().into(),
             Action::Receive(receive) => receive.outcome.is_info().into(),
-            Action::Send { entries } => infos(&mut entries.iter().map(|e| e.outcome.is_info())),
+            Action::Send { entries } | Action::Publish { entries, .. } => {
+                infos(&mut entries.iter().map(|e| e.outcome.is_info()))
+            }
             Action::Delete { entries } => infos(&mut entries.iter().map(|e| e.outcome.is_info())),
             Action::ChangeVisibility { entries } => {
                 infos(&mut entries.iter().map(|e| e.outcome.is_info()))
@@ -409,7 +418,9 @@ impl History {
     /// How many messages were acknowledged.
     pub fn acknowledged_sends(&self) -> usize {
         let of = |operation: &Operation| match &operation.action {
-            Action::Send { entries } => entries.iter().filter(|e| e.outcome.ok().is_some()).count(),
+            Action::Send { entries } | Action::Publish { entries, .. } => {
+                entries.iter().filter(|e| e.outcome.ok().is_some()).count()
+            }
             _ => 0,
         };
         self.operations.iter().map(of).sum()

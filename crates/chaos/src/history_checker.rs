@@ -10,7 +10,9 @@
 //! The verdict says for each rule on how many operations it was exercised: a rule that applied to none has
 //! shown nothing.
 
-use crate::history::{History, lines};
+use std::collections::HashSet;
+
+use crate::history::{Content, History, lines};
 
 mod actions;
 mod attributes;
@@ -18,6 +20,7 @@ mod index;
 mod message;
 mod message_times;
 mod moves;
+mod publishes;
 mod queue_endings;
 mod redriven;
 mod rules;
@@ -37,13 +40,29 @@ mod violations;
 
 /// Checks a history against all rules.
 pub fn check(history: &History) -> Verdict {
-    let index = index::Index::of(history);
     let mut verdict = Verdict::default();
+    let publishes = publishes::Publishes::of(history);
+    publishes.check_ids(&mut verdict);
+    let rewritten = publishes.rewrite();
+    let index = index::Index::of(&rewritten.history);
     for rule in rules::ALL {
         rule(&index, &mut verdict);
     }
+    for place in verdict
+        .violations
+        .iter_mut()
+        .flat_map(|it| &mut it.evidence)
+    {
+        *place = rewritten.origin(*place);
+    }
     verdict.violations.sort_by_key(|violation| violation.rule);
     verdict
+}
+
+/// The published contents that have to reach a queue and have not been received from it. A drain waits for them, because
+/// the queue's counts do not include them yet.
+pub fn outstanding(history: &History, tenant: &str, queue: &str) -> HashSet<Content> {
+    publishes::Publishes::of(history).outstanding(tenant, queue)
 }
 
 /// Panics with the verdict when a promise is broken, and says where the history is kept.

@@ -4,6 +4,7 @@
 //! simulation. An operation without an answer is written down as *info*, never forgotten. The errors that
 //! are returned are those of the calls, and are in the history already.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::client::{
-    Accepted, CallError, Connection, Counts, EntryResult, Incoming, Outgoing, Wanted,
+    Accepted, CallError, Connection, Counts, EntryResult, Filter, Incoming, Outgoing, Wanted,
 };
 use crate::history::{
     self, Action, Attributes, ChangeEntry, Content, DeleteEntry, Delivery, History, Mark, Mentions,
@@ -19,6 +20,7 @@ use crate::history::{
 };
 
 mod owner;
+mod topics;
 
 /// The account of clients that sign nothing.
 pub const TENANT: &str = "000000000000";
@@ -108,6 +110,7 @@ impl Recorder {
             queue: name.to_owned(),
             queue_url: String::new(),
             recorder: self.clone(),
+            subscriptions: None,
         };
         let invoked_us = self.now_us();
         let answer = connection.create_queue(name, attributes).await;
@@ -122,16 +125,18 @@ impl Recorder {
     }
 }
 
-/// One queue, as one client uses it.
+/// One queue or topic, as one client uses it.
 #[derive(Debug)]
 pub struct Target {
     client: u32,
-    /// The queue's name.
+    /// The name of the queue or topic.
     pub queue: String,
-    /// The queue's URL.
+    /// The queue's URL, or the topic's ARN.
     pub queue_url: String,
     /// Where to write.
     pub recorder: Recorder,
+    /// The subscribed queues of a topic; `None` for a queue.
+    subscriptions: Option<BTreeMap<String, Filter>>,
 }
 
 impl Clone for Target {
@@ -142,6 +147,7 @@ impl Clone for Target {
             queue: self.queue.clone(),
             queue_url: self.queue_url.clone(),
             recorder: self.recorder.clone(),
+            subscriptions: self.subscriptions.clone(),
         }
     }
 }
@@ -171,14 +177,17 @@ impl Target {
         });
     }
 
-    /// Sends up to ten messages in one call and writes down each.
+    /// Sends or publishes up to ten messages in one call and writes down each.
     pub async fn send(
         &self,
         connection: &mut Connection,
         messages: &[Outgoing],
     ) -> Result<Vec<EntryResult<Accepted>>, CallError> {
         let invoked_us = self.recorder.now_us();
-        let answer = connection.send(&self.queue_url, messages).await;
+        let answer = match self.subscriptions {
+            Some(_) => connection.publish(&self.queue_url, messages).await,
+            None => connection.send(&self.queue_url, messages).await,
+        };
         let entry = |(place, message): (usize, &Outgoing)| {
             let (outcome, mentions) = entry_outcome(&answer, place, |accepted| Sent {
                 message_id: accepted.message_id.clone(),
@@ -194,7 +203,14 @@ impl Target {
             }
         };
         let entries = messages.iter().enumerate().map(entry).collect();
-        self.write(invoked_us, Action::Send { entries });
+        let action = match &self.subscriptions {
+            Some(subscriptions) => Action::Publish {
+                entries,
+                matched: topics::matched(subscriptions, messages),
+            },
+            None => Action::Send { entries },
+        };
+        self.write(invoked_us, action);
         answer
     }
 

@@ -14,6 +14,7 @@ use anyhow::ensure;
 use tokio::time::{Instant, sleep};
 
 use crate::client::{CallError, Connection, Incoming, Outgoing, Wanted};
+use crate::history_checker::outstanding;
 use crate::recorder::Target;
 
 /// Between two attempts to reach a server that is down.
@@ -215,7 +216,8 @@ impl<D: Dial> Client<D> {
     }
 
     /// Receives and deletes until the queue says that it holds nothing, visible or not, and marks that
-    /// in the history. No other client may be at work.
+    /// in the history. No other client may be at work. Published messages are awaited until `deadline`, and are lost
+    /// after it.
     ///
     /// # Errors
     /// When that does not happen within `deadline`.
@@ -236,15 +238,22 @@ impl<D: Dial> Client<D> {
             let (target, connection) = self.connection().await;
             let answer = target.counts(connection).await;
             let counts = self.note(answer);
-            if counts.is_some_and(|counts| counts.total() == 0) {
+            let is_empty = counts.is_some_and(|counts| counts.total() == 0);
+            let is_late = Instant::now() >= until;
+            if is_empty && (is_late || self.outstanding() == 0) {
                 self.target.drained(from_us);
                 return Ok(());
             }
-            ensure!(
-                Instant::now() < until,
-                "not empty after {deadline:?}: {counts:?}"
-            );
+            ensure!(!is_late, "not empty after {deadline:?}: {counts:?}");
         }
+    }
+
+    /// How many published messages have yet to be received from the queue.
+    fn outstanding(&self) -> usize {
+        let Target {
+            recorder, queue, ..
+        } = &self.target;
+        outstanding(&recorder.history(), recorder.tenant(), queue).len()
     }
 
     /// The queue's counts, once the server answers.

@@ -1,4 +1,4 @@
-//! An SQS endpoint in front of a real server that mishandles one message in ten thousand.
+//! An SQS endpoint in front of a real server that mishandles one message in ten thousand, and has no SNS API.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -95,9 +95,11 @@ impl Shared {
         upstream: &Mutex<Connection>,
         request: Request<Incoming>,
     ) -> anyhow::Result<Response<Full<Bytes>>> {
-        let action = request.headers()["x-amz-target"]
-            .to_str()?
-            .replace("AmazonSQS.", "");
+        let Some(target) = request.headers().get("x-amz-target") else {
+            let error = json!({ "__type": "InvalidAction" }).to_string();
+            return Ok(Response::builder().status(400).body(error.into())?);
+        };
+        let action = target.to_str()?.replace("AmazonSQS.", "");
         let mut input: Value = serde_json::from_slice(&request.collect().await?.to_bytes())?;
         let dropped = self.drop_entry(&action, &mut input);
         let (status, output) = match upstream.lock().await.call(&action, &input).await {

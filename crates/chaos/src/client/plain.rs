@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_bench::CallError;
-use http::{Request, header};
+use hikyaku_bench::{CallError, query};
+use http::{Request, header, request};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -48,10 +48,19 @@ impl Plain {
     }
 
     pub async fn post(&mut self, action: &str, body: Bytes) -> Result<Bytes, CallError> {
-        let mut request = Request::post("/")
-            .header(header::HOST, &self.host)
+        let request = Request::post("/")
             .header(header::CONTENT_TYPE, "application/x-amz-json-1.0")
             .header("x-amz-target", format!("AmazonSQS.{action}"));
+        self.call(request, body).await
+    }
+
+    pub async fn post_sns(&mut self, form: Bytes) -> Result<Bytes, CallError> {
+        let request = Request::post("/").header(header::CONTENT_TYPE, query::CONTENT_TYPE);
+        self.call(request, form).await
+    }
+
+    async fn call(&mut self, request: request::Builder, body: Bytes) -> Result<Bytes, CallError> {
+        let mut request = request.header(header::HOST, &self.host);
         if let Some(traceparent) = &self.traceparent {
             request = request.header("traceparent", traceparent);
         }

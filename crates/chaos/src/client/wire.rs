@@ -3,7 +3,7 @@
 use hikyaku_bench::CallError;
 use serde_json::{Map, Value, json};
 
-use super::types::{Counts, EntryError, EntryResult, Incoming, Outgoing};
+use super::types::{Accepted, Counts, EntryError, EntryResult, Incoming, Outgoing};
 use crate::history::Mentions;
 
 /// Operations without output have an empty body.
@@ -69,6 +69,13 @@ pub(super) fn batch_results<T>(
         }
     };
     (0..entries).map(result).collect()
+}
+
+pub(super) fn accepted(entry: &Value) -> Result<Accepted, CallError> {
+    Ok(Accepted {
+        message_id: text(entry, "MessageId")?,
+        sequence: sequence(entry)?,
+    })
 }
 
 pub(super) fn incoming(message: &Value) -> Result<Incoming, CallError> {

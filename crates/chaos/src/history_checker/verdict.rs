@@ -25,7 +25,7 @@ pub enum Rule {
     GroupInFlight,
     /// Sequence numbers rise with time, and names are never used twice.
     Sequence,
-    /// One send makes one message, and so does one deduplication id within five minutes.
+    /// One send makes one message, one publish one in each queue, and so does one deduplication id within five minutes.
     Deduplication,
     /// A repeated receive attempt gets what the first one got.
     ReceiveAttempt,

@@ -16,6 +16,7 @@ mod order;
 mod queues;
 mod redrives;
 mod timers;
+mod topics;
 
 /// Of the noise.
 const OPERATIONS: u32 = 300;

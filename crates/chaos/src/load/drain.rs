@@ -9,9 +9,10 @@ use std::time::Duration;
 use anyhow::ensure;
 use tokio::time::{Instant, sleep};
 
-use super::queues::{Queue, RETRY_PAUSE, VISIBILITY_TIMEOUT};
+use super::queues::{Queue, REQUEST_TIMEOUT, RETRY_PAUSE, VISIBILITY_TIMEOUT};
 use crate::client::{CallError, Connection, Wanted};
-use crate::history::Action;
+use crate::history::{Action, Content};
+use crate::history_checker::outstanding;
 use crate::plan::Rules;
 use crate::recorder::Target;
 use crate::session::{OUTAGE_LIMIT, Session};
@@ -23,7 +24,7 @@ const QUIET: Duration = VISIBILITY_TIMEOUT.saturating_add(Duration::from_secs(1)
 /// The quiet period if a message is missing and exact counts say that the queue is empty.
 const QUIET_IF_EMPTY: Duration = Duration::from_secs(15);
 
-/// The quiet period otherwise. The counts of Amazon SQS lag by up to a minute.
+/// The quiet period otherwise. The counts of Amazon SQS lag by up to a minute, and none include what a topic still holds.
 const QUIET_MAX: Duration = Duration::from_secs(60);
 
 /// How long requests may keep failing once the run has ended, and its faults with it.
@@ -41,6 +42,8 @@ struct Drain<'a> {
     rules: Rules,
     /// The ids of the acknowledged messages that no delete has been attempted for.
     missing: HashSet<String>,
+    /// The published messages that have yet to arrive.
+    outstanding: HashSet<Content>,
     quiet_since: Instant,
     /// When one of them last arrived.
     progress_at: Instant,
@@ -50,11 +53,17 @@ struct Drain<'a> {
 pub async fn drain(session: &Session<'_>, queue: &Queue) -> anyhow::Result<()> {
     let target = &queue.target;
     let from_us = target.recorder.now_us();
+    let outstanding = outstanding(
+        &target.recorder.history(),
+        target.recorder.tenant(),
+        &target.queue,
+    );
     let mut drain = Drain {
         target,
         connection: queue.connection(),
         rules: session.plan.rules,
         missing: missing(target),
+        outstanding,
         quiet_since: Instant::now(),
         progress_at: Instant::now(),
     };
@@ -64,6 +73,10 @@ pub async fn drain(session: &Session<'_>, queue: &Queue) -> anyhow::Result<()> {
             !session.is_interrupted(2),
             "the drain was interrupted, so losses were not checked"
         );
+        // The topic's partition may be unavailable while the queue's is not.
+        if !drain.outstanding.is_empty() && session.meter.stall() >= REQUEST_TIMEOUT {
+            drain.quiet_since = Instant::now();
+        }
         let cause = match drain.step().await {
             Ok(true) => break,
             Ok(false) => {
@@ -94,7 +107,8 @@ impl Drain<'_> {
         let messages = self.target.receive(&mut self.connection, WANTED).await?;
         if !messages.is_empty() {
             for message in &messages {
-                if self.missing.remove(&message.message_id) {
+                let was_outstanding = self.outstanding.remove(&Content::of(&message.body));
+                if self.missing.remove(&message.message_id) || was_outstanding {
                     self.progress_at = Instant::now();
                 }
             }
@@ -110,6 +124,7 @@ impl Drain<'_> {
         }
         let is_empty = self.target.counts(&mut self.connection).await?.total() == 0;
         let needed = match (self.rules, self.missing.is_empty(), is_empty) {
+            _ if !self.outstanding.is_empty() => QUIET_MAX,
             (_, true, true) | (Rules::Sqs, true, false) => QUIET,
             (Rules::Hikyaku, false, true) => QUIET_IF_EMPTY,
             (Rules::Hikyaku, _, false) | (Rules::Sqs, false, _) => QUIET_MAX,

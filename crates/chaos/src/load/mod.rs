@@ -1,12 +1,13 @@
 //! The load of a run, in *rounds*.
 //!
-//! Each round has queues of its own. When the next one has started, a round is drained and checked, and its queues and its
+//! Each round has queues and topics of its own. When the next one has started, a round is drained and checked, and they and its
 //! history are dropped. So at most two histories exist at a time, however long the run is.
 
 mod drain;
 mod producer;
 mod queues;
 mod round;
+mod topics;
 
 use std::time::Duration;
 
@@ -14,12 +15,14 @@ use hikyaku_bench::SqsConnector;
 use tokio::time::{sleep, sleep_until};
 
 use crate::history::lines;
+use crate::plan::Rules;
 use crate::recorder::Recorder;
 use crate::report::Findings;
 use crate::session::{OUTAGE_LIMIT, Session};
 use queues::Queues;
 pub use queues::REQUEST_TIMEOUT;
 use round::Round;
+use topics::{Fanout, Topics};
 
 /// How long the first queues may take. An endpoint that is down then is an error, not a finding.
 const START_LIMIT: Duration = Duration::from_secs(10);
@@ -34,6 +37,7 @@ const SAVED_HISTORIES_MAX: usize = 3;
 pub struct Load<'a> {
     session: &'a Session<'a>,
     queues: Queues,
+    topics: Topics,
     /// By how much a timer of the cluster may expire early.
     timer_tolerance: Duration,
     rounds: u64,
@@ -48,7 +52,8 @@ impl<'a> Load<'a> {
     ) -> Self {
         Self {
             session,
-            queues: Queues::new(tenants),
+            queues: Queues::new(tenants.clone()),
+            topics: Topics::new(tenants),
             timer_tolerance,
             rounds: 0,
             findings: Findings::new(session.plan.rules),
@@ -69,7 +74,35 @@ impl<'a> Load<'a> {
         self.rounds += 1;
         let recorder = Recorder::since(self.session.epoch);
         let queues = self.queues.create(self.rounds, &recorder, limit).await?;
-        Ok(Round::start(self.session, recorder, queues))
+        let fanout = self.create_topics(&recorder, limit).await?;
+        Ok(Round::start(self.session, recorder, queues, fanout))
+    }
+
+    /// If the first round cannot have topics, the whole run has none.
+    async fn create_topics(
+        &mut self,
+        recorder: &Recorder,
+        limit: Duration,
+    ) -> anyhow::Result<Fanout> {
+        if self.findings.topics_skipped.is_some() {
+            return Ok(Fanout::default());
+        }
+        let reason = if self.session.plan.rules == Rules::Sqs {
+            "--rules sqs covers only queues".to_owned()
+        } else {
+            match self
+                .topics
+                .create(&mut self.queues, self.rounds, recorder, limit)
+                .await
+            {
+                Err(error) if self.rounds == 1 => format!("{error:#}"),
+                created => return created,
+            }
+        };
+        self.session
+            .note(&format!("continuing without topics: {reason}"));
+        self.findings.topics_skipped = Some(reason);
+        Ok(Fanout::default())
     }
 
     /// Runs rounds until the run is halted, and checks each.
@@ -96,7 +129,7 @@ impl<'a> Load<'a> {
     }
 
     async fn finish(&mut self, round: Round) {
-        let names = round.queue_names();
+        let names = round.names();
         let (history, drained) = round.finish(self.session, self.timer_tolerance).await;
         if let Err(error) = drained {
             self.give_up(format!("{error:#}"));
@@ -116,6 +149,7 @@ impl<'a> Load<'a> {
             }
         }
         if !*self.session.halt.borrow() {
+            self.topics.delete(|name| names.contains(name)).await;
             self.queues.delete(&names).await;
         }
     }
@@ -127,12 +161,13 @@ impl<'a> Load<'a> {
         self.session.halt.send_replace(true);
     }
 
-    /// Deletes the remaining queues, and reports those that it cannot.
+    /// Deletes the remaining topics and queues, and reports those that it cannot.
     pub async fn clean_up(&mut self) {
-        let left = self.queues.delete_all().await;
+        let mut left = self.topics.delete(|_| true).await;
+        left.extend(self.queues.delete_all().await);
         if !left.is_empty() {
             self.session.note(&format!(
-                "could not delete these queues: {}",
+                "could not delete these queues or topics: {}",
                 left.join(", ")
             ));
         }

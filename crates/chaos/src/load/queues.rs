@@ -21,8 +21,8 @@ pub const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before a failed request is repeated.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long the deletion of a queue is attempted.
-const DELETE_LIMIT: Duration = Duration::from_secs(10);
+/// How long the deletion of a queue or topic is attempted.
+pub const DELETE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The queues of each tenant: the end of the name, and the attributes.
 const KINDS: [(&str, &[(&str, &str)]); 3] = [
@@ -38,7 +38,7 @@ const KINDS: [(&str, &[(&str, &str)]); 3] = [
     ),
 ];
 
-/// A queue, and the way to it.
+/// A queue or topic, and the way to it.
 pub struct Queue {
     pub target: Target,
     pub connector: SqsConnector,
@@ -71,6 +71,16 @@ impl Queues {
         &self.prefix
     }
 
+    /// The name of a queue or topic of a round.
+    pub fn name(&self, round: u64, suffix: &str) -> String {
+        format!("{}-{round}-{suffix}", self.prefix)
+    }
+
+    /// The recorder for the tenant at this place.
+    pub fn recorder_of(tenant: usize, recorder: &Recorder) -> Recorder {
+        recorder.for_tenant(&format!("tenant {}", tenant + 1))
+    }
+
     /// Creates the queues of a round, each within `limit`. All tenants use the same names.
     pub async fn create(
         &mut self,
@@ -80,58 +90,50 @@ impl Queues {
     ) -> anyhow::Result<Vec<Queue>> {
         let mut queues: Vec<Queue> = Vec::new();
         for (suffix, attributes) in KINDS {
-            let name = format!("{}-{round}-{suffix}", self.prefix);
+            let name = self.name(round, suffix);
             for tenant in 0..self.tenants.len() {
-                let recorder = recorder.for_tenant(&format!("tenant {}", tenant + 1));
-                let target = self
+                let recorder = Self::recorder_of(tenant, recorder);
+                let queue = self
                     .create_one(tenant, &recorder, (&name, attributes), limit)
-                    .await;
-                let target = target.with_context(|| {
-                    format!("{} cannot create the queue {name}", recorder.tenant())
-                })?;
+                    .await?;
                 ensure!(
                     queues
                         .iter()
-                        .all(|it| it.target.queue_url != target.queue_url),
+                        .all(|it| it.target.queue_url != queue.target.queue_url),
                     "both access keys belong to the same tenant"
                 );
-                let connector = self.tenants[tenant].clone();
-                queues.push(Queue { target, connector });
+                queues.push(queue);
             }
         }
         Ok(queues)
     }
 
-    async fn create_one(
+    pub async fn create_one(
         &mut self,
         tenant: usize,
         recorder: &Recorder,
         (name, attributes): (&str, &[(&str, &str)]),
         limit: Duration,
-    ) -> Result<Target, CallError> {
+    ) -> anyhow::Result<Queue> {
         let visibility_timeout = VISIBILITY_TIMEOUT.as_secs().to_string();
         let attributes = [attributes, &[("VisibilityTimeout", &visibility_timeout)]].concat();
         let mut connection = Connection::signed(self.tenants[tenant].client());
-        let deadline = Instant::now() + limit;
         let key = (name.to_owned(), tenant);
-        loop {
+        let created = retry(limit, async || {
             let is_first = self.existing.insert(key.clone());
-            let error = match recorder
+            let created = recorder
                 .create_queue(&mut connection, name, &attributes)
-                .await
-            {
-                Ok(target) => return Ok(target),
-                Err(error) => error,
-            };
-            if is_first && error.had_no_effect() {
+                .await;
+            if is_first && created.as_ref().is_err_and(CallError::had_no_effect) {
                 self.existing.remove(&key);
             }
-            if (is_rejection(&error) && !is_throttling(error.code())) || Instant::now() >= deadline
-            {
-                return Err(error);
-            }
-            sleep(4 * RETRY_PAUSE).await;
-        }
+            created
+        });
+        let target = created
+            .await
+            .with_context(|| format!("{} cannot create the queue {name}", recorder.tenant()))?;
+        let connector = self.tenants[tenant].clone();
+        Ok(Queue { target, connector })
     }
 
     /// Deletes the queues with these names. Those that remain are left to [`Self::delete_all`].
@@ -162,6 +164,24 @@ impl Queues {
 
     fn names(&self) -> BTreeSet<String> {
         self.existing.iter().map(|(name, _)| name.clone()).collect()
+    }
+}
+
+/// Repeats a request until it succeeds, is rejected or `limit` has passed.
+pub async fn retry<T>(
+    limit: Duration,
+    mut request: impl AsyncFnMut() -> Result<T, CallError>,
+) -> Result<T, CallError> {
+    let deadline = Instant::now() + limit;
+    loop {
+        let error = match request().await {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        if (is_rejection(&error) && !is_throttling(error.code())) || Instant::now() >= deadline {
+            return Err(error);
+        }
+        sleep(4 * RETRY_PAUSE).await;
     }
 }
 

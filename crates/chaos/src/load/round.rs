@@ -1,4 +1,4 @@
-//! One round of the load: the producers and consumers of a set of queues, and their history.
+//! One round of the load: the producers and consumers of a set of queues and topics, and their history.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::drain::drain;
 use super::producer::{Pace, Producer};
 use super::queues::Queue;
+use super::topics::Fanout;
 use crate::client::Connection;
 use crate::history::{History, Mark};
 use crate::recorder::Recorder;
@@ -51,20 +52,27 @@ pub struct Round {
     recorder: Recorder,
     began_us: u64,
     queues: Vec<Queue>,
+    topics: Vec<Queue>,
     clients: JoinSet<()>,
     stop_producers: watch::Sender<bool>,
     consumers: Arc<Progress>,
 }
 
 impl Round {
-    pub fn start(session: &Session<'_>, recorder: Recorder, queues: Vec<Queue>) -> Self {
+    pub fn start(
+        session: &Session<'_>,
+        recorder: Recorder,
+        mut queues: Vec<Queue>,
+        fanout: Fanout,
+    ) -> Self {
         let rate = session.plan.rate;
-        let pace = Pace::of(f64::from(rate) / queues.len() as f64);
-        let all_producers = pace.producers * queues.len() as u64;
+        let destinations = queues.len() + fanout.topics.len();
+        let pace = Pace::of(f64::from(rate) / destinations as f64);
+        let all_producers = pace.producers * destinations as u64;
         let batches_max = OVERRUN * u64::from(ROUND_MESSAGES) / (all_producers * pace.batch);
         let (stop_producers, consumers) = (watch::Sender::new(false), Arc::<Progress>::default());
         let mut clients = JoinSet::new();
-        for (number, queue) in queues.iter().enumerate() {
+        for (number, queue) in queues.iter().chain(&fanout.topics).enumerate() {
             for producer in 0..pace.producers {
                 let producer = Producer {
                     name: format!("q{number}p{producer}"),
@@ -76,6 +84,9 @@ impl Round {
                 };
                 clients.spawn(producer.run(batches_max));
             }
+        }
+        queues.extend(fanout.queues);
+        for queue in &queues {
             for _ in 0..CONSUMERS_PER_PRODUCER * pace.producers {
                 let client = Client::new(
                     queue.connector.clone(),
@@ -91,15 +102,18 @@ impl Round {
             began_us: recorder.now_us(),
             recorder,
             queues,
+            topics: fanout.topics,
             clients,
             stop_producers,
             consumers,
         }
     }
 
-    pub fn queue_names(&self) -> BTreeSet<String> {
+    /// The names of its queues and topics.
+    pub fn names(&self) -> BTreeSet<String> {
         self.queues
             .iter()
+            .chain(&self.topics)
             .map(|it| it.target.queue.clone())
             .collect()
     }

@@ -5,7 +5,7 @@ use crate::history::{Action, Operation, Outcome};
 /// One line for an operation. Of a batch it shows the entries that `violation` mentions, or else all.
 pub fn describe(operation: &Operation, violation: &str) -> String {
     let (action, entries) = match &operation.action {
-        Action::Send { entries } => {
+        Action::Send { entries } | Action::Publish { entries, .. } => {
             let entries = entries.iter().map(|entry| {
                 let label = &entry.content.label;
                 let Outcome::Ok(sent) = &entry.outcome else {
@@ -20,7 +20,10 @@ pub fn describe(operation: &Operation, violation: &str) -> String {
                     format!("{label} acknowledged as {}{sequence}", sent.message_id),
                 )
             });
-            ("SendMessageBatch", entries.collect())
+            match operation.action {
+                Action::Publish { .. } => ("PublishBatch", entries.collect()),
+                _ => ("SendMessageBatch", entries.collect()),
+            }
         }
         Action::Receive(receive) => {
             let deliveries = receive.outcome.ok().into_iter().flatten().map(|it| {

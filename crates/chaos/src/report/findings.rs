@@ -1,5 +1,6 @@
 //! Accumulates what the histories of all rounds show, in bounded memory.
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 
 use hdrhistogram::Histogram;
@@ -58,6 +59,8 @@ pub struct Violation {
 pub struct Traffic {
     /// Messages that were acknowledged, without deduplicated repeats.
     pub sent: u64,
+    /// Those of them that were published to a topic.
+    pub published: u64,
     /// Deliveries, including redeliveries.
     pub delivered: u64,
     /// Acknowledged deletes.
@@ -80,6 +83,8 @@ pub struct Findings {
     pub timeline: Timeline,
     /// Why the checks are incomplete.
     pub doubts: Vec<String>,
+    /// Why the load has no topics.
+    pub topics_skipped: Option<String>,
     /// Saved histories.
     pub files: Vec<PathBuf>,
 }
@@ -100,6 +105,7 @@ impl Findings {
             send_latency_us: Histogram::new(3).expect("three digits are a valid precision"),
             timeline: Timeline::default(),
             doubts: Vec::new(),
+            topics_skipped: None,
             files: Vec::new(),
         }
     }
@@ -109,17 +115,26 @@ impl Findings {
         self.timeline.add(history);
         self.traffic.delivered += history.deliveries() as u64;
         self.traffic.deleted += history.acknowledged_deletes() as u64;
+        let mut published = HashSet::new();
         for operation in &history.operations {
             self.traffic.requests += 1;
+            if let Action::Publish { entries, .. } = &operation.action {
+                let acknowledged = entries.iter().filter(|it| it.outcome.ok().is_some());
+                published.extend(acknowledged.map(|it| it.content.digest));
+            }
             if has_failed(&operation.action) {
                 self.traffic.failed_requests += 1;
-            } else if matches!(operation.action, Action::Send { .. }) {
+            } else if matches!(
+                operation.action,
+                Action::Send { .. } | Action::Publish { .. }
+            ) {
                 // The histogram grows to any value that a timeout allows.
                 self.send_latency_us
                     .record(operation.returned_us - operation.invoked_us)
                     .ok();
             }
         }
+        self.traffic.published += published.len() as u64;
     }
 
     /// Checks the history of a round, and returns it with the number of its violations.

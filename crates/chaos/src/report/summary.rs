@@ -46,6 +46,8 @@ pub struct Report {
     pub max_gap_ms: Option<u64>,
     /// The size of the load.
     pub traffic: Traffic,
+    /// Why the load had no topics; `None` if it had them.
+    pub topics_skipped: Option<String>,
     /// The result for each rule.
     pub checks: Vec<Check>,
     /// The first violations of each rule.
@@ -101,6 +103,7 @@ impl Report {
             duration_ms: session.now_ms(),
             max_gap_ms: plan.max_gap.map(millis),
             traffic,
+            topics_skipped: findings.topics_skipped,
             checks,
             violations: findings.violations,
             gaps,
@@ -108,6 +111,17 @@ impl Report {
             send_errors: session.meter.errors(),
             timeline: findings.timeline,
             files: findings.files,
+        }
+    }
+
+    /// How much of the load went through topics, or why none did.
+    pub fn topics(&self) -> String {
+        match &self.topics_skipped {
+            Some(reason) => format!("not tested: {reason}"),
+            None => format!(
+                "{} of the sent messages were published",
+                self.traffic.published
+            ),
         }
     }
 

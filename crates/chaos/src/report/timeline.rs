@@ -54,7 +54,7 @@ impl Timeline {
             let has_failed = has_failed(&operation.action);
             point.failed_requests += u64::from(has_failed);
             match &operation.action {
-                Action::Send { entries } => {
+                Action::Send { entries } | Action::Publish { entries, .. } => {
                     let new = entries
                         .iter()
                         .filter(|it| it.outcome.ok().is_some() && sent.insert(it.content.digest));
@@ -107,7 +107,9 @@ impl Point {
 /// Whether a request of the load, or one of its entries, failed.
 pub fn has_failed(action: &Action) -> bool {
     match action {
-        Action::Send { entries } => entries.iter().any(|it| it.outcome.ok().is_none()),
+        Action::Send { entries } | Action::Publish { entries, .. } => {
+            entries.iter().any(|it| it.outcome.ok().is_none())
+        }
         Action::Delete { entries } => entries.iter().any(|it| it.outcome.ok().is_none()),
         Action::ChangeVisibility { entries } => entries.iter().any(|it| it.outcome.ok().is_none()),
         Action::Receive(receive) => receive.outcome.ok().is_none(),

@@ -9,7 +9,9 @@ use crate::history_checker::{Rule, Verdict};
 pub(super) fn answers(index: &Index<'_>, verdict: &mut Verdict) {
     for (place, operation) in index.history.operations.iter().enumerate() {
         let mentions: Vec<Option<Mentions>> = match &operation.action {
-            Action::Send { entries } => entries.iter().map(|entry| entry.mentions).collect(),
+            Action::Send { entries } | Action::Publish { entries, .. } => {
+                entries.iter().map(|entry| entry.mentions).collect()
+            }
             Action::Delete { entries } => entries.iter().map(|entry| entry.mentions).collect(),
             Action::ChangeVisibility { entries } => {
                 entries.iter().map(|entry| entry.mentions).collect()

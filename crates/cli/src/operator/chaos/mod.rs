@@ -94,7 +94,7 @@ async fn target(flags: &Flags, plan: &Plan) -> anyhow::Result<Target> {
     let mut lines = vec![
         format!("Endpoint: {url}"),
         format!(
-            "Load:     {} messages per second, on new queues named hikyaku-chaos-*",
+            "Load:     {} messages per second, on new queues and topics named hikyaku-chaos-*",
             plan.rate
         ),
     ];

@@ -54,6 +54,7 @@ fn overview(report: &Report) -> Table {
             traffic.sent, traffic.delivered, traffic.deleted
         ),
     );
+    line("topics", report.topics());
     line(
         "requests",
         format!(
