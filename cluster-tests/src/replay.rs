@@ -9,10 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_chaos::history::{Action, History};
 use hikyaku_queue::{
-    Command, Delivery, MessageId, Name, Operation, PartitionId, Reply, decode_head, is_dated_head,
+    Command, Delivery, MessageId, Name, PartitionId, Reply, decode_head, is_dated_head,
 };
 
 use crate::applied_entries::{AppliedEntries, Entries};
+
+mod fanout;
 
 #[expect(
     dead_code,
@@ -22,6 +24,7 @@ use crate::applied_entries::{AppliedEntries, Entries};
 #[path = "../../crates/queue/tests/queue/model/mod.rs"]
 mod model;
 
+use fanout::Fanout;
 use model::Model;
 
 /// Where a message or a receive of it stands in the logs.
@@ -42,22 +45,31 @@ struct Places {
     receives: BTreeMap<(MessageId, u32), BTreeSet<Place>>,
 }
 
-/// Checks a run.
+/// Checks a run, at whose end all outboxes are empty.
 ///
 /// # Errors
 /// What is wrong, the first of each partition.
 pub fn check(applied: &AppliedEntries, history: &History) -> Result<(), Vec<String>> {
     let partitions = applied.entries()?;
     let mut wrong = Vec::new();
-    let mut places = Places::default();
+    let (mut places, mut fanout) = (Places::default(), Fanout::default());
     for (partition, entries) in &partitions {
         match replay(*partition, entries) {
-            Ok(redone) => places.note(*partition, &redone),
+            Ok(redone) => {
+                places.note(*partition, &redone);
+                for (command, reply) in redone
+                    .iter()
+                    .flat_map(|it| it.commands.iter().zip(&it.replies))
+                {
+                    fanout.note(*partition, command, reply);
+                }
+            }
             Err(difference) => wrong.push(difference),
         }
     }
     if wrong.is_empty() {
         wrong = out_of_order(&places, history);
+        wrong.extend(fanout.violations());
     }
     if wrong.is_empty() { Ok(()) } else { Err(wrong) }
 }
@@ -120,9 +132,7 @@ impl Places {
                     }
                     _ => {}
                 }
-                if let Operation::Send { messages } = &command.operation {
-                    name.ordinal += messages.len() as u32;
-                }
+                name.ordinal += command.message_count() as u32;
             }
         }
     }
@@ -159,7 +169,7 @@ fn out_of_order(places: &Places, history: &History) -> Vec<String> {
             });
         };
         match &operation.action {
-            Action::Send { entries } => {
+            Action::Send { entries } | Action::Publish { entries, .. } => {
                 for sent in entries.iter().filter_map(|entry| entry.outcome.ok()) {
                     let what = format!("the send of {}", sent.message_id);
                     let id = parse(&sent.message_id);
@@ -172,7 +182,7 @@ fn out_of_order(places: &Places, history: &History) -> Vec<String> {
             Action::Receive(receive) => {
                 for delivery in receive.outcome.ok().into_iter().flatten() {
                     let id = parse(&delivery.message_id);
-                    // One that was redriven has an id that no log shows.
+                    // One that was redriven or published has an id that no send shows.
                     let Some(id) = id.filter(|id| places.sends.contains_key(id)) else {
                         continue;
                     };

@@ -5,8 +5,9 @@ use hikyaku_chaos::history::{
 };
 use hikyaku_cluster::ApplyObserver;
 use hikyaku_queue::{
-    Descriptor, Extensions, Outcome, Partition, Paused, QueueId, QueueKind, QueueState, RequestId,
-    SendMessage, encode_head,
+    Deliver, Descriptor, Destination, Extensions, Operation, Outcome, Partition, Paused, Publish,
+    QueueId, QueueKind, QueueState, RequestId, Route, SendMessage, Subscriber, SubscriptionId,
+    Target, encode_head,
 };
 
 use super::*;
@@ -87,14 +88,7 @@ impl Watched {
     }
 
     fn send(&mut self, number: u8) {
-        let message = SendMessage {
-            id: MessageId([number; 16]),
-            size_bytes: 10,
-            delay_ms: None,
-            message_group: None,
-            deduplication_id: None,
-        };
-        let messages = vec![message];
+        let messages = vec![message(number)];
         self.apply(Operation::Send { messages });
         self.called(sent(number));
     }
@@ -128,6 +122,16 @@ impl Watched {
             told.applied(PARTITION, *at, &entry.head, &outcomes);
         }
         check(&told, &self.history)
+    }
+}
+
+fn message(number: u8) -> SendMessage {
+    SendMessage {
+        id: MessageId([number; 16]),
+        size_bytes: 10,
+        delay_ms: None,
+        message_group: None,
+        deduplication_id: None,
     }
 }
 
@@ -235,4 +239,65 @@ fn an_order_that_nobody_can_have_seen_is_noticed() {
         (call.invoked_us, call.returned_us) = (1, 1_000);
     }
     assert_eq!(check(&watched.applied, &watched.history), Ok(()));
+}
+
+/// The violations if two messages are published, and the queue inserts those with these numbers.
+fn fan_out(inserted: &[u8]) -> Vec<String> {
+    let command = |operation| Command {
+        request_id: RequestId(1),
+        not_after: 0,
+        queue: QUEUE,
+        descriptor_version: 1,
+        operation,
+    };
+    let target = Target {
+        destination: Destination {
+            queue: QUEUE,
+            partition: PARTITION,
+        },
+        format: 0,
+        is_buffer: false,
+    };
+    let routes = vec![Route {
+        messages: 0b11,
+        target: Ok(target),
+        dead_letter: None,
+    }];
+    let publish = command(Operation::Publish(Publish {
+        messages: vec![message(1), message(2)],
+        subscribers: vec![Subscriber {
+            id: SubscriptionId([1; 16]),
+            filtered: 0,
+            routes,
+        }],
+        backlog_max: 10,
+        is_current: true,
+    }));
+    let sent = |number| {
+        Ok(hikyaku_queue::Sent {
+            id: message(number).id,
+            sequence: None,
+            duplicate: false,
+        })
+    };
+    let deliver = command(Operation::Deliver(Deliver {
+        source: PARTITION,
+        messages: (1..).zip(inserted.iter().copied().map(message)).collect(),
+        capacity: None,
+    }));
+    let mut fanout = Fanout::default();
+    // The second one is a retry.
+    for _ in 0..2 {
+        fanout.note(PARTITION, &publish, &Reply::Sent(vec![sent(1), sent(2)]));
+    }
+    let inserted = inserted.len() as u32;
+    fanout.note(PARTITION, &deliver, &Reply::Delivered { inserted });
+    fanout.violations()
+}
+
+#[test]
+fn a_publish_that_is_not_inserted_exactly_once_is_noticed() {
+    assert!(fan_out(&[1, 2]).is_empty());
+    complains(Err(fan_out(&[1])), "which inserted 1");
+    complains(Err(fan_out(&[1, 1])), "twice");
 }

@@ -1,10 +1,11 @@
 //! The clients' host: producers, consumers and the final drain of one queue, and of its dead-letter
-//! queue if it has one.
+//! queue if it has one. The clients of topics run beside them.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::try_join;
 use hikyaku_chaos::history::{History, lines};
 use hikyaku_chaos::recorder::{Recorder, TENANT, Target};
 use hikyaku_chaos::workload::{Client, Consumption, Production, Progress};
@@ -13,6 +14,7 @@ use turmoil::Sim;
 
 use super::queue_owners::{self, DeadLetterOwner};
 use super::queues::{Dialer, Kind, create_queue, full_name};
+use super::topics;
 
 /// The clients' name in the simulated network.
 pub const CLIENTS: &str = "clients";
@@ -56,6 +58,8 @@ pub struct Work {
     pub spread: Spread,
     /// If its messages become dead letters.
     pub dead_letters: Option<DeadLetters>,
+    /// Whether there are topics too.
+    pub has_topics: bool,
     /// Sent by each of the producers.
     pub messages_per_producer: usize,
     /// Between two batches of a producer, so that the work lasts as long as the faults.
@@ -78,7 +82,14 @@ pub fn start(
     let dialer = Dialer::new(servers);
     sim.client(CLIENTS, async move {
         let recorder = recorder.get_or_init(|| Recorder::new(clock_bound_ms));
-        Ok(run(dialer, work, recorder.clone()).await?)
+        let topics = async {
+            match work.has_topics {
+                true => topics::run(&dialer, work.kind, recorder).await,
+                false => Ok(()),
+            }
+        };
+        try_join(run(dialer.clone(), work, recorder.clone()), topics).await?;
+        Ok(())
     });
     slot
 }

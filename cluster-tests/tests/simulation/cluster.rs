@@ -159,6 +159,7 @@ pub fn run(
         kind,
         spread,
         dead_letters,
+        has_topics: true,
         messages_per_producer: MESSAGES_PER_PRODUCER,
         pause: PAUSE,
     };

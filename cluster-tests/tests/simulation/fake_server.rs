@@ -112,6 +112,7 @@ pub fn run(seed: u64, kind: Kind, mistake: Mistake) -> History {
         kind,
         spread: Spread::OfItsKind,
         dead_letters: None,
+        has_topics: false,
         messages_per_producer: MESSAGES_PER_PRODUCER,
         pause: PAUSE,
     };

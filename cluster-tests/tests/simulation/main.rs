@@ -8,7 +8,7 @@
 //! The cases in [`scenarios`] keep one fault in place instead, and check that the cluster makes progress meanwhile.
 //!
 //! ```sh
-//! cargo test -p hikyaku-cluster-tests --test simulation              # a few seeds of every case
+//! cargo test -p hikyaku-cluster-tests --test simulation              # one seed of every case
 //! HIKYAKU_SEEDS=5000 cargo test ... --test simulation a_good         # a long night of some cases
 //! HIKYAKU_SEED=17 HIKYAKU_LOG=info cargo test ... --test simulation  # one seed, and the nodes' logs
 //! HIKYAKU_SEED=17 HIKYAKU_FAULTS=PowerCut,Hold cargo test ...        # one seed, without its other faults
@@ -42,16 +42,21 @@ mod runner;
 mod scenarios;
 mod site;
 mod tenants;
+mod topics;
 
 use clients::{DeadLetters, Spread};
 use fake_server::Mistake;
 use queue_owners::DeadLetterOwner;
 use queues::Kind;
 use runner::{Case, Expected, Outcome};
-use scenarios::{connectivity, large_state, power, recovery, slowness};
+use scenarios::{connectivity, large_state, power, recovery, relay, slowness};
 use site::Topology;
 
-const THREE: Topology = Topology::THREE_REPLICAS;
+/// The limit on messages also bounds deliveries from topics, which would otherwise exceed the simulated log's small entries.
+const THREE: Topology = Topology {
+    message_bytes: Some(128 << 10),
+    ..Topology::THREE_REPLICAS
+};
 
 /// What is run; the names read as sentences.
 const CASES: &[Case] = &[
@@ -175,6 +180,16 @@ const CASES: &[Case] = &[
     Case {
         name: "scenario_tenants_stay_isolated_after_forced_recovery_of_five_nodes",
         run: |seed| recovery::from_stale_metadata(seed, 5),
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_a_frozen_leader_that_wakes_an_hour_later_delivers_nothing_twice",
+        run: relay::source_leader_is_frozen,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_a_subscriber_that_is_down_delays_no_other",
+        run: relay::target_is_down,
         expected: Expected::Kept,
     },
     Case {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{GroupKey, NodeState, Role};
+use hikyaku_queue::Outboxes;
 use hikyaku_raft::Machine as _;
 
 use super::machine::Machine;
@@ -81,7 +82,7 @@ pub async fn bodies(node: &Node) -> BTreeMap<(u32, u64, u32), Vec<u8>> {
 }
 
 /// What is missing until the cluster is whole: all nodes up, nothing damaged or moving, each group on
-/// enough nodes that stay, and all of its replicas at the same index.
+/// enough nodes that stay, all of its replicas at the same index, and no item in an outbox.
 pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
     let left = site.leaver.get().copied();
     let mut nodes = Vec::new();
@@ -102,6 +103,12 @@ pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
         && record.state != NodeState::Decommissioned
     {
         return Err(format!("node {} is {:?}", record.node, record.state));
+    }
+    for handle in nodes.iter().flat_map(|it| it.partitions()) {
+        let items = handle.with_outboxes(Outboxes::item_count);
+        if items > 0 {
+            return Err(format!("{items} items wait in {:?}", handle.partition()));
+        }
     }
     let states = states(&nodes);
     let wanted = nodes.len().min(site.topology.replication.into());

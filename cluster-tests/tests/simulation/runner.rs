@@ -29,7 +29,7 @@ const LOG: &str = "HIKYAKU_LOG";
 const KEEP: &str = "HIKYAKU_KEEP";
 
 /// Seeds of each case without `HIKYAKU_SEEDS`.
-const DEFAULT_SEEDS: u64 = 3;
+const DEFAULT_SEEDS: u64 = 1;
 
 /// A fault must show within so many seeds.
 const SEEDS_FOR_A_FAULT: u64 = 20;

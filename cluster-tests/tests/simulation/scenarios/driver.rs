@@ -44,6 +44,7 @@ pub struct Driver {
     sim: Sim<'static>,
     machines: BTreeMap<u64, Arc<Machine>>,
     running: BTreeSet<u64>,
+    slept: Slept,
 }
 
 impl Driver {
@@ -55,8 +56,9 @@ impl Driver {
         }));
         let mut rng = StdRng::seed_from_u64(seed);
         let mut sim = simulation(seed, LONGEST_RUN);
+        let slept = Slept::default();
         let machines = (1..=topology.router()).map(|number| {
-            let clocks = MachineClocks::new(0, 0, Slept::default());
+            let clocks = MachineClocks::new(0, 0, slept.clone());
             (
                 number,
                 Machine::add(&mut sim, number, SimDisk::new(rng.random()), clocks, &site),
@@ -70,6 +72,7 @@ impl Driver {
             sim,
             machines,
             running,
+            slept,
         };
         driver.expect_replicated(EVENTUALLY);
         driver.start(topology.router());
@@ -132,6 +135,27 @@ impl Driver {
         self.running.remove(&number);
         self.sim.crash(host(number));
         self.machine(number).died(CrashKind::PowerCut);
+    }
+
+    /// Stops a machine's clocks and holds all its traffic, or lets both continue.
+    pub fn set_frozen(&mut self, number: u64, is_frozen: bool) {
+        self.note(&format!("{number} is frozen: {is_frozen}"));
+        for other in self.machines.keys().filter(|it| **it != number) {
+            match is_frozen {
+                true => self.sim.hold(host(number), host(*other)),
+                false => self.sim.release(host(number), host(*other)),
+            }
+        }
+        let clocks = self.machine(number).clocks();
+        match is_frozen {
+            true => clocks.stop(self.sim.elapsed()),
+            false => clocks.go_on(),
+        }
+    }
+
+    /// Advances the clocks of all machines at once.
+    pub fn sleep(&self, duration: Duration) {
+        self.slept.add(duration);
     }
 
     pub fn start(&mut self, number: u64) {

@@ -6,7 +6,9 @@
 
 pub mod connectivity;
 mod driver;
+mod fanouts;
 pub mod large_state;
 pub mod power;
 pub mod recovery;
+pub mod relay;
 pub mod slowness;

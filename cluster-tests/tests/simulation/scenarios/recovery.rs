@@ -9,13 +9,15 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 
 use super::driver::{Driver, EVENTUALLY};
+use super::fanouts::Fanouts;
 use crate::runner::Outcome;
 use crate::site::Topology;
 use crate::tenants::{self, TENANT_A, TENANT_B};
 
 /// One metadata replica is down while a tenant creates and fills queues. The other two are then lost, the cluster is
 /// recovered, and a second tenant creates queues too. The router and, with five nodes, some partitions still know the
-/// first tenant's queues.
+/// first tenant's queues, and deliveries from topics that the recovered partitions have forgotten. Later publishes must
+/// still arrive.
 pub fn from_stale_metadata(seed: u64, founders: u64) -> Outcome {
     let topology = Topology {
         founders,
@@ -27,8 +29,11 @@ pub fn from_stale_metadata(seed: u64, founders: u64) -> Outcome {
     lost.shuffle(&mut cluster.rng);
     let stale = lost.remove(0);
     let queues = cluster.rng.random_range(6..=12);
+    let fanouts = Fanouts::create(&mut cluster);
 
     cluster.kill(stale);
+    fanouts.publish(&mut cluster, "before");
+    fanouts.drain(&mut cluster);
     create_and_send(&mut cluster, lost[0], TENANT_A, queues);
     for node in &lost {
         cluster.kill(*node);
@@ -68,6 +73,9 @@ pub fn from_stale_metadata(seed: u64, founders: u64) -> Outcome {
         });
     }
     cluster.expect_progress(&cluster.running(), EVENTUALLY);
+    fanouts.publish(&mut cluster, "after");
+    fanouts.drain(&mut cluster);
+    assert_eq!(fanouts.outstanding(), 0, "published messages are lost");
     cluster.start(topology.spare());
     cluster.finish()
 }

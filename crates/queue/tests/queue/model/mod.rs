@@ -6,6 +6,7 @@ mod flights;
 mod moves;
 mod numbers;
 mod operations;
+mod topics;
 
 use hikyaku_queue::{
     Command, Delivery, Descriptor, MessageId, MoveTaskId, Name, Operation, PartitionId, QueueId,
@@ -108,6 +109,8 @@ pub struct Model {
     /// What was taken back of it.
     taken_back: Vec<Grant>,
     arriving: Vec<Arriving>,
+    /// The last item number of each delivery, by queue and source partition.
+    taken: Vec<((QueueId, PartitionId), u64)>,
     /// Queues at which messages arrived with the last entry.
     pub arrived: Vec<QueueId>,
 }
@@ -140,6 +143,7 @@ impl Model {
             handed_out: vec![],
             taken_back: vec![],
             arriving: vec![],
+            taken: vec![],
             arrived: vec![],
         }
     }
@@ -175,9 +179,7 @@ impl Model {
             let reply = self.apply(name, command);
             self.hand_out(&reply);
             replies.push(reply);
-            if let Operation::Send { messages } = &command.operation {
-                name.ordinal += messages.len() as u32;
-            }
+            name.ordinal += command.message_count() as u32;
         }
         self.arrive(name);
         replies
@@ -233,6 +235,7 @@ impl Model {
         match &command.operation {
             Operation::PutDescriptor(descriptor) => return self.put(descriptor, name.index),
             Operation::Housekeep => return self.housekeep(),
+            Operation::Trim { .. } => return Reply::Recorded,
             _ => (),
         }
         if command.not_after < self.now {
@@ -249,6 +252,9 @@ impl Model {
         let have = self.queue(command.queue).map(|it| it.descriptor.version);
         if have.is_none() || have < Some(command.descriptor_version) {
             return Reply::DescriptorNeeded { have };
+        }
+        if command.operation.is_for_topics() {
+            return self.apply_for_topics(name, command);
         }
         if let Operation::MoveBack { task, max } = command.operation {
             let reply = self.move_back(command.queue, task, usize::from(max));

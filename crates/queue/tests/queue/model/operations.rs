@@ -67,34 +67,49 @@ impl Queue {
             Operation::AskEmpty => Reply::Emptiness {
                 empty: self.is_empty(),
             },
-            Operation::ReturnUnread { .. }
-            | Operation::PutDescriptor(_)
-            | Operation::Housekeep
-            | Operation::MoveBack { .. }
-            | Operation::Move { .. } => {
-                panic!("not a queue's")
-            }
+            _ => panic!("not a queue's"),
         }
     }
 
-    fn send(&mut self, now: u64, name: Name, sent: &SendMessage) -> Result<Sent, SendError> {
-        let mut message = Message {
+    fn send(&mut self, now: u64, name: Name, message: &SendMessage) -> Result<Sent, SendError> {
+        let sent = self.accept(now, name, message)?;
+        if !sent.duplicate {
+            self.insert(now, name, message);
+        }
+        Ok(sent)
+    }
+
+    pub(super) fn insert(&mut self, now: u64, name: Name, sent: &SendMessage) {
+        let group = sent.message_group.clone().unwrap_or_default();
+        let delay = sent.delay_ms.unwrap_or(self.descriptor.delay_ms);
+        let message = Message {
             name,
             sent_at: now,
-            message_group: String::new(),
-            own_time: None,
+            message_group: group.clone(),
+            own_time: (delay > 0 && !self.is_fifo()).then_some(now + delay),
             count: 0,
             number: 0,
             first_received_at: 0,
             letter: None,
             bytes: sent.size_bytes,
         };
-        let QueueKind::Fifo { dedup_scope } = self.descriptor.kind else {
-            let delay = sent.delay_ms.unwrap_or(self.descriptor.delay_ms);
-            message.own_time = (delay > 0).then_some(now + delay);
-            message.message_group = sent.message_group.clone().unwrap_or_default();
-            self.hear_of(&message.message_group, now);
+        if self.is_fifo() {
             self.messages.push(message);
+            self.file(&group, now);
+        } else {
+            self.hear_of(&group, now);
+            self.messages.push(message);
+        }
+    }
+
+    /// Validates and deduplicates a message for a queue or a topic.
+    pub(super) fn accept(
+        &mut self,
+        now: u64,
+        name: Name,
+        sent: &SendMessage,
+    ) -> Result<Sent, SendError> {
+        let QueueKind::Fifo { dedup_scope } = self.descriptor.kind else {
             return Ok(Sent {
                 id: sent.id,
                 sequence: None,
@@ -124,11 +139,8 @@ impl Queue {
                 duplicate: true,
             });
         }
-        message.message_group = message_group.clone();
-        self.messages.push(message);
         let (id, sequence) = (sent.id, sequence(name));
         let sent_at = now;
-        let group = message_group.clone();
         self.remembered.push(Remembered {
             message_group,
             deduplication_id,
@@ -136,7 +148,6 @@ impl Queue {
             id,
             sequence,
         });
-        self.file(&group, now);
         Ok(Sent {
             id,
             sequence: Some(sequence),

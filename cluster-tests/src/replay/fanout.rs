@@ -1,0 +1,82 @@
+//! Checks in the logs that each stored publish was inserted once into each of its destinations, acknowledged or not.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hikyaku_queue::{
+    Command, Deliver, Destination, MessageId, Operation, PartitionId, Publish, QueueId, Reply,
+    RequestId, SendError, Sent,
+};
+
+/// What was published and what was inserted, in logs whose outboxes have been emptied.
+#[derive(Default)]
+pub struct Fanout {
+    /// By source and destination: how many messages were routed, and how many inserted.
+    counts: BTreeMap<(PartitionId, Destination), (usize, usize)>,
+    /// A retry gets the first reply again, and has no effect.
+    publishes: BTreeSet<(PartitionId, RequestId)>,
+    inserted: BTreeSet<(QueueId, MessageId)>,
+    wrong: Vec<String>,
+}
+
+impl Fanout {
+    pub fn note(&mut self, partition: PartitionId, command: &Command, reply: &Reply) {
+        match (&command.operation, reply) {
+            (Operation::Publish(publish), Reply::Sent(results))
+                if self.publishes.insert((partition, command.request_id)) =>
+            {
+                self.note_publish(partition, publish, results);
+            }
+            (Operation::Deliver(deliver), Reply::Delivered { inserted }) => {
+                let queue = command.queue;
+                self.note_delivery(
+                    Destination { queue, partition },
+                    deliver,
+                    *inserted as usize,
+                );
+            }
+            _ => {}
+        }
+    }
+
+    /// Each id that a queue got twice, and each outbox whose destination got too few or too many messages.
+    pub fn violations(mut self) -> Vec<String> {
+        for ((source, to), (routed, inserted)) in self.counts {
+            if routed != inserted {
+                self.wrong.push(format!(
+                    "partition {} routed {routed} messages to {to:?}, which inserted {inserted}",
+                    source.0
+                ));
+            }
+        }
+        self.wrong
+    }
+
+    fn note_publish(
+        &mut self,
+        source: PartitionId,
+        publish: &Publish,
+        results: &[Result<Sent, SendError>],
+    ) {
+        let stored = results
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.is_ok_and(|it| !it.duplicate));
+        let stored: u32 = stored.map(|(place, _)| 1 << place).sum();
+        for route in publish.subscribers.iter().flat_map(|it| &it.routes) {
+            if let Some(target) = route.target.as_ref().ok().or(route.dead_letter.as_ref()) {
+                let (routed, _) = self.counts.entry((source, target.destination)).or_default();
+                *routed += (route.messages & stored).count_ones() as usize;
+            }
+        }
+    }
+
+    fn note_delivery(&mut self, to: Destination, deliver: &Deliver, inserted: usize) {
+        self.counts.entry((deliver.source, to)).or_default().1 += inserted;
+        for (_, message) in deliver.messages.iter().rev().take(inserted) {
+            if !self.inserted.insert((to.queue, message.id)) {
+                self.wrong
+                    .push(format!("{:?} is in {:?} twice", message.id, to.queue));
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The model's publishes and deliveries. It has no outboxes, so a backlog is never full.
+
+use hikyaku_queue::{Command, Deliver, Name, Operation, Publish, QueueId, Reply};
+
+use super::{Answered, Model};
+
+impl Model {
+    /// Applies a command that has passed the checks of its deadline, its request id and its descriptor.
+    pub(super) fn apply_for_topics(&mut self, first: Name, command: &Command) -> Reply {
+        let reply = match &command.operation {
+            Operation::Deliver(deliver) => return self.deliver(first, command.queue, deliver),
+            Operation::Publish(publish) => self.publish(first, command, publish),
+            Operation::Report(_) => Reply::Recorded,
+            other => panic!("{other:?} needs outboxes"),
+        };
+        self.answered.push(Answered {
+            id: command.request_id,
+            not_after: command.not_after,
+            reply: reply.clone(),
+        });
+        reply
+    }
+
+    fn publish(&mut self, first: Name, command: &Command, publish: &Publish) -> Reply {
+        let now = self.now;
+        let topic = self.queue_mut(command.queue);
+        topic.pass_time(now);
+        topic.used_at = now;
+        let is_current =
+            publish.is_current || topic.descriptor.version == command.descriptor_version;
+        if !is_current || !topic.descriptor.spread.contains(&topic.partition) {
+            return Reply::Outdated;
+        }
+        let named = (first.ordinal..).zip(&publish.messages);
+        let sent =
+            named.map(|(ordinal, message)| topic.accept(now, Name { ordinal, ..first }, message));
+        Reply::Sent(sent.collect())
+    }
+
+    fn deliver(&mut self, first: Name, id: QueueId, deliver: &Deliver) -> Reply {
+        let (now, key) = (self.now, (id, deliver.source));
+        let taken = self.taken.iter().filter(|(it, _)| *it == key);
+        let highest = taken.map(|(_, number)| *number).max();
+        let named = (first.ordinal..).zip(&deliver.messages);
+        let new: Vec<_> = named
+            .filter(|(_, (number, _))| Some(*number) > highest)
+            .collect();
+        let Some((_, (last, _))) = new.last() else {
+            return Reply::Delivered { inserted: 0 };
+        };
+        let queue = self.queue_mut(id);
+        let mut takes = queue
+            .descriptor
+            .spread
+            .iter()
+            .chain(&queue.descriptor.guests);
+        if !takes.any(|it| *it == queue.partition) {
+            return Reply::TakesNoSends;
+        }
+        if deliver
+            .capacity
+            .is_some_and(|it| queue.messages.len() >= it as usize)
+        {
+            return Reply::AtCapacity;
+        }
+        queue.pass_time(now);
+        queue.used_at = now;
+        for (ordinal, (_, message)) in &new {
+            queue.insert(
+                now,
+                Name {
+                    ordinal: *ordinal,
+                    ..first
+                },
+                message,
+            );
+        }
+        self.taken.push((key, *last));
+        Reply::Delivered {
+            inserted: new.len() as u32,
+        }
+    }
+}
