@@ -224,7 +224,7 @@ async fn a_run_that_proves_too_little_is_inconclusive_and_a_long_gap_fails() -> 
     let (ineffective, mistyped, short, slow) = tokio::try_join!(
         Run::against(
             server.address(),
-            "--yes --seconds 1 --rate 200 --inject true --verify false",
+            "--yes --seconds 1 --rate 10 --inject true --verify false",
             &[]
         )?
         .end(),
@@ -242,17 +242,17 @@ async fn a_run_that_proves_too_little_is_inconclusive_and_a_long_gap_fails() -> 
         )?
         .end(),
     )?;
-    ineffective.expect(4, Some("the fault command did not take effect"))?;
     mistyped.expect(
         4,
         Some("cannot inject the fault command: the command of --verify fails"),
     )?;
-    assert_eq!(short.code, 4);
-    assert!(
-        short.report["reasons"]
-            .to_string()
-            .contains("too little traffic")
-    );
+    for (ended, reason) in [
+        (ineffective, "the fault command did not take effect"),
+        (short, "too little traffic"),
+    ] {
+        let reasons = ended.report["reasons"].to_string();
+        assert!(ended.code == 4 && reasons.contains(reason), "{reasons}");
+    }
     slow.expect(3, Some("max-gap: "))?;
     assert_eq!(slow.report["faults"][0]["took_effect"], true);
     Ok(())
