@@ -16,6 +16,7 @@ use hikyaku_cluster_tests::process::Server;
 use sha2::{Digest, Sha256};
 
 mod tenancy;
+mod topics;
 mod upgrade;
 mod waiting;
 /// Makes the fixture of a release.
@@ -241,6 +242,20 @@ async fn a_cluster_of_format_level_6_opens_whole() -> anyhow::Result<()> {
 async fn a_cluster_of_format_level_7_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-7-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 7).await?;
+    tenancy::check(&servers[1]).await?;
+    let rejected = tenancy::run(&servers[2], "topic create news").await.err();
+    ensure!(
+        format!("{rejected:?}").contains("cluster finalize"),
+        "{rejected:?}"
+    );
+    check_paused(&servers).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_8_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-8-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 8).await?;
+    topics::check(&servers[2]).await?;
     tenancy::check(&servers[1]).await?;
     check_paused(&servers).await
 }

@@ -13,7 +13,7 @@ const SINCE: &str = "2026-01-01";
 /// Usage is listed for 90 days by the wall clock, so an older fixture has none to show.
 const USAGE_LISTED_FOR: Duration = Duration::from_hours(89 * 24);
 
-async fn run(server: &Server, command: &str) -> anyhow::Result<Value> {
+pub async fn run(server: &Server, command: &str) -> anyhow::Result<Value> {
     let arguments: Vec<&str> = command.split(' ').collect();
     operate(&[server.admin()], &arguments).await?.well()
 }
