@@ -57,6 +57,13 @@ impl Pattern {
         })
     }
 
+    /// The most conditions that one value of an event is tested against.
+    #[must_use]
+    pub fn conditions(&self) -> usize {
+        let leaves = self.alternatives.iter().flatten();
+        leaves.map(|leaf| self.leaves[*leaf].conditions.len()).sum()
+    }
+
     /// Whether the event satisfies the pattern.
     #[must_use]
     pub fn matches(&self, event: &Event) -> bool {

@@ -31,6 +31,51 @@ pub struct FilterInput<'a> {
     attributes_event: OnceLock<Option<Event>>,
 }
 
+/// The size of some policies, for an upper bound on the work of matching them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FilterSize {
+    body_conditions: usize,
+    attribute_conditions: usize,
+}
+
+/// Scanning this many bytes of a string costs about as much as testing one value.
+const BYTES_PER_TEST: usize = 16;
+
+impl FilterSize {
+    /// The size of these policies.
+    pub fn of<'p>(policies: impl Iterator<Item = &'p FilterPolicy>) -> Self {
+        let mut size = Self::default();
+        for policy in policies {
+            match policy.scope {
+                FilterScope::MessageBody => size.body_conditions += policy.pattern.conditions(),
+                FilterScope::MessageAttributes => {
+                    size.attribute_conditions += policy.pattern.conditions()
+                }
+            }
+        }
+        size
+    }
+
+    /// The most condition tests that a message with one of these bodies can need. Nothing is parsed for it.
+    pub fn tests<'b>(
+        self,
+        bodies: impl Iterator<Item = &'b str>,
+        attributes: &MessageAttributes<'_>,
+    ) -> u64 {
+        let values = |text: &[u8]| {
+            (text.iter().filter(|it| **it == b',').count() + text.len() / BYTES_PER_TEST + 1) as u64
+        };
+        let in_body = bodies
+            .filter(|_| self.body_conditions > 0)
+            .map(|it| values(it.as_bytes()))
+            .max();
+        let attributes = attributes.iter().filter(|_| self.attribute_conditions > 0);
+        let in_attribute = attributes.map(|it| values(it.value.as_bytes())).max();
+        self.body_conditions as u64 * in_body.unwrap_or(0)
+            + self.attribute_conditions as u64 * in_attribute.unwrap_or(0)
+    }
+}
+
 impl FilterPolicy {
     /// Parses a policy. Empty text and `{}` mean that there is none.
     ///

@@ -205,6 +205,7 @@ impl<'a> Publication<'a> {
             id: self.message.id,
             topic_arn: self.header.topic_arn.clone(),
             is_raw: recipient.format.is_raw,
+            delivery_policy: None,
             message_group: self.message.message_group.clone(),
             trace_header: self.message.trace_header.clone(),
             body: self.body(recipient),

@@ -1,7 +1,7 @@
 //! An HTTP request that waits in the buffer of its subscription.
 //!
 //! It is stored as a [`StoredMessage`]: the id is the notification's, the body is the request's, and the attributes are
-//! its `x-amz-sns-*` headers, by the rest of their names.
+//! its `x-amz-sns-*` headers, by the rest of their names, and its delivery policy.
 
 use std::borrow::Cow;
 
@@ -28,6 +28,8 @@ pub struct WebhookRequest<'a> {
     pub message_group: Option<Cow<'a, str>>,
     /// See `message_group`.
     pub trace_header: Option<Cow<'a, str>>,
+    /// For a confirmation, the delivery policy at the time of its request. Notifications follow the current one.
+    pub delivery_policy: Option<Cow<'a, str>>,
     /// The body.
     pub body: Cow<'a, str>,
 }
@@ -81,14 +83,21 @@ impl<'a> WebhookRequest<'a> {
             ("rawdelivery", self.is_raw.to_string().into()),
             ("topic-arn", self.topic_arn.clone()),
         ];
-        let attributes = headers.map(|(name, value)| MessageAttribute {
-            name: name.into(),
-            data_type: "String".into(),
-            value: AttributeValue::Text(value),
-        });
+        let policy = self
+            .delivery_policy
+            .clone()
+            .map(|it| ("delivery-policy", it));
+        let attributes = headers
+            .into_iter()
+            .chain(policy)
+            .map(|(name, value)| MessageAttribute {
+                name: name.into(),
+                data_type: "String".into(),
+                value: AttributeValue::Text(value),
+            });
         let id = self.id;
         StoredMessage {
-            attributes: MessageAttributes::try_new(attributes.into())
+            attributes: MessageAttributes::try_new(attributes.collect())
                 .expect("the names are distinct"),
             ..self.into_message(id)
         }
@@ -107,6 +116,7 @@ impl<'a> WebhookRequest<'a> {
             message_type: header("message-type")?,
             topic_arn: header("topic-arn")?,
             is_raw: header("rawdelivery")? == "true",
+            delivery_policy: header("delivery-policy"),
             id: stored.id,
             message_group: stored.message_group,
             trace_header: stored.trace_header,

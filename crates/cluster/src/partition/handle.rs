@@ -222,6 +222,14 @@ impl PartitionHandle {
         bodies.map(|(_, body)| body).collect()
     }
 
+    /// For each queue with messages here: how many, and the log time of the oldest.
+    pub fn buffered(&self) -> Vec<(QueueId, (u64, u64))> {
+        self.group.with_machine(|machine| {
+            let buffered = |queue| Some((queue, machine.0.buffered(queue)?));
+            machine.0.queues().filter_map(buffered).collect()
+        })
+    }
+
     /// Reads the outboxes of this replica.
     pub fn with_outboxes<T>(&self, read: impl FnOnce(&Outboxes) -> T) -> T {
         self.group

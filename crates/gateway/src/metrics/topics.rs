@@ -48,18 +48,14 @@ fn backlog(node: &Node, may_have_buffers: bool) -> (u64, u64) {
         let Some(now_ms) = partition.now_ms().filter(|_| may_have_buffers) else {
             continue;
         };
-        for (queue, counts) in partition.all_counts(now_ms) {
+        for (queue, (count, oldest_at)) in partition.buffered() {
             if node
                 .catalogue()
                 .get(queue)
                 .is_some_and(|it| it.name.starts_with(BUFFER_PREFIX))
             {
-                messages += counts.visible + counts.in_flight;
-                oldest_ms = oldest_ms.max(
-                    counts
-                        .oldest_sent_at
-                        .map_or(0, |at| now_ms.saturating_sub(at)),
-                );
+                messages += count;
+                oldest_ms = oldest_ms.max(now_ms.saturating_sub(oldest_at));
             }
         }
     }

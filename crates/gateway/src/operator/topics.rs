@@ -5,7 +5,7 @@ use hikyaku_admin_api::topics::{
     ResourceArn, Subscribe, SubscriptionDescription, TopicDescription, TopicPage, TopicSummary,
     Unsubscribe, UpdateSubscription, UpdateTopic,
 };
-use hikyaku_metadata::SubscriptionRecord;
+use hikyaku_metadata::{QueueRecord, SubscriptionRecord};
 use hikyaku_queue::{SubscriptionId, SubscriptionStatus};
 use hikyaku_sns::action::Action;
 use hikyaku_sns::arn::{FIFO_SUFFIX, SubscriptionArn, TopicArn};
@@ -19,6 +19,7 @@ use hikyaku_sqs::error::{ErrorCode as QueueErrorCode, SqsError};
 
 use crate::services::sns::call::{Call, Resources};
 use crate::services::sns::{publish, subscriptions, topics};
+use crate::topics::queue_access::NamedQueue;
 use crate::topics::records::{attributes_of, protocol_of, shown_endpoint, state_name};
 
 /// The topics in one page.
@@ -123,6 +124,15 @@ pub(super) async fn describe(
             .as_ref()
             .and_then(|it| it.queues.get(&buffer_of(record)?));
         description.backlog += numbers.map_or(0, |it| it.counts.visible + it.counts.in_flight);
+        if let (Some(error), Some(fault)) = (
+            &mut description.last_error,
+            dead_letter_fault(&call, &topic, record),
+        ) {
+            error.message = format!(
+                "{}; the dead-letter queue is unusable: {fault}",
+                error.message
+            );
+        }
         description
     });
     let mut subscriptions: Vec<_> = subscriptions.collect();
@@ -136,6 +146,23 @@ pub(super) async fn describe(
         complete: statistics.is_complete && buffered.is_none_or(|it| it.is_complete),
         subscriptions,
     })
+}
+
+/// Why the dead-letter queue of a subscription would not take a message now, if it has one.
+fn dead_letter_fault(
+    call: &Call<'_>,
+    topic: &QueueRecord,
+    record: &SubscriptionRecord,
+) -> Option<String> {
+    SubscriptionAttributes(&record.attributes).dead_letter_queue()?;
+    let Some(named) = NamedQueue::dead_letter(topic, record) else {
+        return Some("a FIFO queue cannot take the messages of a standard topic".to_owned());
+    };
+    let queue = call
+        .topics
+        .queues
+        .resolve(call.node, &named, &call.topic_arn(topic).to_string());
+    queue.err().map(|it| it.to_string())
 }
 
 fn describe_subscription(

@@ -1,5 +1,6 @@
 //! What this process needs to fan published messages out: subscriptions in parsed form, a signing key, an HTTP client.
 
+mod cpu_slots;
 pub(crate) mod fan_out;
 pub(crate) mod plans;
 pub(crate) mod queue_access;
@@ -7,10 +8,10 @@ pub(crate) mod records;
 pub(crate) mod render;
 pub(crate) mod signer;
 mod signing_key;
-mod signing_slots;
 
 use std::sync::Arc;
 
+use self::cpu_slots::CpuSlots;
 use self::plans::Plans;
 use self::queue_access::QueueAccess;
 use self::signer::SigningKeys;
@@ -24,6 +25,8 @@ pub(crate) struct Topics {
     pub(crate) plans: Plans,
     pub(crate) queues: QueueAccess,
     pub(crate) signing_keys: SigningKeys,
+    /// For publishes whose filters take long.
+    pub(crate) filter_slots: CpuSlots,
     pub(crate) client: Client,
 }
 
@@ -32,6 +35,7 @@ impl Topics {
     pub(crate) fn new(config: &TopicConfig, policies: Arc<PolicyCache>, any_region: bool) -> Self {
         Self {
             plans: Plans::default(),
+            filter_slots: CpuSlots::default(),
             queues: QueueAccess {
                 policies,
                 requires_policy: config.require_queue_policy,

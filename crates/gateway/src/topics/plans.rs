@@ -7,12 +7,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use hikyaku_cluster::Catalogue;
 use hikyaku_metadata::{QueueRecord, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::QueueId;
-use hikyaku_sns::filter::FilterPolicy;
+use hikyaku_sns::endpoint::Protocol;
+use hikyaku_sns::filter::{FilterPolicy, FilterSize};
+use hikyaku_sns::message::Message;
 use hikyaku_sns::publication::Format;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 
 use super::queue_access::NamedQueue;
 use super::records::{attributes_of, protocol_of};
+use crate::cpu_bound;
 
 /// The estimated memory of all plans, in bytes. Beyond it the cache starts again.
 const CACHED_BYTES_MAX: usize = 64 << 20;
@@ -26,6 +29,7 @@ pub(crate) struct Plan {
     pub(crate) topic: Arc<QueueRecord>,
     pub(crate) signs_with_sha256: bool,
     pub(super) subscriptions: Vec<Planned>,
+    filter_size: FilterSize,
     bytes: usize,
 }
 
@@ -77,6 +81,15 @@ impl Plans {
 }
 
 impl Plan {
+    /// The most condition tests that its filters can need for these messages.
+    pub(crate) fn filter_tests(&self, messages: &[&Message<'_>]) -> u64 {
+        let tests = messages.iter().map(|message| {
+            let bodies = Protocol::ALL.into_iter().map(|it| message.text(it));
+            self.filter_size.tests(bodies, &message.attributes)
+        });
+        tests.sum()
+    }
+
     fn new(topic: Arc<QueueRecord>, subscriptions: Vec<Arc<SubscriptionRecord>>) -> Self {
         let texts = subscriptions.iter().flat_map(|it| it.attributes.values());
         let bytes = (subscriptions.len() + 1) * ENTRY_BYTES
@@ -95,8 +108,13 @@ impl Plan {
                 record,
             }
         });
+        let subscriptions: Vec<Planned> = cpu_bound::run(bytes, || planned.collect());
+        let confirmed = subscriptions.iter().filter(|it| it.is_confirmed);
         Self {
-            subscriptions: planned.collect(),
+            filter_size: FilterSize::of(
+                confirmed.filter_map(|it| it.filter.as_ref().ok()?.as_ref()),
+            ),
+            subscriptions,
             signs_with_sha256: attributes_of(&topic).signs_with_sha256(),
             topic,
             bytes,

@@ -4,8 +4,10 @@ use hikyaku_aws::arn::AccountId;
 use hikyaku_metadata::{Attributes, Feature, QueueRecord, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::{DeduplicationScope, ExtensionTag};
 use hikyaku_sns::arn::TopicArn;
+use hikyaku_sns::delivery_policy::DeliveryPolicy;
 use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::message::TopicFacts;
+use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::topic_attributes::{STORED, TopicAttributes};
 
 use crate::webhooks::endpoint::redacted;
@@ -65,6 +67,15 @@ pub(crate) fn arn_of(topic: &QueueRecord, region: &str) -> TopicArn {
         account: account.expect("a tenant is written as twelve digits"),
         name: topic.topic_name().unwrap_or_default().to_owned(),
     }
+}
+
+/// The delivery policy in effect for a subscription.
+pub(crate) fn delivery_policy_of(
+    topic: &QueueRecord,
+    subscription: &SubscriptionRecord,
+) -> DeliveryPolicy {
+    let own = SubscriptionAttributes(&subscription.attributes).delivery_policy();
+    DeliveryPolicy::effective(attributes_of(topic).get("DeliveryPolicy"), own)
 }
 
 /// The protocol of a subscription.

@@ -11,8 +11,8 @@ use hikyaku_metadata::{AddCertificate, CertificateRecord, TenantId};
 use hikyaku_sns::envelope::{Signature, Signer, certificate_url};
 use tokio::sync::Mutex;
 
+use super::cpu_slots::{CpuSlot, CpuSlots};
 use super::signing_key::SigningKey;
-use super::signing_slots::{SigningSlot, SigningSlots};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -23,7 +23,7 @@ const KEY_LIFE_MS: u64 = 180 * DAY_MS;
 #[derive(Default)]
 pub(crate) struct SigningKeys {
     current: Arc<Mutex<Option<Arc<Key>>>>,
-    slots: SigningSlots,
+    slots: CpuSlots,
 }
 
 struct Key {
@@ -37,7 +37,7 @@ pub(crate) struct EnvelopeSigner {
     key: Arc<Key>,
     uses_sha256: bool,
     certificate_url: String,
-    _slot: SigningSlot,
+    _slot: CpuSlot,
 }
 
 impl SigningKeys {

@@ -8,7 +8,6 @@ use hikyaku_cluster::{Node, ReceiveRequest, Received};
 use hikyaku_metadata::{QueueRecord, SubscriptionKey, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::Report;
 use hikyaku_sns::delivery_policy::DeliveryPolicy;
-use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::webhook::WebhookRequest;
 use hikyaku_sqs::message::body::first_forbidden;
 use hikyaku_sqs::message::stored::MessageId;
@@ -21,7 +20,7 @@ use super::endpoint::Endpoint;
 use crate::ids::draw_uuid;
 use crate::topics::Topics;
 use crate::topics::queue_access::NamedQueue;
-use crate::topics::records::attributes_of;
+use crate::topics::records::delivery_policy_of;
 use crate::topics::render::outgoing;
 
 /// The requests to one endpoint at a time, beyond the first. They count towards those that all subscriptions share.
@@ -173,9 +172,8 @@ impl Pusher {
             catalogue.get(self.key.topic)?,
             catalogue.subscription(self.key.id)?,
         );
-        let own = SubscriptionAttributes(&subscription.attributes).delivery_policy();
         Some(Settings {
-            policy: DeliveryPolicy::effective(attributes_of(&topic).get("DeliveryPolicy"), own),
+            policy: delivery_policy_of(&topic, &subscription),
             topic,
             subscription,
         })
@@ -198,7 +196,7 @@ impl Pusher {
 
     /// Returns when to try again; `None` if the message is done with.
     async fn attempt(&self, message: &Received) -> Option<Duration> {
-        let settings = self.settings()?;
+        let mut settings = self.settings()?;
         let Some(request) = WebhookRequest::decode(&message.body) else {
             self.note(
                 |it| it.failed += 1,
@@ -206,6 +204,9 @@ impl Pusher {
             );
             return None;
         };
+        if let Some(policy) = &request.delivery_policy {
+            settings.policy = DeliveryPolicy::effective(None, Some(policy));
+        }
         let is_notification = request.is_notification();
         if is_notification && settings.subscription.state != SubscriptionState::Confirmed {
             // This node's catalogue may not have the confirmation yet.

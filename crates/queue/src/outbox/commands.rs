@@ -77,8 +77,8 @@ pub enum Failure {
     /// The subscribed queue does not exist.
     #[error("the queue does not exist")]
     NoQueue,
-    /// The queue's policy does not allow the topic.
-    #[error("the queue's policy does not allow sqs:SendMessage from this topic")]
+    /// The queue needs a policy that allows the topic, and has none.
+    #[error("the queue has no policy that allows sqs:SendMessage from this topic")]
     Denied,
     /// Too many messages wait for the subscriber.
     #[error("the subscription's backlog is full")]

@@ -23,6 +23,13 @@ impl Partition {
         item.sequence(self.epoch)
     }
 
+    /// How many messages a buffer holds, and the log time of the oldest. Unlike [`Partition::counts`], this includes those
+    /// that were received many times.
+    pub fn buffered(&self, buffer: QueueId) -> Option<(u64, u64)> {
+        let slice = self.slice(buffer)?;
+        Some((slice.len(), slice.oldest()?))
+    }
+
     /// Skips the item numbers that lost entries may have used. This is no log entry: it is only for the sole voter of a
     /// forced recovery, whose checkpoint every other replica starts from.
     pub fn begin_incarnation(&mut self) {

@@ -300,6 +300,14 @@ impl Slice {
         })
     }
 
+    /// Log time at which its oldest message was sent, however often that was received.
+    pub fn oldest(&self) -> Option<u64> {
+        match &self.messages {
+            Messages::Standard(standard) => standard.oldest(),
+            Messages::Fifo(fifo) => fifo.oldest(),
+        }
+    }
+
     /// How many messages it holds, in any state.
     pub fn len(&self) -> u64 {
         match &self.messages {

@@ -346,6 +346,16 @@ fn a_partition_that_the_queue_has_left_takes_items_only_as_a_guest() {
 }
 
 #[test]
+fn the_age_of_a_buffer_includes_a_message_between_retries() {
+    let mut buffer = hosting(QUEUE, QueueKind::Standard);
+    buffer.send(0, &["a"]);
+    for attempt in 0..5 {
+        assert_eq!(buffer.receive(attempt * HOUR, 1).len(), 1);
+    }
+    assert_eq!(buffer.partition.buffered(QUEUE), Some((1, 0)));
+}
+
+#[test]
 fn a_partition_below_the_level_of_topics_stores_nothing() {
     let mut source = Queue::new(descriptor(TOPIC, QueueKind::Standard));
     assert_eq!(publish_text(&mut source, 0, "a", None), Reply::Late);

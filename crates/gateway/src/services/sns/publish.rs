@@ -30,6 +30,12 @@ use crate::topics::records::facts_of;
 const SIGNED_COST: usize = 16;
 const SUBSCRIPTIONS_PER_COST: usize = 16;
 
+/// Condition tests of filters, some nanoseconds each: how many cost as much as a small request, how many may run on the
+/// runtime's own threads, and the most for one command.
+const TESTS_PER_COST: u64 = 50_000;
+const QUICK_TESTS: u64 = 1_000_000;
+const TESTS_MAX: u64 = 500_000_000;
+
 pub(super) async fn single(
     topic: TopicArn,
     message: WireMessage<'_>,
@@ -146,9 +152,7 @@ async fn publish_to(
             .plans
             .of(node.catalogue(), call.topic()?.descriptor.id);
         let plan = plan.ok_or_else(|| SnsError::no_topic(call.action))?;
-        let fan_out = FanOut::new(node, &topics.queues, &plan, &topic_arn, messages);
-        call.tally
-            .add_cost(fan_out.subscribers.len() * messages.len() / SUBSCRIPTIONS_PER_COST);
+        let fan_out = match_subscriptions(&plan, &topic_arn, messages, call).await?;
         if fan_out.has_unresolved_queue && !is_current {
             continue;
         }
@@ -195,6 +199,31 @@ async fn publish_to(
         }
     }
     Err(unavailable())
+}
+
+async fn match_subscriptions(
+    plan: &Plan,
+    topic_arn: &str,
+    messages: &[&Message<'_>],
+    call: &Call<'_>,
+) -> Result<FanOut, SnsError> {
+    let tests = plan.filter_tests(messages);
+    if tests > TESTS_MAX {
+        return Err(SnsError::invalid(format_args!(
+            "Message too long for the topic's filter policies: {tests} comparisons may be needed, and the limit is {TESTS_MAX}"
+        )));
+    }
+    let matching = || FanOut::new(call.node, &call.topics.queues, plan, topic_arn, messages);
+    let fan_out = if tests > QUICK_TESTS {
+        let _slot = Box::pin(call.topics.filter_slots.take(call.tenant.id)).await;
+        cpu_bound::run_long(matching)
+    } else {
+        matching()
+    };
+    let deliveries = fan_out.subscribers.len() * messages.len();
+    call.tally
+        .add_cost(deliveries / SUBSCRIPTIONS_PER_COST + (tests / TESTS_PER_COST) as usize);
+    Ok(fan_out)
 }
 
 /// Gives each message an id, and signs the envelopes that someone gets. Those of FIFO topics have no signature.

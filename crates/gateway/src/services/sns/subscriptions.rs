@@ -130,7 +130,14 @@ async fn find_or_add(
                 ));
             }
             let renew = |it: &SubscriptionRecord| {
-                Ok((it.state != SubscriptionState::Confirmed).then_some(SubscriptionChange::Renew))
+                if it.state != SubscriptionState::Confirmed {
+                    return Ok(Some(SubscriptionChange::Renew));
+                }
+                // A caller that may send to the queue vouches for one that could not.
+                let mut attributes = it.attributes.clone();
+                let is_vouched = !new.attributes.contains_key(QUEUE_NEEDS_POLICY)
+                    && attributes.remove(QUEUE_NEEDS_POLICY).is_some();
+                Ok(is_vouched.then_some(SubscriptionChange::Attributes(attributes)))
             };
             change(call, existing, renew).await?;
             return Ok(SubscriptionRecord::clone(existing));

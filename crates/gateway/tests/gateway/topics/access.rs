@@ -196,19 +196,7 @@ async fn a_restricted_key_gains_nothing_from_the_default_policy() {
     let topic = fixture.topic(BOB, "t").await;
     let subscription = fixture.subscribe(BOB, &topic, &arn_of(BOB, "q")).await;
     let statement = json!({ "Effect": "Allow", "Action": "sns:Publish", "Resource": open });
-    let key = CreateRestrictedKey {
-        create: CreateAccessKey {
-            tenant: tenant(BOB),
-            key: RESTRICTED.id.to_owned(),
-            sealed: sealing(1).seal(tenant(BOB), RESTRICTED.id, RESTRICTED.secret),
-            description: String::new(),
-        },
-        restrictions: KeyRestrictions {
-            policy: Some(json!({ "Statement": [statement] }).to_string().into()),
-            expires_at_ms: None,
-        },
-    };
-    fixture.0.node.create_restricted_key(key).await.unwrap();
+    restrict(&fixture, statement).await;
     fixture.publish(RESTRICTED, &open, "m").await.unwrap();
 
     let mut requests = requests(&topic, &subscription);
@@ -241,4 +229,63 @@ async fn a_loopback_endpoint_is_rejected_by_default() {
     let message = "Not authorized to subscribe internal endpoints";
     assert_eq!(result, Err((DENIED.to_owned(), message.to_owned())));
     assert_eq!(snapshot(&fixture.0).await, before);
+}
+
+/// Gives Bob the key [`RESTRICTED`], with a policy of this statement.
+async fn restrict(fixture: &Fixture, statement: serde_json::Value) {
+    let key = CreateRestrictedKey {
+        create: CreateAccessKey {
+            tenant: tenant(BOB),
+            key: RESTRICTED.id.to_owned(),
+            sealed: sealing(1).seal(tenant(BOB), RESTRICTED.id, RESTRICTED.secret),
+            description: String::new(),
+        },
+        restrictions: KeyRestrictions {
+            policy: Some(json!({ "Statement": [statement] }).to_string().into()),
+            expires_at_ms: None,
+        },
+    };
+    fixture.0.node.create_restricted_key(key).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_reaches_no_queue_through_a_topic_until_one_that_may_send_subscribes_it_too() {
+    let fixture = Fixture::start().await;
+    restrict(
+        &fixture,
+        json!({ "Effect": "Allow", "Action": "sns:*", "Resource": "*" }),
+    )
+    .await;
+    let topic = fixture.topic(BOB, "t").await;
+    for name in ["q", "dead"] {
+        fixture
+            .operate(BOB, "CreateQueue", json!({ "QueueName": name }))
+            .await;
+    }
+    let arn = fixture
+        .subscribe(RESTRICTED, &topic, &arn_of(BOB, "q"))
+        .await;
+    let redrive = json!({ "deadLetterTargetArn": arn_of(BOB, "dead") });
+    fixture
+        .set(RESTRICTED, &arn, "RedrivePolicy", redrive)
+        .await;
+    fixture.publish(RESTRICTED, &topic, "denied").await.unwrap();
+    let described = fixture
+        .operate(BOB, "DescribeTopic", json!({ "Name": "t" }))
+        .await;
+    let error = described["Subscriptions"][0]["LastError"]["Message"]
+        .as_str()
+        .unwrap();
+    assert!(
+        error.contains("the dead-letter queue is unusable: the queue has no policy"),
+        "{error}"
+    );
+
+    assert_eq!(fixture.subscribe(BOB, &topic, &arn_of(BOB, "q")).await, arn);
+    fixture
+        .publish(RESTRICTED, &topic, "allowed")
+        .await
+        .unwrap();
+    assert_eq!(fixture.drain(BOB, "q").await, ["allowed"]);
+    assert_eq!(fixture.drain(BOB, "dead").await, [""; 0]);
 }

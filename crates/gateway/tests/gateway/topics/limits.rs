@@ -105,3 +105,27 @@ async fn publishes_use_the_byte_rate() {
     sleep(Duration::from_secs(22)).await;
     fixture.publish(ALICE, &topic, &body).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_work_of_filters_on_one_request_is_limited() {
+    let fixture = Fixture::start().await;
+    let topic = fixture.topic(ALICE, "t").await;
+    for number in 0..26 {
+        let conditions: Vec<_> = (0..150)
+            .map(|it| json!({ "prefix": format!("{number}-{it}") }))
+            .collect();
+        let queue = fixture.queue(ALICE, &format!("q{number}"), &topic).await;
+        let arn = fixture.subscribe(ALICE, &topic, &queue).await;
+        fixture
+            .set(ALICE, &arn, "FilterPolicyScope", json!("MessageBody"))
+            .await;
+        fixture
+            .set(ALICE, &arn, "FilterPolicy", json!({ "a": conditions }))
+            .await;
+    }
+    let body = |values: usize| format!(r#"{{"a":["25-0"{}]}}"#, ",1".repeat(values));
+    let result = fixture.publish(ALICE, &topic, &body(125_000)).await;
+    assert_rejected(result, "InvalidParameter", "filter policies");
+    fixture.publish(ALICE, &topic, &body(300)).await.unwrap();
+    assert_eq!(fixture.drain(ALICE, "q25").await, [body(300)]);
+}

@@ -52,6 +52,20 @@ async fn a_confirmation_is_retried_and_repeated_but_never_dead_lettered() {
 }
 
 #[tokio::test]
+async fn a_confirmation_keeps_the_delivery_policy_of_its_request() {
+    let (fixture, mut receiver) = (Fixture::start().await, Receiver::start().await);
+    let attributes = json!({ "DeliveryPolicy": immediate_retries(2) });
+    let arn = fixture.subscribe(&receiver.url, attributes).await;
+    let first = receiver.pending().await;
+    let change = json!({ "SubscriptionArn": arn, "AttributeName": "DeliveryPolicy", "AttributeValue": immediate_retries(0) });
+    fixture.sns("SetSubscriptionAttributes", change).await;
+    let first = first.respond(503);
+    for status in [503, 200] {
+        assert_eq!(receiver.respond(status).await, first);
+    }
+}
+
+#[tokio::test]
 async fn the_unsubscribe_link_can_be_undone() {
     let fixture = Fixture::start().await;
     let (mut receiver, arn) = fixture.confirmed(json!({})).await;

@@ -1,5 +1,5 @@
-//! Bounds the signatures that are computed at once. Each takes milliseconds of CPU time on a thread outside the runtime,
-//! so a flood of publishes would otherwise starve Raft.
+//! Bounds the long computations of one kind that run at once: signatures, or filters on large messages. Each runs on a
+//! thread outside the runtime, so a flood of publishes would otherwise starve Raft.
 //!
 //! No tenant has more requests in line than there are slots, so tenants take turns.
 
@@ -12,20 +12,20 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// One slot for each thread of the runtime.
 #[derive(Default)]
-pub(super) struct SigningSlots {
+pub(crate) struct CpuSlots {
     shared: OnceLock<Arc<Semaphore>>,
     /// The tenants that have a request in line, or had one lately.
     tenants: Mutex<HashMap<TenantId, Arc<Semaphore>>>,
 }
 
-/// The right to sign, until it is dropped.
-pub(super) struct SigningSlot {
+/// The right to compute, until it is dropped.
+pub(crate) struct CpuSlot {
     _permits: [OwnedSemaphorePermit; 2],
 }
 
-impl SigningSlots {
+impl CpuSlots {
     /// Waits for a slot.
-    pub(super) async fn take(&self, tenant: TenantId) -> SigningSlot {
+    pub(crate) async fn take(&self, tenant: TenantId) -> CpuSlot {
         let slots = || Arc::new(Semaphore::new(Handle::current().metrics().num_workers()));
         let own = {
             let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
@@ -38,7 +38,7 @@ impl SigningSlots {
         let shared = Arc::clone(self.shared.get_or_init(slots))
             .acquire_owned()
             .await;
-        SigningSlot {
+        CpuSlot {
             _permits: [own, shared].map(|it| it.expect("the semaphores are never closed")),
         }
     }
@@ -52,7 +52,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_tenant_does_not_wait_for_the_whole_line_of_another() {
-        let (slots, order) = (SigningSlots::default(), Mutex::new(Vec::new()));
+        let (slots, order) = (CpuSlots::default(), Mutex::new(Vec::new()));
         let (busy, quiet) = (TenantId::DEFAULT, TenantId::from_random(1));
         let sign = async |tenant| {
             let _slot = slots.take(tenant).await;
