@@ -3,6 +3,7 @@
 use super::message::{attribute, attributes, body_or_input};
 use super::sqs::TenantQueues;
 use super::table::Table;
+use super::topic_rules::topic_name;
 use super::{TenantArgs, block_on};
 use clap::Args;
 use hikyaku_admin_api::topics;
@@ -14,6 +15,7 @@ pub struct Publish {
     args: TenantArgs,
 
     /// The name of the topic.
+    #[arg(value_parser = topic_name)]
     topic: String,
 
     /// The message body. If omitted, it is read from standard input.

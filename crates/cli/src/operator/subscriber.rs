@@ -6,6 +6,8 @@
 use super::file_entry::{DEAD_LETTER_QUEUE, Strings};
 use anyhow::ensure;
 use hikyaku_admin_api::topics::{SubscriptionDescription, TopicDescription};
+use hikyaku_sns::arn::TopicArn;
+use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::queue_name::QueueName;
 use serde_json::{Value, json};
 
@@ -71,6 +73,18 @@ pub fn full_endpoint(topic_arn: &str, endpoint: &str) -> String {
 pub fn dead_letter_arn(attributes: &Strings) -> Option<String> {
     let policy: Value = serde_json::from_str(attributes.get(REDRIVE_POLICY)?).ok()?;
     Some(policy["deadLetterTargetArn"].as_str()?.to_owned())
+}
+
+/// The names of the queues in the topic's account that a subscription delivers to or uses as its dead-letter queue.
+pub fn used_queues(topic_arn: &str, endpoint: &str, attributes: &Strings) -> Vec<String> {
+    let topic = TopicArn::parse("TopicArn", topic_arn, None).ok();
+    let arns = dead_letter_arn(attributes)
+        .into_iter()
+        .chain([endpoint.to_owned()]);
+    arns.filter_map(|arn| QueueArn::try_parse(&arn))
+        .filter(|queue| topic.as_ref().is_none_or(|it| it.account == queue.account))
+        .map(|queue| queue.name.to_string())
+        .collect()
 }
 
 /// Replaces `RedrivePolicy` by `DeadLetterQueue` if that queue is beside the topic.

@@ -2,14 +2,16 @@
 
 use super::apply::topic_state::list_topics;
 use super::endpoint::is_missing_queue;
-use super::file_entry::DEAD_LETTER_QUEUE;
+use super::file_entry::{DEAD_LETTER_QUEUE, Strings};
 use super::output::confirm;
 use super::queue::{arn, pair};
 use super::sqs::TenantQueues;
 use super::subscriber::{
-    CONFIRMED, full_attributes, is_masked, is_queue_name, masked, short_endpoint, subscriptions_of,
+    CONFIRMED, dead_letter_arn, full_attributes, is_masked, is_queue_name, masked, short_endpoint,
+    subscriptions_of,
 };
 use super::table::Table;
+use super::topic_rules::{explain_rejection, topic_name};
 use super::{TenantArgs, block_on, note, topic_view};
 use anyhow::{bail, ensure};
 use clap::{Args, Subcommand};
@@ -17,7 +19,7 @@ use hikyaku_admin_api::topics::{
     CreateTopic, DeleteTopic, DescribeTopic, Subscribe, TopicDescription, Unsubscribe,
     UpdateSubscription, UpdateTopic,
 };
-use hikyaku_sns::subscription_attributes;
+use hikyaku_sns::{subscription_attributes, topic_attributes};
 use serde_json::json;
 
 #[derive(Debug, Args)]
@@ -40,6 +42,7 @@ enum Command {
     /// Create a topic and show it. Also succeeds if the topic already exists with the same attributes.
     Create {
         /// The name of the topic. A name that ends with `.fifo` creates a FIFO topic.
+        #[arg(value_parser = topic_name)]
         topic: String,
 
         /// SNS topic attributes, such as `DisplayName=Orders`.
@@ -49,11 +52,13 @@ enum Command {
     /// Show a topic, and for each subscription its delivery counts, backlog and last error.
     Show {
         /// The name of the topic.
+        #[arg(value_parser = topic_name)]
         topic: String,
     },
     /// Subscribe a queue or a URL to a topic, and print the subscription's ARN.
     Subscribe {
         /// The name of the topic.
+        #[arg(value_parser = topic_name)]
         topic: String,
 
         /// A queue's name or ARN, or an HTTP or HTTPS URL.
@@ -66,6 +71,7 @@ enum Command {
     /// Set attributes of a topic, or of one of its subscriptions.
     Set {
         /// The name of the topic.
+        #[arg(value_parser = topic_name)]
         topic: String,
 
         /// SNS attributes, such as `DisplayName=Orders`. An empty value restores the default.
@@ -79,6 +85,7 @@ enum Command {
     /// Delete a subscription.
     Unsubscribe {
         /// The name of the topic.
+        #[arg(value_parser = topic_name)]
         topic: String,
 
         /// The subscription's endpoint or ARN.
@@ -91,6 +98,7 @@ enum Command {
     /// Delete a topic and its subscriptions. The subscribed queues are kept.
     Delete {
         /// The name of the topic.
+        #[arg(value_parser = topic_name)]
         topic: String,
 
         /// Skip the confirmation prompt.
@@ -154,7 +162,9 @@ async fn create(
         attributes: attributes.into_iter().collect(),
         ..CreateTopic::default()
     };
-    tenant.operate(&request).await?;
+    let known = [&topic_attributes::STORED[..], &["Policy", "FifoTopic"]].concat();
+    let created = tenant.operate(&request).await;
+    created.map_err(|it| explain_rejection(it, &request.attributes, &known))?;
     show(args, tenant, topic).await
 }
 
@@ -176,13 +186,12 @@ async fn subscribe(
         endpoint: endpoint.to_owned(),
         attributes: full_attributes(&topic_arn, attributes.into_iter().collect())?,
     };
-    let subscribed = tenant.operate(&request).await?;
+    let subscribed = tenant.operate(&request).await;
+    let subscribed = subscribed.map_err(|it| explain_subscription(it, &request.attributes))?;
+    check_dead_letter_queue(tenant, &topic_arn, &request.attributes).await;
     let endpoint = short_endpoint(&topic_arn, endpoint);
     if is_queue_name(&endpoint) {
-        if arn(tenant, &endpoint)
-            .await
-            .is_err_and(|it| is_missing_queue(&it))
-        {
+        if is_missing(tenant, &endpoint).await {
             note(&format!(
                 "warning: queue {endpoint} does not exist, so deliveries fail until it is created"
             ));
@@ -219,7 +228,9 @@ async fn set(
         attributes: attributes.into_iter().collect(),
         ..UpdateTopic::default()
     };
-    tenant.operate(&request).await
+    let known = [&topic_attributes::STORED[..], &["Policy"]].concat();
+    let updated = tenant.operate(&request).await;
+    updated.map_err(|it| explain_rejection(it, &request.attributes, &known))
 }
 
 async fn set_subscription(
@@ -233,7 +244,32 @@ async fn set_subscription(
         arn: subscription_arn(&topic, endpoint)?,
         attributes: full_attributes(&topic.arn, attributes.into_iter().collect())?,
     };
-    tenant.operate(&request).await
+    let updated = tenant.operate(&request).await;
+    updated.map_err(|it| explain_subscription(it, &request.attributes))?;
+    check_dead_letter_queue(tenant, &topic.arn, &request.attributes).await;
+    Ok(())
+}
+
+fn explain_subscription(error: anyhow::Error, attributes: &Strings) -> anyhow::Error {
+    let known = [&subscription_attributes::NAMES[..], &[DEAD_LETTER_QUEUE]].concat();
+    explain_rejection(error, attributes, &known)
+}
+
+/// Warns if the attributes name a missing dead-letter queue of the tenant, which the server accepts.
+async fn check_dead_letter_queue(tenant: &mut TenantQueues, topic_arn: &str, attributes: &Strings) {
+    let queue = dead_letter_arn(attributes).map(|it| short_endpoint(topic_arn, &it));
+    if let Some(queue) = queue.filter(|it| is_queue_name(it))
+        && is_missing(tenant, &queue).await
+    {
+        note(&format!(
+            "warning: dead-letter queue {queue} does not exist, so undeliverable messages are dropped until it is created"
+        ));
+    }
+}
+
+async fn is_missing(tenant: &mut TenantQueues, queue: &str) -> bool {
+    let found = arn(tenant, queue).await;
+    found.is_err_and(|it| is_missing_queue(&it))
 }
 
 async fn unsubscribe(

@@ -1,6 +1,8 @@
-//! The server's rules for topics and subscriptions, applied here to validate a file and to predict what it stores.
+//! The server's rules for topics and subscriptions, applied here to validate a file, to predict what it stores, and to
+//! explain its errors.
 
-use super::file_entry::Strings;
+use super::connection::RefusedAction;
+use super::file_entry::{Strings, unknown_attribute};
 use hikyaku_admin_api::topics::TopicDescription;
 use hikyaku_sns::arn::{FIFO_SUFFIX, TopicArn};
 use hikyaku_sns::endpoint::{self, Protocol};
@@ -8,6 +10,21 @@ use hikyaku_sns::error::SnsError;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::tags;
 use hikyaku_sns::topic_attributes::TopicAttributes;
+
+/// What most messages of SNS start with; some have it twice.
+const INVALID: &str = "Invalid parameter: ";
+
+const FIFO_ATTRIBUTES: [&str; 2] = ["ContentBasedDeduplication", "FifoThroughputScope"];
+const ONLY_FIFO: &str = "only FIFO topics have this attribute";
+const EXPECTED_ENDPOINT: &str = "expected a queue's name or ARN, or an HTTP or HTTPS URL";
+
+/// Parses an argument that names a topic. The server would report an ARN as a missing topic.
+pub fn topic_name(text: &str) -> Result<String, &'static str> {
+    match text.starts_with("arn:") {
+        true => Err("expected a topic's name, not an ARN; --tenant selects the account"),
+        false => Ok(text.to_owned()),
+    }
+}
 
 pub fn check_tags(given: &Strings) -> Result<(), String> {
     let pairs = given.iter().map(|(tag, value)| (&**tag, &**value));
@@ -42,12 +59,47 @@ pub fn updated_subscription(
         .map_err(explain)
 }
 
+/// Rewrites the server's rejection of a command that sets the attributes `given`, where its message is unclear.
+pub fn explain_rejection(
+    mut error: anyhow::Error,
+    given: &Strings,
+    known: &[&str],
+) -> anyhow::Error {
+    if let Some(RefusedAction { message, .. }) = error.downcast_mut()
+        && let Some(reason) = message.strip_prefix(INVALID)
+    {
+        let clearer = match reason.trim_start_matches("Attributes Reason: ") {
+            "AttributeName" => rejected_attribute(given, known),
+            "SQS endpoint ARN" => Some(format!("invalid endpoint: {EXPECTED_ENDPOINT}")),
+            _ => reason.starts_with(INVALID).then(|| reason.to_owned()),
+        };
+        if let Some(clearer) = clearer {
+            *message = clearer;
+        }
+    }
+    error
+}
+
+/// The attribute that SNS rejects without naming it, with the cause.
+fn rejected_attribute(given: &Strings, known: &[&str]) -> Option<String> {
+    if let Some(key) = given.keys().find(|it| !known.contains(&it.as_str())) {
+        return Some(format!(
+            "{key}: {}",
+            unknown_attribute(key, known.iter().copied())
+        ));
+    }
+    let key = FIFO_ATTRIBUTES
+        .into_iter()
+        .find(|it| given.contains_key(*it))?;
+    Some(format!("{key}: {ONLY_FIFO}"))
+}
+
 /// The message of SNS, or a clearer one where that only names a parameter.
 fn explain(error: SnsError) -> String {
-    match error.message.trim_start_matches("Invalid parameter: ") {
+    match error.message.trim_start_matches(INVALID) {
         // Unknown names are rejected when the file is parsed.
-        "AttributeName" => "only FIFO topics have this attribute",
-        "SQS endpoint ARN" => "expected a queue's name or ARN, or an HTTP or HTTPS URL",
+        "AttributeName" => ONLY_FIFO,
+        "SQS endpoint ARN" => EXPECTED_ENDPOINT,
         "Policy Error: null" => "invalid policy document",
         "DisplayName" => "expected at most 100 characters, without control characters",
         message => message,

@@ -1,6 +1,7 @@
 //! Topics in the queues file, against a real server.
 
 use crate::apply::{PROGRAM, apply, export, names, try_apply, with_input};
+use crate::messages::Fixture;
 use crate::server::{Server, free_address};
 use crate::topics::line;
 use std::process::Command;
@@ -135,6 +136,42 @@ fn only_a_file_with_topics_deletes_topics_and_subscriptions() {
 }
 
 #[test]
+fn a_file_without_topics_keeps_the_queues_that_subscriptions_use() {
+    let server = Server::start(&[]);
+    let file = "[a]\nDeadLetterQueue = 'parked'\nMaxReceiveCount = 1\n[parked]\n[failed]\n[unused]\n\
+                ['topic:events']\nsubscriptions.a.DeadLetterQueue = 'failed'";
+    apply(&server, file, &[]);
+    line(
+        &server,
+        "topic subscribe events arn:aws:sqs:us-east-1:111111111111:unused",
+    );
+    let applied = apply(&server, "[new]", &["--delete-others"]);
+    assert_eq!(
+        applied.notes,
+        "keeping queue a: topic:events refers to it\n\
+         keeping queue failed: topic:events refers to it\n\
+         keeping queue parked: a refers to it\n"
+    );
+    assert_eq!(names(&server), "a\nfailed\nnew\nparked\n");
+}
+
+#[test]
+fn a_server_without_topics_is_exported_with_a_warning_and_still_pruned() {
+    let mut fixture = Fixture(Server::start(&[]));
+    apply(&fixture.0, "[a]\n[b]\n['topic:events']", &[]);
+    let endpoint = format!("export --endpoint-url=http://{}", fixture.0.clients);
+    for command in ["export", &endpoint] {
+        assert_eq!(fixture.run(command).notes, "", "{command}");
+    }
+    fixture.remove_operation("ListTopics");
+    let exported = fixture.run("export");
+    assert_eq!((exported.code, &*exported.shown), (0, "[a]\n\n[b]\n"));
+    assert!(exported.notes.contains("omits any topics"), "{exported:?}");
+    assert_eq!(apply(&fixture.0, "[a]", &["--delete-others"]).notes, "");
+    assert_eq!(names(&fixture.0), "a\n");
+}
+
+#[test]
 fn changed_settings_are_updated_and_omitted_ones_are_reset_on_request() {
     let server = Server::start(&[]);
     apply(&server, EXPORTED, &[]);
@@ -178,7 +215,10 @@ fn an_invalid_topic_changes_nothing_and_errors_name_the_line() {
     let server = Server::start(&[]);
     for (entry, cause) in [
         ("DisplayNam = 'a'", "did you mean DisplayName?"),
-        ("SignatureVersion = 3", "topic t: SignatureVersion: "),
+        (
+            "SignatureVersion = 3",
+            "topic t: SignatureVersion: Invalid value",
+        ),
         (
             "ContentBasedDeduplication = true",
             "topic t: ContentBasedDeduplication: ",
@@ -222,6 +262,10 @@ fn an_invalid_topic_changes_nothing_and_errors_name_the_line() {
         );
         let is_explained =
             output.notes.contains("queues.toml, line 4: ") && output.notes.contains(cause);
+        assert!(
+            !output.notes.contains("FilterPolicy: FilterPolicy"),
+            "{output:?}"
+        );
         assert!(
             output.code == 1 && is_explained && !output.notes.contains("private"),
             "{entry}: {output:?}"

@@ -145,6 +145,21 @@ fn topics_and_subscriptions_are_changed_and_deleted_only_with_confirmation() {
             "topic set events --subscription jobs FilterPolicy={",
             "FilterPolicy",
         ),
+        ("topic create x Foo=1", "Foo: unknown attribute"),
+        (
+            "topic create x FifoTopic=false FifoThroughputScope=Topic",
+            "FifoThroughputScope: only FIFO topics",
+        ),
+        ("topic set events DisplayNam=a", "did you mean DisplayName?"),
+        (
+            "topic set events --subscription jobs Foo=1",
+            "Foo: unknown attribute",
+        ),
+        ("topic subscribe events htp://x", "an HTTP or HTTPS URL"),
+        (
+            "topic subscribe events jobs.fifo",
+            "Exception: Invalid parameter: Endpoint Reason",
+        ),
         ("publish events a -a k=1 -a k=2", "twice"),
         ("publish events a --columns size", "unknown column"),
         (&endpoint, "--admin"),
@@ -152,6 +167,14 @@ fn topics_and_subscriptions_are_changed_and_deleted_only_with_confirmation() {
         let output = try_line(&server, command);
         assert!(
             output.code == 1 && output.notes.contains(cause),
+            "{command}: {output:?}"
+        );
+    }
+    let topic_arn = topic["Arn"].as_str().unwrap();
+    for command in ["topic show ARN", "topic delete ARN --yes", "publish ARN a"] {
+        let output = try_line(&server, &command.replace("ARN", topic_arn));
+        assert!(
+            output.code == 2 && output.notes.contains("name, not an ARN"),
             "{command}: {output:?}"
         );
     }
@@ -164,6 +187,25 @@ fn topics_and_subscriptions_are_changed_and_deleted_only_with_confirmation() {
     assert_eq!(describe(&server, "events")["Subscriptions"], json!([]));
     line(&server, "topic delete events --yes");
     assert_eq!(line(&server, "topic list -o name"), "");
+}
+
+#[test]
+fn a_missing_dead_letter_queue_is_accepted_with_a_warning() {
+    let server = Server::start(&[]);
+    apply(&server, "[jobs]\n[failed]\n['topic:events']", &[]);
+    for (command, warns) in [
+        ("subscribe events jobs DeadLetterQueue=lost", true),
+        (
+            "set events --subscription jobs DeadLetterQueue=failed",
+            false,
+        ),
+        ("set events --subscription jobs DeadLetterQueue=lost", true),
+        ("set events --subscription jobs DeadLetterQueue=", false),
+    ] {
+        let output = try_line(&server, &format!("topic {command}"));
+        let warned = output.notes.contains("warning: dead-letter queue");
+        assert_eq!((output.code, warned), (0, warns), "{command}: {output:?}");
+    }
 }
 
 #[test]

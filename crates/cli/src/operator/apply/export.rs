@@ -1,14 +1,14 @@
 //! `hikyaku export`: writes the queues and topics of a tenant as a file that `apply` reads.
 
 use super::state::{QueueState, Sqs, list_names, read_tags};
-use super::topic_state::{read_topic, topic_names};
+use super::topic_state::{all_topics, read_topic};
 use crate::operator::endpoint::is_missing_queue;
 use crate::operator::escape;
 use crate::operator::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings, TAGS};
 use crate::operator::sqs::TenantQueues;
 use crate::operator::subscriber::{CONFIRMED, short_attributes, short_endpoint};
 use crate::operator::topic_file::{SUBSCRIPTIONS, table_name};
-use crate::operator::{TenantArgs, block_on};
+use crate::operator::{TenantArgs, block_on, note};
 use anyhow::{Context, ensure};
 use clap::Args;
 use hikyaku_admin_api::topics::TopicDescription;
@@ -54,8 +54,15 @@ pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
         };
         tables.push(table(&parsed, &queue));
     }
-    for name in topic_names(sqs).await? {
-        tables.extend(read_topic(sqs, &name).await?.iter().flat_map(topic_tables));
+    let topics = all_topics(sqs).await?;
+    if topics.is_none() && sqs.is_admin() {
+        note(
+            "warning: the export omits any topics, because the server runs a release before 0.7.0",
+        );
+    }
+    for summary in topics.unwrap_or_default() {
+        let topic = read_topic(sqs, &summary.name).await?;
+        tables.extend(topic.iter().flat_map(topic_tables));
     }
     Ok(tables.join("\n"))
 }

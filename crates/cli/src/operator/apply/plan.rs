@@ -177,7 +177,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Plans to delete all queues except those that the file names, and the dead-letter queues of those that stay.
+    /// Plans to delete all queues except those that the file names, those that remaining subscriptions use, and the
+    /// dead-letter queues of those that stay.
     async fn delete_others(&mut self, sqs: &mut impl Sqs, file: &QueueFile) -> anyhow::Result<()> {
         let mut others = list_names(sqs).await?;
         others.retain(|name| !file.queues.contains_key(name));
@@ -191,13 +192,22 @@ impl Plan {
                 references.push((source.name.to_string(), name.clone()));
             }
         }
-        for diff in &self.topics.declared {
-            references.extend(
-                diff.queues
-                    .iter()
-                    .map(|queue| (queue.clone(), diff.table.clone())),
-            );
+        self.keep(sqs, references, &mut others).await?;
+        if !others.is_empty() {
+            let references = self.topics.references(sqs).await?;
+            self.keep(sqs, references, &mut others).await?;
         }
+        self.deleted = others.into_iter().collect();
+        Ok(())
+    }
+
+    /// Takes the referenced queues and their dead-letter queues out of `others`. A reference is a queue and its referrer.
+    async fn keep(
+        &mut self,
+        sqs: &mut impl Sqs,
+        mut references: Vec<(String, String)>,
+        others: &mut BTreeSet<String>,
+    ) -> anyhow::Result<()> {
         while let Some((name, referrer)) = references.pop() {
             if !others.remove(&name) {
                 continue;
@@ -208,7 +218,6 @@ impl Plan {
             }
             self.kept.insert(name, referrer);
         }
-        self.deleted = others.into_iter().collect();
         Ok(())
     }
 }

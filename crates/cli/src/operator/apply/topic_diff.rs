@@ -5,13 +5,12 @@
 use super::diff::{Change, is_same};
 use crate::operator::file_entry::{DEAD_LETTER_QUEUE, Problem, Strings};
 use crate::operator::subscriber::{
-    REDRIVE_POLICY, dead_letter_arn, full_attributes, full_endpoint, is_masked, is_queue_name,
-    short_attributes, short_endpoint, subscriptions_of,
+    REDRIVE_POLICY, full_attributes, full_endpoint, is_masked, is_queue_name, short_attributes,
+    short_endpoint, subscriptions_of, used_queues,
 };
 use crate::operator::topic_file::{WantedTopic, subscription_key, table_name};
 use crate::operator::topic_rules::{updated_subscription, updated_topic};
 use hikyaku_admin_api::topics::{TopicDescription, UpdateTopic};
-use hikyaku_sqs::arn::QueueArn;
 use std::collections::BTreeSet;
 
 /// The changes that make one topic match its declaration.
@@ -121,7 +120,11 @@ impl TopicDiff {
         topic: &TopicDescription,
     ) {
         let label = |key: &str| subscription_key(endpoint, key);
-        let existing = subscriptions_of(topic, endpoint).into_iter().next();
+        let mut matching = subscriptions_of(topic, endpoint).into_iter();
+        let existing = matching.next();
+        // Those that differ only in their passwords remain unchanged.
+        self.queues
+            .extend(matching.flat_map(|it| used_queues(&topic.arn, &it.endpoint, &it.attributes)));
         if existing.is_none() && is_masked(endpoint) {
             return self.report(
                 &label(""),
@@ -143,9 +146,7 @@ impl TopicDiff {
             }
             Err((key, cause)) => return self.report(&label(key), &cause),
         };
-        let queues = dead_letter_arn(&result).into_iter().chain([full]);
-        self.queues
-            .extend(queues.filter_map(|arn| Some(QueueArn::try_parse(&arn)?.name.to_string())));
+        self.queues.extend(used_queues(&topic.arn, &full, &result));
         let [before, after] = [&current, &result].map(|it| short_attributes(&topic.arn, it));
         if let Some(queue) = declared.get(DEAD_LETTER_QUEUE)
             && before.get(DEAD_LETTER_QUEUE) != Some(queue)
@@ -222,9 +223,9 @@ fn validate(
             others.remove(*key);
             !update(&others).is_err_and(|it| it == error)
         };
-        (
-            wanted.keys().find(is_cause).map_or("", String::as_str),
-            error,
-        )
+        let key = wanted.keys().find(is_cause).map_or("", String::as_str);
+        // The report names the key, and so do most messages of SNS.
+        let cause = error.strip_prefix(&format!("{key}: ")).unwrap_or(&error);
+        (key, cause.to_owned())
     })
 }

@@ -1,13 +1,14 @@
 //! Plans the changes to topics. Planning only reads.
 //!
-//! A file without topics leaves all topics unchanged and makes no request about them: it may be older than they are.
+//! A file without topics leaves all topics unchanged: it may be older than they are.
 
 use super::diff::Change;
 use super::state::{QueueState, Sqs};
 use super::topic_diff::TopicDiff;
-use super::topic_state::{read_topic, topic_names};
+use super::topic_state::{all_topics, read_topic};
 use crate::operator::file_entry::Problem;
 use crate::operator::queue_file::QueueFile;
+use crate::operator::subscriber::used_queues;
 use crate::operator::topic_file::{subscription_key, table_name};
 use anyhow::ensure;
 use hikyaku_admin_api::topics::TopicDescription;
@@ -76,7 +77,8 @@ impl TopicPlan {
         if file.topics.is_empty() {
             return Ok(());
         }
-        self.deleted = topic_names(sqs).await?;
+        let topics = all_topics(sqs).await?.unwrap_or_default();
+        self.deleted = topics.into_iter().map(|it| it.name).collect();
         self.deleted.retain(|name| !file.topics.contains_key(name));
         for diff in &self.declared {
             for (arn, endpoint) in &diff.undeclared {
@@ -86,6 +88,34 @@ impl TopicPlan {
             }
         }
         Ok(())
+    }
+
+    /// The queues that the remaining subscriptions use, each with the table of the topic.
+    pub async fn references(&self, sqs: &mut impl Sqs) -> anyhow::Result<Vec<(String, String)>> {
+        let mut references = Vec::new();
+        for diff in &self.declared {
+            references.extend(
+                diff.queues
+                    .iter()
+                    .map(|it| (it.clone(), diff.table.clone())),
+            );
+        }
+        // A file with topics declares every subscription that remains.
+        if !self.declared.is_empty() {
+            return Ok(references);
+        }
+        let topics = all_topics(sqs).await?.unwrap_or_default();
+        for summary in topics.iter().filter(|it| it.subscriptions > 0) {
+            let Some(topic) = read_topic(sqs, &summary.name).await? else {
+                continue;
+            };
+            for subscription in &topic.subscriptions {
+                let queues =
+                    used_queues(&topic.arn, &subscription.endpoint, &subscription.attributes);
+                references.extend(queues.into_iter().map(|it| (it, table_name(&topic.name))));
+            }
+        }
+        Ok(references)
     }
 
     /// The creations and updates.

@@ -24,14 +24,14 @@ pub async fn list_topics(sqs: &mut impl Sqs, prefix: &str) -> anyhow::Result<Vec
     }
 }
 
-/// The names of all topics. An SQS endpoint and a release before 0.7.0 have none.
-pub async fn topic_names(sqs: &mut impl Sqs) -> anyhow::Result<Vec<String>> {
+/// All topics; `None` from an SQS endpoint or a release before 0.7.0, which cannot list them.
+pub async fn all_topics(sqs: &mut impl Sqs) -> anyhow::Result<Option<Vec<TopicSummary>>> {
     if !sqs.is_admin() {
-        return Ok(Vec::new());
+        return Ok(None);
     }
     match list_topics(sqs, "").await {
-        Ok(topics) => Ok(topics.into_iter().map(|it| it.name).collect()),
-        Err(error) if has_code(&error, "UnknownOperationException") => Ok(Vec::new()),
+        Ok(topics) => Ok(Some(topics)),
+        Err(error) if has_code(&error, "UnknownOperationException") => Ok(None),
         Err(error) => Err(error.context("cannot list the topics")),
     }
 }

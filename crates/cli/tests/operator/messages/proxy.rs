@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
 /// Gets the action and input of each request, and returns whether to forward it. Otherwise it gets no response.
-type Hook = Arc<dyn Fn(&str, &mut Value) -> bool + Send + Sync>;
+type Hook = Arc<dyn Fn(&mut String, &mut Value) -> bool + Send + Sync>;
 
 #[derive(Clone)]
 struct Proxy {
@@ -33,7 +33,18 @@ struct Intercepted(Channel, Hook);
 impl Fixture {
     /// Sends all further commands through a proxy.
     pub fn intercept(&mut self, hook: impl Fn(&str, &mut Value) -> bool + Send + Sync + 'static) {
-        self.proxy(Arc::new(hook), true);
+        self.proxy(Arc::new(move |action, input| hook(action, input)), true);
+    }
+
+    /// Makes the server look like a release that lacks an admin operation.
+    pub fn remove_operation(&mut self, name: &'static str) {
+        let rename = move |action: &mut String, _: &mut Value| {
+            if action == name {
+                action.push_str("Unknown");
+            }
+            true
+        };
+        self.proxy(Arc::new(rename), true);
     }
 
     /// Makes the server look like a release before 0.4.0.
@@ -60,7 +71,7 @@ impl UnaryService<SqsRequest> for Intercepted {
     fn call(&mut self, request: Request<SqsRequest>) -> Self::Future {
         let (mut client, mut request) = (AdminClient::new(self.0.clone()), request.into_inner());
         let mut input: Value = serde_json::from_slice(&request.input).unwrap();
-        if !self.1(&request.action, &mut input) {
+        if !self.1(&mut request.action, &mut input) {
             return Box::pin(std::future::pending());
         }
         request.input = input.to_string().into();
