@@ -154,7 +154,17 @@ const CASES: &[Case] = &[
     },
     Case {
         name: "scenario_acknowledged_messages_survive_a_power_cut_of_all_nodes",
-        run: power::all_nodes_lose_power,
+        run: |seed| power::all_nodes_lose_power(seed, power::Flushes::Complete),
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_acknowledged_messages_survive_a_power_cut_during_a_flush",
+        run: |seed| power::all_nodes_lose_power(seed, power::Flushes::InProgress),
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_acknowledged_messages_survive_a_power_cut_after_a_failed_flush",
+        run: |seed| power::all_nodes_lose_power(seed, power::Flushes::Failed),
         expected: Expected::Kept,
     },
     Case {

@@ -91,16 +91,7 @@ pub fn main(cases: &[Case]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     println!("\nrunning {} tests", chosen.len());
-    let mut failures = Vec::new();
-    for case in &chosen {
-        let verdict = run_seeds(case);
-        println!(
-            "test {} ... {}",
-            case.name,
-            if verdict.is_ok() { "ok" } else { "FAILED" }
-        );
-        failures.extend(verdict.err().map(|why| (case.name, why)));
-    }
+    let failures = run_cases(&chosen);
     for (name, why) in &failures {
         println!("\n---- {name} ----\n{why}");
     }
@@ -118,6 +109,36 @@ pub fn main(cases: &[Case]) -> ExitCode {
     } else {
         ExitCode::FAILURE
     }
+}
+
+/// Runs each case and returns the failures. With one seed per case, the cases share the processors, and only the
+/// first case repeats its seed to check determinism. With more seeds, the seeds share them, and every case repeats one.
+fn run_cases(cases: &[&Case]) -> Vec<(&'static str, String)> {
+    let one_seed = number("HIKYAKU_SEEDS").unwrap_or(DEFAULT_SEEDS) == 1;
+    let workers = if one_seed { processors() } else { 1 };
+    let pending = Mutex::new(cases.iter().enumerate());
+    let next = || pending.lock().expect("counting does not panic").next();
+    let work = || {
+        let mut failures = Vec::new();
+        while let Some((place, case)) = next() {
+            let verdict = run_seeds(case, place == 0 || !one_seed);
+            let word = if verdict.is_ok() { "ok" } else { "FAILED" };
+            println!("test {} ... {word}", case.name);
+            failures.extend(verdict.err().map(|why| (case.name, why)));
+        }
+        failures
+    };
+    thread::scope(|scope| {
+        let workers: Vec<_> = (0..workers).map(|_| scope.spawn(work)).collect();
+        let results = workers.into_iter().map(|worker| worker.join());
+        results
+            .flat_map(|failures| failures.expect("a case does not panic"))
+            .collect()
+    })
+}
+
+fn processors() -> usize {
+    thread::available_parallelism().map_or(1, |n| n.get())
 }
 
 /// One run: its course and what it broke, on standard output.
@@ -161,8 +182,8 @@ fn child_main(cases: &[Case], child: &str) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Runs a case's seeds, the first of them twice.
-fn run_seeds(case: &Case) -> Result<(), String> {
+/// Runs a case's seeds; with `repeat`, the first of them twice.
+fn run_seeds(case: &Case, repeat: bool) -> Result<(), String> {
     if let Some(seed) = number("HIKYAKU_SEED") {
         let run = run(case, seed)?;
         println!("{}", run.text);
@@ -174,7 +195,8 @@ fn run_seeds(case: &Case) -> Result<(), String> {
             let seeds = number("HIKYAKU_SEEDS").unwrap_or(DEFAULT_SEEDS);
             let fired = Mutex::new(BTreeMap::new());
             let first = number("HIKYAKU_FIRST_SEED").unwrap_or(1);
-            in_parallel([first].into_iter().chain(first..first + seeds), |seed| {
+            let repeated = repeat.then_some(first).into_iter();
+            in_parallel(repeated.chain(first..first + seeds), |seed| {
                 let run = run(case, seed)?;
                 courses.compare(seed, &run)?;
                 let mut fired = fired.lock().unwrap_or_else(PoisonError::into_inner);
@@ -188,7 +210,9 @@ fn run_seeds(case: &Case) -> Result<(), String> {
             everything_fired(&fired)
         }
         Expected::Broken(rule) => {
-            courses.compare(1, &run(case, 1)?)?;
+            if repeat {
+                courses.compare(1, &run(case, 1)?)?;
+            }
             let mut seen = String::new();
             for seed in 1..=SEEDS_FOR_A_FAULT {
                 let run = run(case, seed)?;
@@ -268,7 +292,7 @@ fn in_parallel(
     seeds: impl Iterator<Item = u64> + Send,
     run: impl Fn(u64) -> Result<(), String> + Sync,
 ) -> Result<(), String> {
-    let workers = thread::available_parallelism().map_or(1, |n| n.get());
+    let workers = processors();
     let (seeds, failed) = (Mutex::new(seeds.enumerate()), Mutex::new(BTreeMap::new()));
     // Functions of their own, so that no lock is held while a seed runs.
     let next = || seeds.lock().expect("counting does not panic").next();

@@ -206,7 +206,7 @@ impl Target {
         let action = match &self.subscriptions {
             Some(subscriptions) => Action::Publish {
                 entries,
-                matched: topics::matched(subscriptions, messages),
+                matched: matched(subscriptions, messages),
             },
             None => Action::Send { entries },
         };
@@ -357,4 +357,19 @@ fn without_answer<T>(error: &CallError) -> Outcome<T> {
     } else {
         Outcome::Info
     }
+}
+
+/// For each subscribed queue, the places of the messages that match its filter.
+fn matched(
+    subscriptions: &BTreeMap<String, Filter>,
+    messages: &[Outgoing],
+) -> BTreeMap<String, Vec<usize>> {
+    let places = |filter: &Filter| {
+        let places = 0..messages.len();
+        places.filter(|it| filter.matches(&messages[*it])).collect()
+    };
+    let subscriptions = subscriptions.iter();
+    subscriptions
+        .map(|(queue, filter)| (queue.clone(), places(filter)))
+        .collect()
 }

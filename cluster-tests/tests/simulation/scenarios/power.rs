@@ -29,8 +29,16 @@ const ELECTIONS: Duration = Duration::from_secs(8);
 /// One per second, for longer than the visibility timeout.
 const RECEIVES: usize = 10;
 
-/// All nodes lose power shortly after a send. Seeds take turns: its flushes complete, are still in progress, or fail.
-pub fn all_nodes_lose_power(seed: u64) -> Outcome {
+/// What happens to the flushes of the last send before a power cut.
+#[derive(Clone, Copy)]
+pub enum Flushes {
+    Complete,
+    InProgress,
+    Failed,
+}
+
+/// All nodes lose power shortly after a send.
+pub fn all_nodes_lose_power(seed: u64, flushes: Flushes) -> Outcome {
     let topology = Topology::THREE_REPLICAS;
     let (nodes, router) = (1..=topology.founders, topology.router());
     let mut cluster = Driver::new(seed, topology);
@@ -39,10 +47,10 @@ pub fn all_nodes_lose_power(seed: u64) -> Outcome {
     cluster.run_for(SETTLE);
 
     for disk in nodes.clone().map(|it| cluster.machine(it).disk()) {
-        match seed % 3 {
-            0 => {}
-            1 => disk.set_flush_time(SLOW_FLUSH),
-            _ => disk.inject(Fault {
+        match flushes {
+            Flushes::Complete => {}
+            Flushes::InProgress => disk.set_flush_time(SLOW_FLUSH),
+            Flushes::Failed => disk.inject(Fault {
                 operation: Operation::Sync,
                 after: 0,
                 error: io::ErrorKind::Other,

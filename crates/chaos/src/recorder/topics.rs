@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Recorder, Target};
-use crate::client::{CallError, Connection, Filter, Outgoing};
+use crate::client::{CallError, Connection, Filter};
 
 impl Recorder {
     /// Creates a topic, or finds it; a FIFO topic if its name says so. A send to the result is a publish.
@@ -37,19 +37,4 @@ impl Target {
         subscriptions.insert(queue.to_owned(), filter);
         Ok(())
     }
-}
-
-/// For each subscribed queue, the places of the messages that match its filter.
-pub(super) fn matched(
-    subscriptions: &BTreeMap<String, Filter>,
-    messages: &[Outgoing],
-) -> BTreeMap<String, Vec<usize>> {
-    let places = |filter: &Filter| {
-        let places = 0..messages.len();
-        places.filter(|it| filter.matches(&messages[*it])).collect()
-    };
-    let subscriptions = subscriptions.iter();
-    subscriptions
-        .map(|(queue, filter)| (queue.clone(), places(filter)))
-        .collect()
 }

@@ -59,7 +59,7 @@ mod tests {
             tokio::task::yield_now().await;
             order.lock().unwrap().push(tenant);
         };
-        join_all([busy, busy, busy, busy, quiet].map(|it| sign(it))).await;
+        join_all([busy, busy, busy, busy, quiet].map(sign)).await;
         assert_eq!(*order.lock().unwrap(), [busy, quiet, busy, busy, busy]);
     }
 }
