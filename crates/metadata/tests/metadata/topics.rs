@@ -283,6 +283,15 @@ fn fifo_topics_and_their_subscriptions_are_limited() {
 }
 
 #[test]
+fn a_tenant_has_at_most_100_000_standard_topics() {
+    let topics = (0..=100_000).map(|it| create(&it.to_string(), None));
+    assert_eq!(
+        until_rejected(&mut finalized(), topics),
+        (100_000, TopicError::TooManyTopics { limit: 100_000 })
+    );
+}
+
+#[test]
 fn a_standard_topic_has_at_most_5000_subscriptions() {
     let mut cluster = finalized();
     let topic = topic(&mut cluster, "t");

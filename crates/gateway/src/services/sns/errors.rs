@@ -95,3 +95,20 @@ pub(super) fn of_call(error: CallError) -> SnsError {
 pub(super) fn unavailable() -> SnsError {
     AwsError::service_unavailable().into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_errors_have_statuses_that_sdks_retry() {
+        let status = |error: SnsError| error.code.shape().status;
+        assert_eq!(status(unavailable()), 503);
+        assert_eq!(status(of_call(CallError::DiskFull)), 503);
+        assert_eq!(status(of_call(CallError::Overloaded)), 429);
+        assert_eq!(status(of_call(CallError::MemoryFull)), 429);
+        let internal = SnsError::from(AwsError::new(CommonCode::InternalError, "failed"));
+        assert_eq!(internal.code.shape().query_code, "InternalError");
+        assert_eq!(status(internal), 500);
+    }
+}

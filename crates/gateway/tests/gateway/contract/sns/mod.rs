@@ -14,7 +14,7 @@ use runner::hold;
 
 #[tokio::test(start_paused = true)]
 async fn protocol() {
-    hold(21, "protocol.txt", GatewayConfig::default()).await;
+    hold(22, "protocol.txt", GatewayConfig::default()).await;
 }
 
 #[tokio::test(start_paused = true)]
