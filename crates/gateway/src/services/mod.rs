@@ -137,12 +137,30 @@ impl ActionId {
 
 #[cfg(test)]
 mod tests {
-    use super::{ActionId, Form, ServiceId};
+    use super::{ActionId, ActionTable, Form, Service, ServiceId, Visitor};
+
+    /// The name of an action in requests, which is not always its label.
+    struct NameOf(ActionId);
+
+    impl Visitor for NameOf {
+        type Output = &'static str;
+
+        fn visit<S: Service>(self) -> &'static str {
+            self.0.of::<S>().name()
+        }
+    }
 
     #[test]
     fn every_action_selects_its_own_service() {
         for action in ServiceId::ALL.into_iter().flat_map(ServiceId::actions) {
-            let query = format!("Action={}", action.label().name);
+            let name = action.service.visit(NameOf(action));
+            // SQS has these two actions as well.
+            let query = match (action.service, name) {
+                (ServiceId::Sns, "AddPermission" | "RemovePermission") => {
+                    format!("Action={name}&TopicArn=arn")
+                }
+                _ => format!("Action={name}"),
+            };
             let form = Form::parse(&query, b"").unwrap();
             assert_eq!(ServiceId::of_form(&form), action.service, "{query}");
         }
