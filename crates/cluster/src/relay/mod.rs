@@ -1,7 +1,7 @@
 //! The relay: the leader of a partition sends the items of its outboxes to their queues.
 //!
 //! Each outbox is a *lane* with one batch in progress, so its items arrive in order and a stalled lane delays no other.
-//! What a destination has taken is a fact that no failover changes. It is kept in memory, and trimmed from the log for
+//! What a destination has taken is a fact that no failover changes. It is kept in memory, and committed as one trim for
 //! many batches at once. A new leader starts at the front, and the destination skips what it has.
 
 mod lane;
@@ -95,7 +95,7 @@ fn has_more(lane: Lane<'_>, destination: Destination) -> bool {
         .with_outboxes(|it| it.items_after(destination, taken).next().is_some())
 }
 
-/// After a pause, removes the items that were taken from the log.
+/// After a pause, commits a trim, which removes the taken items from their outboxes.
 async fn trim_later(lane: Lane<'_>) {
     tokio::time::sleep(TRIM_INTERVAL).await;
     let source = lane.source.partition();
