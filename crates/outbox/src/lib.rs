@@ -1,0 +1,1 @@
+//! Relays the rows of a PostgreSQL table to queues and topics.
