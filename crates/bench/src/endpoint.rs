@@ -32,7 +32,7 @@ pub enum EndpointError {
 
 /// A service's address.
 #[derive(Clone)]
-pub(crate) struct Endpoint {
+pub struct Endpoint {
     host: String,
     port: u16,
     /// As in the `Host` header: the port is left out where it is the scheme's own.
@@ -41,13 +41,13 @@ pub(crate) struct Endpoint {
 }
 
 /// A connection's bytes.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 impl Endpoint {
     /// Reads a URL. `ca` is a file of certificates to trust instead of the system's.
-    pub(crate) fn parse(url: &str, ca: Option<&Path>) -> Result<Self, EndpointError> {
+    pub fn parse(url: &str, ca: Option<&Path>) -> Result<Self, EndpointError> {
         let invalid = || EndpointError::Url(url.to_owned());
         let uri: Uri = url.parse().map_err(|_| invalid())?;
         let is_tls = match uri.scheme() {
@@ -90,12 +90,12 @@ impl Endpoint {
     }
 
     /// The `Host` header.
-    pub(crate) fn authority(&self) -> &str {
+    pub fn authority(&self) -> &str {
         &self.authority
     }
 
     /// Opens a connection.
-    pub(crate) async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+    pub async fn connect(&self) -> io::Result<Box<dyn Stream>> {
         let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
         stream.set_nodelay(true)?;
         match &self.tls {

@@ -47,7 +47,7 @@ mod wire;
 
 pub use client::{SqsClient, SqsConnector};
 pub use connection::CallError;
-pub use endpoint::EndpointError;
+pub use endpoint::{Endpoint, EndpointError, Stream};
 pub use options::Options;
 pub use plan::PlanError;
 pub use run::{BenchError, run};

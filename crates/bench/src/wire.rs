@@ -81,6 +81,7 @@ macro_rules! actions {
 
 actions! {
     ChangeMessageVisibility,
+    ChangeMessageVisibilityBatch,
     CreateQueue,
     DeleteQueue,
     SendMessage,

@@ -17,6 +17,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use hikyaku_bench::BenchError;
 use hikyaku_server::ServeError;
 use hikyaku_server::config::ConfigError;
+use hikyaku_worker::WorkerError;
 use mimalloc::MiMalloc;
 use std::io::{Write, stderr};
 use std::process::ExitCode;
@@ -70,6 +71,13 @@ enum Command {
     ///
     /// Without --delete, the messages become visible again when their visibility timeout expires.
     Receive(operator::receive::Receive),
+    /// Deliver the messages of a queue to a Lambda handler or an HTTP service.
+    ///
+    /// Runs until SIGTERM or Ctrl-C. A message is deleted when the handler has processed it.
+    Worker(Box<operator::worker::Worker>),
+    /// Kill the handlers of a worker when standard input ends.
+    #[command(name = operator::worker::WATCHDOG, hide = true)]
+    WorkerWatchdog,
     /// Show the oldest messages in a queue without receiving them.
     Peek(operator::message::Peek),
     /// Manage individual messages in a queue.
@@ -151,6 +159,11 @@ fn main() -> ExitCode {
         Command::Send(send) => send.run(),
         Command::Publish(publish) => publish.run(),
         Command::Receive(receive) => receive.run(),
+        Command::Worker(worker) => worker.run(),
+        Command::WorkerWatchdog => {
+            hikyaku_worker::watchdog::run(std::io::stdin().lock());
+            Ok(())
+        }
         Command::Peek(peek) => peek.run(),
         Command::Message(message) => message.run(),
         Command::Tenant(tenant) => tenant.run(),
@@ -196,6 +209,7 @@ fn exit_code(error: &Error) -> ExitCode {
     let refused = error.is::<ConfigError>()
         || error.is::<operator::chaos::InvalidFlags>()
         || matches!(error.downcast_ref(), Some(ServeError::Configuration(_)))
+        || matches!(error.downcast_ref(), Some(WorkerError::Options(_)))
         || matches!(error.downcast_ref(), Some(BenchError::Plan(_)));
     if refused {
         ExitCode::from(EXIT_USAGE)

@@ -164,6 +164,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ),
     ("receive", DEV, "hikyaku receive orders --wait 5 --delete"),
     (
+        "worker",
+        "skip=\"runs until it is stopped\"",
+        "hikyaku worker orders -- python -m awslambdaric app.handler\nhikyaku worker orders --url http://127.0.0.1:8080/jobs",
+    ),
+    (
         "peek",
         DEV,
         "hikyaku peek orders --max 100 --find 'order 1'",

@@ -10,7 +10,7 @@ use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry};
 
 /// Starts log output for the whole process, panics included.
-pub(crate) fn start(output: &LogOutput) -> Result<(), TryInitError> {
+pub fn start(output: &LogOutput) -> Result<(), TryInitError> {
     subscriber(output, stderr, stderr().is_terminal()).try_init()?;
     std::panic::set_hook(Box::new(|panic| {
         let location = panic

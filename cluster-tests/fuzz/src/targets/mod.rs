@@ -4,6 +4,7 @@ mod answers;
 mod corpus;
 mod filters;
 mod frames;
+mod handler_responses;
 mod handles;
 mod metadata;
 mod metadata_topics;
@@ -47,4 +48,5 @@ pub const TARGETS: &[Target] = &[
     frames::RESPONSES,
     frames::OPENINGS,
     snapshots::PIECES,
+    handler_responses::RESPONSES,
 ];

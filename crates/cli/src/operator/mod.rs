@@ -13,6 +13,7 @@ pub mod chaos;
 pub mod chosen;
 pub mod cluster;
 mod connection;
+mod connector;
 pub mod context;
 mod credential_process;
 mod defaults;
@@ -66,6 +67,7 @@ mod topic_rules;
 mod topic_view;
 pub mod usage;
 pub mod version;
+pub mod worker;
 
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};

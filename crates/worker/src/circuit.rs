@@ -1,0 +1,318 @@
+//! The circuit breaker, which keeps a handler that is down from turning the queue into dead letters.
+//!
+//! Each receive counts towards a message's `maxReceiveCount`. So while the circuit is open the worker holds the messages
+//! that the handler failed on instead of returning them, and makes one invocation at a time, with backoff. The first
+//! result closes the circuit, and the held messages are delivered again.
+//!
+//! A poison message that crashes the handler looks like an outage. It is returned to the queue, and so reaches the
+//! dead-letter queue, if few messages crashed the handler, or if it fails again after the handler processed another one.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::time::{Duration, Instant};
+
+use crate::backoff::Backoff;
+use crate::handler::Fault;
+use crate::message::{Message, chains};
+
+/// Crashes on this many different messages, with no result in between, open the circuit.
+const SUSPECTS_MAX: usize = 3;
+
+/// With this many held chains, probes receive no further messages.
+const HELD_MAX: usize = 100;
+
+/// After this time a held message is released, so that another worker can process it.
+const HOLD_LIMIT: Duration = Duration::from_secs(60);
+
+/// The health of the handler, and the messages that wait for it.
+#[derive(Debug, Default)]
+pub(crate) struct Circuit {
+    open: Option<Open>,
+    /// Chains of received messages that wait for an invocation, oldest first.
+    held: VecDeque<Vec<Message>>,
+    /// The ids of the messages that crashed the handler since its last result.
+    suspects: Vec<String>,
+    /// The number of invocations that have begun.
+    begun: u64,
+    /// The highest number of an invocation that had a result.
+    last_result: u64,
+}
+
+#[derive(Debug)]
+struct Open {
+    backoff: Backoff,
+    probe_at: Instant,
+    /// Invocations up to this number ran concurrently with the last failure, so they do not lengthen the pause.
+    begun: u64,
+}
+
+/// The state of the circuit when an invocation began.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempt {
+    number: u64,
+    last_result: u64,
+}
+
+impl Circuit {
+    /// When the next invocation is due; `None` if the circuit is closed.
+    pub(crate) fn probe_at(&self) -> Option<Instant> {
+        self.open.as_ref().map(|open| open.probe_at)
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.open.is_some()
+    }
+
+    /// Whether the handler crashed since its last result. Batches then have one message, to put fewer at risk.
+    pub(crate) fn has_suspects(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+
+    pub(crate) fn has_held(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Whether a probe may receive a new message. It prefers one, because the held ones may all be poison.
+    pub(crate) fn may_receive(&self) -> bool {
+        self.held.len() < HELD_MAX
+    }
+
+    /// Registers the start of an invocation.
+    pub(crate) fn begin(&mut self) -> Attempt {
+        self.begun += 1;
+        Attempt {
+            number: self.begun,
+            last_result: self.last_result,
+        }
+    }
+
+    /// Registers that the handler reported success or failure, which closes the circuit.
+    pub(crate) fn record_result(&mut self, attempt: Attempt) {
+        self.last_result = self.last_result.max(attempt.number);
+        self.suspects.clear();
+        self.open = None;
+    }
+
+    /// Registers a fault. Returns the messages that count as failed, and holds the others.
+    pub(crate) fn record_fault(
+        &mut self,
+        attempt: Attempt,
+        fault: Fault,
+        messages: Vec<Message>,
+        now: Instant,
+    ) -> Vec<Message> {
+        let chains = chains(messages);
+        for chain in chains.iter().filter(|_| fault == Fault::Crashed) {
+            if self.suspects.len() < SUSPECTS_MAX && !self.suspects.contains(&chain[0].id) {
+                self.suspects.push(chain[0].id.clone());
+            }
+        }
+        if fault != Fault::Crashed || self.suspects.len() == SUSPECTS_MAX || self.is_open() {
+            self.postpone(attempt, now);
+        }
+        let mut failed = Vec::new();
+        for mut chain in chains {
+            let is_poison = fault != Fault::Undelivered
+                && attempt.last_result > *chain[0].failed_after.get_or_insert(self.begun);
+            if is_poison || !self.is_open() {
+                failed.extend(chain);
+            } else {
+                self.held.push_back(chain);
+            }
+        }
+        failed
+    }
+
+    /// Opens the circuit, or lengthens its pause.
+    fn postpone(&mut self, attempt: Attempt, now: Instant) {
+        let open = self.open.get_or_insert_with(|| Open {
+            backoff: Backoff::default(),
+            probe_at: now,
+            begun: 0,
+        });
+        if attempt.number > open.begun {
+            open.probe_at = now + open.backoff.next_pause();
+            open.begun = self.begun;
+        }
+    }
+
+    /// Holds messages that have not been delivered.
+    pub(crate) fn hold(&mut self, messages: Vec<Message>) {
+        self.held.extend(chains(messages));
+    }
+
+    /// Takes the chain that has waited longest. Chains are delivered separately, which isolates a poison message.
+    pub(crate) fn take_next(&mut self) -> Option<Vec<Message>> {
+        self.held.pop_front()
+    }
+
+    /// Takes the messages that have been held too long, except those that the next receive would dead-letter.
+    pub(crate) fn take_overdue(
+        &mut self,
+        max_receive_count: Option<u32>,
+        now: Instant,
+    ) -> Vec<Message> {
+        let is_overdue = |message: &Message| {
+            now.duration_since(message.received_at) >= HOLD_LIMIT
+                && max_receive_count.is_none_or(|max| message.receive_count() < max)
+        };
+        let held = mem::take(&mut self.held).into_iter();
+        let (overdue, kept): (VecDeque<_>, _) =
+            held.partition(|chain| chain.iter().all(is_overdue));
+        self.held = kept;
+        overdue.into_iter().flatten().collect()
+    }
+
+    /// Takes all held messages.
+    pub(crate) fn take_all(&mut self) -> Vec<Message> {
+        self.held.drain(..).flatten().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+    use std::time::{Duration, Instant};
+
+    use proptest::collection::vec;
+    use proptest::prelude::{any, proptest};
+
+    use super::{Circuit, HOLD_LIMIT, SUSPECTS_MAX};
+    use crate::handler::Fault::{self, Crashed, Unavailable, Undelivered};
+    use crate::message::Message;
+
+    fn batch(ids: &str) -> Vec<Message> {
+        ids.split(' ').map(|id| Message::sample(id, None)).collect()
+    }
+
+    fn ids(messages: &[Message]) -> String {
+        let ids: Vec<&str> = messages.iter().map(|it| &*it.id).collect();
+        ids.join(" ")
+    }
+
+    /// An invocation with a fault; returns the ids that count as failed.
+    fn fail(circuit: &mut Circuit, fault: Fault, messages: Vec<Message>) -> String {
+        let (attempt, now) = (circuit.begin(), messages[0].received_at);
+        ids(&circuit.record_fault(attempt, fault, messages, now))
+    }
+
+    fn retry(circuit: &mut Circuit, fault: Fault) -> String {
+        let held = circuit.take_next().unwrap();
+        fail(circuit, fault, held)
+    }
+
+    fn succeed(circuit: &mut Circuit) {
+        let attempt = circuit.begin();
+        circuit.record_result(attempt);
+    }
+
+    #[test]
+    fn repeated_crashes_on_two_messages_are_their_failures() {
+        let mut circuit = Circuit::default();
+        for id in ["a", "b", "a", "b"] {
+            assert_eq!(fail(&mut circuit, Crashed, batch(id)), id);
+        }
+        assert!(!circuit.is_open() && circuit.has_suspects());
+    }
+
+    #[test]
+    fn crashes_on_three_messages_are_an_outage() {
+        let mut circuit = Circuit::default();
+        assert_eq!(fail(&mut circuit, Crashed, batch("a b c")), "");
+        assert!(circuit.is_open());
+        for _ in 0..10 {
+            assert_eq!(retry(&mut circuit, Crashed), "");
+        }
+        assert_eq!(circuit.take_all().len(), 3);
+    }
+
+    #[test]
+    fn a_message_is_poison_if_it_fails_again_after_another_succeeded() {
+        for (fault, failed) in [(Crashed, "a"), (Unavailable, "a"), (Undelivered, "")] {
+            let mut circuit = Circuit::default();
+            assert_eq!(fail(&mut circuit, Unavailable, batch("a")), "");
+            succeed(&mut circuit);
+            assert!(!circuit.is_open());
+            assert_eq!(retry(&mut circuit, fault), failed);
+        }
+    }
+
+    #[test]
+    fn a_result_that_began_before_the_outage_proves_nothing() {
+        let mut circuit = Circuit::default();
+        let (first, second) = (circuit.begin(), circuit.begin());
+        let messages = batch("a");
+        let now = messages[0].received_at;
+        circuit.record_fault(first, Unavailable, messages, now);
+        circuit.record_result(second);
+        assert_eq!(retry(&mut circuit, Unavailable), "");
+    }
+
+    #[test]
+    fn only_probes_lengthen_the_pause() {
+        let mut circuit = Circuit::default();
+        let now = batch("a")[0].received_at;
+        let pause = |circuit: &Circuit| circuit.probe_at().unwrap() - now;
+        let concurrent: Vec<_> = (0..50).map(|_| circuit.begin()).collect();
+        for attempt in concurrent {
+            circuit.record_fault(attempt, Unavailable, batch("a"), now);
+        }
+        assert!(pause(&circuit) <= Duration::from_millis(200));
+        for _ in 0..10 {
+            retry(&mut circuit, Unavailable);
+        }
+        assert!(pause(&circuit) > Duration::from_secs(5));
+    }
+
+    #[test]
+    fn a_held_message_is_released_unless_that_would_dead_letter_it() {
+        let mut circuit = Circuit::default();
+        let mut messages = batch("first last");
+        messages[1]
+            .attributes
+            .insert("ApproximateReceiveCount".into(), "2".into());
+        let now: Instant = messages[1].received_at;
+        circuit.hold(messages);
+        assert_eq!(ids(&circuit.take_overdue(Some(2), now)), "");
+        assert_eq!(
+            ids(&circuit.take_overdue(Some(2), now + HOLD_LIMIT)),
+            "first"
+        );
+        assert_eq!(ids(&circuit.take_overdue(None, now + HOLD_LIMIT)), "last");
+    }
+
+    proptest! {
+        /// The handler crashes on everything for a while, and on poison messages permanently. Each message has one receive.
+        #[test]
+        fn an_outage_fails_at_most_two_good_messages(
+            is_poison in vec(any::<bool>(), 1..40),
+            batch_size in 1..=10_usize,
+            outage in 0..60_usize,
+        ) {
+            let mut queue: VecDeque<Message> = (0..is_poison.len()).map(|it| Message::sample(&it.to_string(), None)).collect();
+            let crashes = |message: &Message| is_poison[message.id.parse::<usize>().unwrap()];
+            let now = queue[0].received_at;
+            let (mut circuit, mut failed, mut processed) = (Circuit::default(), Vec::new(), 0);
+            for step in 0..300 {
+                let prefers_new = circuit.is_open() && !queue.is_empty();
+                let size = if circuit.has_suspects() { 1 } else { batch_size }.min(queue.len());
+                let held = if prefers_new { None } else { circuit.take_next() };
+                let messages = held.unwrap_or_else(|| queue.drain(..size).collect());
+                if messages.is_empty() {
+                    break;
+                }
+                let attempt = circuit.begin();
+                if step < outage || messages.iter().any(crashes) {
+                    failed.extend(circuit.record_fault(attempt, Crashed, messages, now));
+                    assert!(step >= outage || failed.len() < SUSPECTS_MAX);
+                } else {
+                    circuit.record_result(attempt);
+                    processed += messages.len();
+                }
+            }
+            let held = circuit.take_all();
+            assert!(held.iter().all(crashes), "a good message is still held");
+            assert_eq!(processed + failed.len() + held.len(), is_poison.len());
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! What a slot needs from a handler, whether that is a process or an HTTP service.
+
+use std::collections::HashSet;
+
+use crate::error::WorkerError;
+use crate::message::Message;
+
+/// Processes one batch at a time. All methods may be cancelled.
+pub(crate) trait Handler {
+    /// Waits until an invocation is likely to reach the handler. Fails only if waiting cannot help.
+    async fn ready(&mut self) -> Result<(), WorkerError>;
+
+    /// Whether it is still ready.
+    fn is_ready(&mut self) -> bool;
+
+    /// Delivers a batch and waits for the outcome, at most until the timeout.
+    async fn invoke(&mut self, messages: &[Message]) -> Outcome;
+
+    /// Ends the handler's processes. An invocation that was cancelled is interrupted immediately.
+    async fn stop(&mut self);
+}
+
+/// The result of an invocation. The texts are causes, for the log.
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    /// The handler succeeded, except on the messages with these ids.
+    Processed(HashSet<String>),
+    /// The handler reported that the whole batch failed.
+    Failed(String),
+    /// The handler reported nothing about the batch.
+    Fault(Fault, String),
+}
+
+/// The ways in which a handler does not report a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// The batch did not reach the handler.
+    Undelivered,
+    /// The service or its proxy responded that it is unavailable or overloaded.
+    Unavailable,
+    /// The handler exited, disconnected or timed out, perhaps because of a message.
+    Crashed,
+}

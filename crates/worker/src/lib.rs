@@ -1,0 +1,36 @@
+//! `hikyaku worker`: delivers the messages of a queue to a Lambda handler or an HTTP service. It is a plain SQS client.
+//!
+//! A worker has one `slot` per concurrent invocation. A slot waits until its `handler` is ready, receives a batch,
+//! invokes the handler, and deletes or returns the messages. All slots run in one task and share the `queue`, the
+//! `leases` that keep received messages invisible, and the `circuit` breaker.
+//!
+//! Invariants:
+//!
+//! - A message is deleted only after a handler reported its success.
+//! - On a FIFO queue, a message is not deleted or delivered again ahead of a failed message of its group.
+//! - Messages are received only for a handler that is free and ready.
+//! - No handler process outlives the worker (`watchdog`).
+
+mod backoff;
+mod circuit;
+mod error;
+mod event;
+mod handler;
+mod lambda;
+mod leases;
+mod message;
+mod options;
+mod process;
+mod queue;
+pub mod response;
+mod run;
+mod runtime_api;
+mod service;
+mod shutdown;
+mod slot;
+mod sqs;
+pub mod watchdog;
+
+pub use error::WorkerError;
+pub use options::{InvalidOptions, Options};
+pub use run::run;

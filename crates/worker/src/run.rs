@@ -1,0 +1,158 @@
+//! A worker from its start to its shutdown.
+
+use std::convert::Infallible;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use hikyaku_bench::SqsConnector;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use crate::error::WorkerError;
+use crate::handler::Handler;
+use crate::lambda::{Function, Instance};
+use crate::options::{InvalidOptions, Options};
+use crate::queue::Queue;
+use crate::service::{Caller, Service};
+use crate::shutdown::{Phase, Shutdown, Signals};
+use crate::slot::{self, Shared};
+use crate::sqs::Sqs;
+use crate::watchdog::Watchdog;
+
+/// After a forced shutdown, the time to release the interrupted messages.
+const RELEASE_LIMIT: Duration = Duration::from_secs(3);
+
+/// The pause between checks for messages that have been held too long.
+const HOLD_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a change of the queue's attributes takes to reach the worker.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// File descriptors for a slot's listener, connections and process, and for the rest of the worker.
+const FILES_PER_SLOT: u64 = 8;
+const FILES_RESERVED: u64 = 128;
+
+/// Runs a worker until SIGTERM or SIGINT.
+///
+/// `connector` may change when credentials are renewed. `watchdog` is a command that runs
+/// [`watchdog::run`](crate::watchdog::run) on its standard input.
+///
+/// # Errors
+/// When the flags, the command or the queue are wrong, or the shutdown was forced. An outage is not an error.
+pub async fn run(
+    options: &Options,
+    connector: watch::Receiver<SqsConnector>,
+    watchdog: Command,
+) -> Result<(), WorkerError> {
+    options.check()?;
+    let service = options
+        .url
+        .as_ref()
+        .map(|url| Service::new(url, options))
+        .transpose()?;
+    let mut signals =
+        Signals::listen().map_err(|error| WorkerError::Setup("handle signals", error))?;
+    let queue = tokio::select! {
+        queue = Queue::open(Sqs::new(connector), &options.queue) => queue?,
+        () = signals.next() => return Ok(()),
+    };
+    if queue.is_fifo() && !options.batch_window().is_zero() {
+        return Err(InvalidOptions::WindowOnFifo.into());
+    }
+    raise_open_files(options.concurrency());
+    if let Some(service) = &service {
+        return serve(options, &queue, signals, || {
+            Caller::new(service, &queue.source)
+        })
+        .await;
+    }
+    let watchdog = Watchdog::start(watchdog)
+        .map_err(|error| WorkerError::Setup("start the watchdog", error))?;
+    let function = Function::new(options, &queue.source, watchdog);
+    serve(options, &queue, signals, || Instance::new(&function)).await
+}
+
+async fn serve<H: Handler>(
+    options: &Options,
+    queue: &Queue,
+    signals: Signals,
+    handler: impl Fn() -> H,
+) -> Result<(), WorkerError> {
+    let shutdown = Shutdown::default();
+    let shared = Shared::new(options, queue, &shutdown);
+    let concurrency = options.concurrency();
+    info!(queue = queue.source.arn, concurrency, "worker started");
+    let slots: FuturesUnordered<_> = (0..concurrency)
+        .map(|_| slot::run(&shared, handler()))
+        .collect();
+    tokio::select! {
+        result = slots.fold(Ok(()), |first: Result<(), _>, next| async { first.and(next) }) => result,
+        () = shut_down(&shutdown, signals, options.shutdown_timeout()) => Err(WorkerError::Forced),
+        never = shared.leases.keep() => match never {},
+        never = release_overdue(&shared) => match never {},
+        never = refresh(queue) => match never {},
+    }
+}
+
+/// Advances the phases of the shutdown. Returns when the slots have had all of their time.
+async fn shut_down(shutdown: &Shutdown, mut signals: Signals, timeout: Duration) {
+    if shutdown
+        .until(Phase::Draining, signals.next())
+        .await
+        .is_some()
+    {
+        info!("shutting down");
+        shutdown.advance_to(Phase::Draining);
+    }
+    tokio::select! {
+        () = signals.next() => {}
+        () = sleep(timeout) => {}
+    }
+    shutdown.advance_to(Phase::Forced);
+    sleep(RELEASE_LIMIT).await;
+}
+
+async fn release_overdue(shared: &Shared<'_>) -> Infallible {
+    loop {
+        sleep(HOLD_CHECK_INTERVAL).await;
+        let max_receive_count = shared.queue.settings().max_receive_count;
+        let overdue = shared
+            .circuit
+            .borrow_mut()
+            .take_overdue(max_receive_count, Instant::now());
+        shared.release(&overdue).await;
+    }
+}
+
+async fn refresh(queue: &Queue) -> Infallible {
+    loop {
+        sleep(REFRESH_INTERVAL).await;
+        queue.refresh().await;
+    }
+}
+
+/// Raises the limit only as far as needed, because handlers inherit it.
+fn raise_open_files(concurrency: u16) {
+    let needed = FILES_RESERVED + FILES_PER_SLOT * u64::from(concurrency);
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if current.is_some_and(|current| current < needed) {
+        let allowed = maximum.map_or(needed, |maximum| maximum.min(needed));
+        let raised = setrlimit(
+            Resource::Nofile,
+            Rlimit {
+                current: Some(allowed),
+                maximum,
+            },
+        );
+        if raised.is_err() || allowed < needed {
+            warn!(
+                needed,
+                "the open file limit may be too low for --concurrency"
+            );
+        }
+    }
+}

@@ -1,0 +1,336 @@
+//! One of a worker's concurrent loops: waits for its handler, gets a batch, and acts on the outcome.
+
+use std::cell::RefCell;
+use std::collections::HashSet;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::{sleep, sleep_until, timeout_at};
+use tracing::{debug, info, warn};
+
+use crate::circuit::{Attempt, Circuit};
+use crate::error::WorkerError;
+use crate::event::fitting;
+use crate::handler::{Handler, Outcome};
+use crate::leases::Leases;
+use crate::message::{Message, split_failed};
+use crate::options::Options;
+use crate::queue::Queue;
+use crate::shutdown::{Phase, Shutdown};
+
+/// The longest long poll of SQS.
+const WAIT_SECONDS_MAX: u64 = 20;
+
+/// The least time between empty receives: an endpoint may end a long poll early.
+const EMPTY_PAUSE: Duration = Duration::from_millis(100);
+
+/// At shutdown, a receive may run until it is this old, because its messages would stay invisible if it were
+/// cancelled. An older one is waiting on an empty queue.
+const RECEIVE_GRACE: Duration = Duration::from_secs(1);
+
+/// The most message ids in a log line.
+const LOGGED_IDS_MAX: usize = 10;
+
+/// What the slots of a worker share.
+pub(crate) struct Shared<'a> {
+    pub(crate) options: &'a Options,
+    pub(crate) queue: &'a Queue,
+    pub(crate) shutdown: &'a Shutdown,
+    pub(crate) leases: Leases<'a>,
+    pub(crate) circuit: RefCell<Circuit>,
+    circuit_closed: Notify,
+    /// One slot at a time waits for messages: an idle worker has one long poll, and a window fills one batch.
+    poll_turn: Semaphore,
+    /// One slot at a time invokes a handler that is down.
+    probe_turn: Semaphore,
+}
+
+struct Slot<'a, H> {
+    shared: &'a Shared<'a>,
+    handler: H,
+    /// Whether its last receive returned messages. It then receives again without waiting for its turn.
+    has_backlog: bool,
+}
+
+impl<'a> Shared<'a> {
+    pub(crate) fn new(options: &'a Options, queue: &'a Queue, shutdown: &'a Shutdown) -> Self {
+        Self {
+            options,
+            queue,
+            shutdown,
+            leases: Leases::new(queue),
+            circuit: RefCell::default(),
+            circuit_closed: Notify::new(),
+            poll_turn: Semaphore::new(1),
+            probe_turn: Semaphore::new(1),
+        }
+    }
+
+    /// Makes messages visible immediately.
+    pub(crate) async fn release(&self, messages: &[Message]) {
+        self.leases.give_back(messages, |_| 0).await;
+    }
+
+    /// Returns failed messages to the queue, for a later retry.
+    async fn retry_later(&self, messages: &[Message]) {
+        let visibility_seconds = self.queue.settings().visibility_seconds;
+        let seconds = |message: &Message| {
+            let rest = visibility_seconds.saturating_sub(message.received_at.elapsed().as_secs());
+            self.options.error_visibility_timeout.unwrap_or(rest)
+        };
+        self.leases.give_back(messages, seconds).await;
+    }
+
+    /// One receive, which a shutdown ends early.
+    async fn receive(&self, count: usize, wait_seconds: u64) -> Result<Vec<Message>, WorkerError> {
+        let began = Instant::now();
+        let mut receive = pin!(self.leases.receive(count, wait_seconds));
+        if self.shutdown.has_reached(Phase::Draining) {
+            return Ok(Vec::new());
+        }
+        let messages = match self.shutdown.until(Phase::Draining, &mut receive).await {
+            Some(result) => result?,
+            None => timeout_at((began + RECEIVE_GRACE).into(), receive)
+                .await
+                .unwrap_or(Ok(Vec::new()))?,
+        };
+        if messages.is_empty() && wait_seconds > 0 {
+            sleep_until((began + EMPTY_PAUSE).into()).await;
+        }
+        Ok(messages)
+    }
+
+    /// Waits for a message, then receives more until the batch is full or its window ends.
+    async fn gather(&self) -> Result<Vec<Message>, WorkerError> {
+        let size = self.batch_size();
+        let mut batch = self.receive(size, WAIT_SECONDS_MAX).await?;
+        let closes_at = Instant::now() + self.options.batch_window();
+        while (1..size).contains(&batch.len()) && fitting(&batch) == batch.len() {
+            let remaining = closes_at.saturating_duration_since(Instant::now());
+            if remaining.is_zero() || self.shutdown.has_reached(Phase::Draining) {
+                break;
+            }
+            let wait_seconds = remaining.as_secs().min(WAIT_SECONDS_MAX);
+            let more = self.receive(size - batch.len(), wait_seconds).await?;
+            if more.is_empty() && wait_seconds == 0 {
+                sleep(remaining.min(EMPTY_PAUSE)).await;
+            }
+            batch.extend(more);
+        }
+        Ok(batch)
+    }
+
+    fn batch_size(&self) -> usize {
+        if self.circuit.borrow().has_suspects() {
+            1
+        } else {
+            self.options.batch_size()
+        }
+    }
+
+    /// Deletes what the handler processed and returns what failed. It did not get the messages from index `delivered`.
+    async fn apply_result(
+        &self,
+        attempt: Attempt,
+        messages: Vec<Message>,
+        delivered: usize,
+        failed_ids: &HashSet<String>,
+    ) -> Result<(), WorkerError> {
+        if self.circuit.borrow().is_open() {
+            info!("the handler is available again");
+            self.circuit_closed.notify_waiters();
+        }
+        self.circuit.borrow_mut().record_result(attempt);
+        let undelivered: HashSet<String> = messages[delivered..]
+            .iter()
+            .map(|it| it.receipt_handle.clone())
+            .collect();
+        let (passed, failed) = split_failed(messages, |it| failed_ids.contains(&it.id));
+        let (waiting, processed): (Vec<_>, Vec<_>) = passed
+            .into_iter()
+            .partition(|it| undelivered.contains(&it.receipt_handle));
+        debug!(
+            processed = processed.len(),
+            failed = failed.len(),
+            "invocation finished"
+        );
+        let deleted = self.leases.delete(&processed).await;
+        self.circuit.borrow_mut().hold(waiting);
+        self.retry_later(&failed).await;
+        deleted
+    }
+}
+
+/// Runs a slot until the worker shuts down. An error shuts it down.
+pub(crate) async fn run<'a>(
+    shared: &'a Shared<'a>,
+    handler: impl Handler,
+) -> Result<(), WorkerError> {
+    let mut slot = Slot {
+        shared,
+        handler,
+        has_backlog: false,
+    };
+    let mut result = Ok(());
+    while result.is_ok() && !shared.shutdown.has_reached(Phase::Draining) {
+        result = slot.step().await;
+    }
+    shared.shutdown.advance_to(Phase::Draining);
+    // Held messages need not wait for the other slots.
+    let held = shared.circuit.borrow_mut().take_all();
+    tokio::join!(shared.release(&held), slot.handler.stop());
+    result
+}
+
+impl<H: Handler> Slot<'_, H> {
+    /// Processes at most one batch.
+    async fn step(&mut self) -> Result<(), WorkerError> {
+        let shared = self.shared;
+        let Some(ready) = shared
+            .shutdown
+            .until(Phase::Draining, self.handler.ready())
+            .await
+        else {
+            return Ok(());
+        };
+        ready?;
+        if shared.circuit.borrow().is_open() {
+            return self.probe().await;
+        }
+        let held = shared.circuit.borrow_mut().take_next();
+        let messages = match held {
+            Some(messages) => messages,
+            None => self.receive_batch().await?,
+        };
+        self.process(messages).await
+    }
+
+    async fn receive_batch(&mut self) -> Result<Vec<Message>, WorkerError> {
+        let shared = self.shared;
+        let messages = if self.has_backlog && shared.options.batch_window().is_zero() {
+            shared.receive(shared.batch_size(), 0).await?
+        } else {
+            let _turn = shared.poll_turn.acquire().await;
+            let is_interrupted =
+                shared.circuit.borrow().is_open() || shared.circuit.borrow().has_held();
+            if is_interrupted || !self.handler.is_ready() {
+                return Ok(Vec::new());
+            }
+            shared.gather().await?
+        };
+        self.has_backlog = !messages.is_empty();
+        Ok(messages)
+    }
+
+    /// Tries a handler that is down with one message or chain, when that is due.
+    async fn probe(&mut self) -> Result<(), WorkerError> {
+        let shared = self.shared;
+        let due = async {
+            let turn = shared.probe_turn.acquire().await;
+            let probe_at = shared.circuit.borrow().probe_at();
+            sleep_until(probe_at?.into()).await;
+            turn.ok()
+        };
+        let turn = tokio::select! {
+            biased;
+            () = shared.shutdown.reached(Phase::Draining) => None,
+            () = shared.circuit_closed.notified() => None,
+            turn = due => turn,
+        };
+        if turn.is_none() || !self.handler.is_ready() {
+            return Ok(());
+        }
+        let mut messages = Vec::new();
+        if shared.circuit.borrow().may_receive() {
+            let wait_seconds = if shared.circuit.borrow().has_held() {
+                0
+            } else {
+                WAIT_SECONDS_MAX
+            };
+            messages = shared.receive(1, wait_seconds).await?;
+        }
+        if messages.is_empty() {
+            messages = shared.circuit.borrow_mut().take_next().unwrap_or_default();
+        }
+        self.process(messages).await
+    }
+
+    async fn process(&mut self, messages: Vec<Message>) -> Result<(), WorkerError> {
+        let shared = self.shared;
+        let (messages, lost) = split_failed(messages, |it| shared.leases.is_lost(it));
+        if !lost.is_empty() {
+            warn!(
+                messages = lost.len(),
+                "the visibility timeout expired before the invocation"
+            );
+            shared.release(&lost).await;
+        }
+        if messages.is_empty() {
+            return Ok(());
+        }
+        let batch = &messages[..fitting(&messages)];
+        if shared.shutdown.has_reached(Phase::Draining) {
+            shared.release(&messages).await;
+            return Ok(());
+        }
+        let attempt = shared.circuit.borrow_mut().begin();
+        let Some(outcome) = shared
+            .shutdown
+            .until(Phase::Forced, self.handler.invoke(batch))
+            .await
+        else {
+            self.handler.stop().await;
+            shared.release(&messages).await;
+            return Err(WorkerError::Forced);
+        };
+        if batch.iter().any(|it| shared.leases.is_lost(it)) {
+            warn!(
+                ids = ids(batch),
+                "the visibility timeout expired during the invocation"
+            );
+        }
+        let failed_ids = match outcome {
+            Outcome::Processed(failed_ids) => {
+                if !failed_ids.is_empty() {
+                    let ids = ids(batch.iter().filter(|it| failed_ids.contains(&it.id)));
+                    warn!(
+                        ids,
+                        count = failed_ids.len(),
+                        "the handler reported failed messages"
+                    );
+                }
+                failed_ids
+            }
+            Outcome::Failed(cause) => {
+                warn!(cause, ids = ids(batch), "invocation failed");
+                batch.iter().map(|it| it.id.clone()).collect()
+            }
+            Outcome::Fault(fault, cause) => {
+                warn!(cause, ids = ids(batch), "invocation failed");
+                let was_open = shared.circuit.borrow().is_open();
+                let failed = shared.circuit.borrow_mut().record_fault(
+                    attempt,
+                    fault,
+                    messages,
+                    Instant::now(),
+                );
+                if !was_open && shared.circuit.borrow().is_open() {
+                    warn!("the handler is down; holding messages and backing off");
+                }
+                shared.retry_later(&failed).await;
+                return Ok(());
+            }
+        };
+        let delivered = batch.len();
+        shared
+            .apply_result(attempt, messages, delivered, &failed_ids)
+            .await
+    }
+}
+
+/// The first ids of some messages, for the log.
+fn ids<'a>(messages: impl IntoIterator<Item = &'a Message>) -> String {
+    let ids = messages.into_iter().take(LOGGED_IDS_MAX).map(|it| &*it.id);
+    ids.collect::<Vec<_>>().join(",")
+}

@@ -1,0 +1,174 @@
+//! SQS requests over a pool of connections, and their retries.
+
+use std::cell::{Cell, RefCell};
+use std::time::{Duration, Instant};
+
+use hikyaku_bench::{CallError, HashedBody, SqsClient, SqsConnector};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use crate::backoff::Backoff;
+
+/// The time for a response, not counting a long poll. It exceeds that of a leader election.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The longest pause between attempts. It is short, because leases run out meanwhile.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// The least time between two warnings about one outage.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A client for concurrent requests. It has as many connections as it had concurrent requests.
+pub(crate) struct Sqs {
+    /// Changes when the credentials are renewed.
+    connector: RefCell<watch::Receiver<SqsConnector>>,
+    idle: RefCell<Vec<SqsClient>>,
+    /// Counts the changes of the connector.
+    generation: Cell<u64>,
+    /// When the current outage was last logged.
+    warned_at: Cell<Option<Instant>>,
+}
+
+/// One request, which may be sent several times.
+pub(crate) struct Request {
+    pub(crate) action: &'static str,
+    pub(crate) input: Value,
+    /// For each attempt.
+    pub(crate) timeout: Duration,
+}
+
+impl Request {
+    pub(crate) fn new(action: &'static str, input: Value) -> Self {
+        Self {
+            action,
+            input,
+            timeout: RESPONSE_TIMEOUT,
+        }
+    }
+}
+
+impl Sqs {
+    pub(crate) fn new(connector: watch::Receiver<SqsConnector>) -> Self {
+        Self {
+            connector: RefCell::new(connector),
+            idle: RefCell::default(),
+            generation: Cell::default(),
+            warned_at: Cell::default(),
+        }
+    }
+
+    /// Sends a request once. Cancelling it closes its connection.
+    pub(crate) async fn call<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+    ) -> Result<T, CallError> {
+        let mut client = self.take_client();
+        let generation = self.generation.get();
+        let call = client.post(request.action, HashedBody::new(request.input.to_string()));
+        let response = timeout(request.timeout, call).await;
+        let response = response.unwrap_or(Err(CallError::TooSlow(request.timeout)));
+        match &response {
+            Ok(_) | Err(CallError::Refused { .. }) if generation == self.generation.get() => {
+                self.idle.borrow_mut().push(client);
+            }
+            // The other connections probably lead to the same lost node.
+            Err(CallError::TooSlow(_) | CallError::Broken(_)) => self.idle.borrow_mut().clear(),
+            Ok(_) | Err(_) => {}
+        }
+        let output = serde_json::from_slice(&response?);
+        // The parser's message may quote a message body.
+        let output = output
+            .map_err(|_| CallError::NotUnderstood("not the output of an SQS action".to_owned()))?;
+        if self.warned_at.take().is_some() {
+            info!("the SQS endpoint is available again");
+        }
+        Ok(output)
+    }
+
+    /// Sends a request until it succeeds, or `should_retry` returns false for its error.
+    pub(crate) async fn retry<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        mut should_retry: impl FnMut(&CallError) -> bool,
+    ) -> Result<T, CallError> {
+        let mut backoff = Backoff::default();
+        loop {
+            match self.call(request).await {
+                Err(error) if should_retry(&error) => self.warn(request.action, &error),
+                result => return result,
+            }
+            sleep(backoff.next_pause().min(PAUSE_MAX)).await;
+        }
+    }
+
+    /// Logs a failed request, unless another one was logged recently.
+    pub(crate) fn warn(&self, action: &str, error: &CallError) {
+        if self
+            .warned_at
+            .get()
+            .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
+        {
+            self.warned_at.set(Some(Instant::now()));
+            let client = self.connector.borrow().borrow().client();
+            warn!(
+                endpoint = client.authority(),
+                action,
+                error = error.to_string(),
+                "SQS request failed; retrying"
+            );
+        }
+    }
+
+    fn take_client(&self) -> SqsClient {
+        let mut connector = self.connector.borrow_mut();
+        let connector = connector.borrow_and_update();
+        let mut idle = self.idle.borrow_mut();
+        if connector.has_changed() {
+            self.generation.set(self.generation.get() + 1);
+            idle.clear();
+        }
+        idle.pop().unwrap_or_else(|| connector.client())
+    }
+}
+
+/// Whether SQS itself rejected the request as wrong, so that a retry is unlikely to help.
+pub(crate) fn is_rejection(error: &CallError) -> bool {
+    let CallError::Refused { status, code, .. } = error else {
+        return false;
+    };
+    // An error without a name comes from a proxy.
+    let is_temporary = code.starts_with('(') || code.contains("Throttl") || code == "OverLimit";
+    (400..500).contains(status) && !matches!(status, 408 | 429) && !is_temporary
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use hikyaku_bench::CallError;
+
+    use super::is_rejection;
+
+    #[test]
+    fn outages_and_limits_are_not_rejections() {
+        for (status, code, expected) in [
+            (400, "AWS.SimpleQueueService.NonExistentQueue", true),
+            (403, "AccessDenied", true),
+            (403, "RequestThrottled", false),
+            (403, "OverLimit", false),
+            (404, "(status 404)", false),
+            (503, "ServiceUnavailable", false),
+        ] {
+            let error = CallError::Refused {
+                status,
+                code: code.to_owned(),
+                message: String::new(),
+            };
+            assert_eq!(is_rejection(&error), expected, "{code}");
+        }
+        assert!(!is_rejection(&CallError::TooSlow(Duration::ZERO)));
+    }
+}
