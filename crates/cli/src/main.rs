@@ -74,10 +74,15 @@ enum Command {
     /// Deliver the messages of a queue to a Lambda handler or an HTTP service.
     ///
     /// Runs until SIGTERM or Ctrl-C. A message is deleted when the handler has processed it.
+    #[command(override_usage = operator::worker::USAGE)]
     Worker(Box<operator::worker::Worker>),
     /// Kill the handlers of a worker when standard input ends.
     #[command(name = operator::worker::WATCHDOG, hide = true)]
     WorkerWatchdog,
+    /// Relay the rows of a PostgreSQL table to queues and topics.
+    ///
+    /// Runs until SIGTERM or Ctrl-C. Of several relays for one table, one is active and the others are standbys.
+    Outbox(Box<operator::outbox::Outbox>),
     /// Show the oldest messages in a queue without receiving them.
     Peek(operator::message::Peek),
     /// Manage individual messages in a queue.
@@ -164,6 +169,7 @@ fn main() -> ExitCode {
             hikyaku_worker::watchdog::run(std::io::stdin().lock());
             Ok(())
         }
+        Command::Outbox(outbox) => outbox.run(),
         Command::Peek(peek) => peek.run(),
         Command::Message(message) => message.run(),
         Command::Tenant(tenant) => tenant.run(),
@@ -208,6 +214,7 @@ fn error_chain(error: &Error) -> String {
 fn exit_code(error: &Error) -> ExitCode {
     let refused = error.is::<ConfigError>()
         || error.is::<operator::chaos::InvalidFlags>()
+        || error.is::<hikyaku_outbox::DatabaseUrlError>()
         || matches!(error.downcast_ref(), Some(ServeError::Configuration(_)))
         || matches!(error.downcast_ref(), Some(WorkerError::Options(_)))
         || matches!(error.downcast_ref(), Some(BenchError::Plan(_)));

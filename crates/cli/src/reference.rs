@@ -168,6 +168,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "skip=\"runs until it is stopped\"",
         "hikyaku worker orders -- python -m awslambdaric app.handler\nhikyaku worker orders --url http://127.0.0.1:8080/jobs",
     ),
+    ("outbox", DEV, "hikyaku outbox --print-schema > outbox.sql"),
     (
         "peek",
         DEV,

@@ -1,1 +1,31 @@
-//! Relays the rows of a PostgreSQL table to queues and topics.
+//! Relays the rows of a PostgreSQL table to queues and topics, at least once and in order per group.
+//!
+//! The relay that holds the table's advisory lock is active, and the others are standbys (`relay`). The active one
+//! runs a *lane* for each destination that has rows (`dispatcher`), so that destinations do not wait for each other.
+//! A lane sends batches while it reads further rows and deletes the acknowledged ones (`lane`).
+//!
+//! Invariants:
+//!
+//! - A row is deleted only after its send was acknowledged, and only by its own `seq` and `id`.
+//! - A group is always read from its oldest row. There is no cursor on `seq`, because rows commit out of order.
+//! - A row is sent only after the previous row of its group was acknowledged. With `id` as the deduplication id, a
+//!   FIFO destination therefore keeps the order even while two relays overlap.
+//!
+//! Never here: anything of the server, session state in PostgreSQL, or bodies and passwords in logs.
+
+mod buffer;
+mod database;
+mod destination;
+mod dispatcher;
+mod lane;
+mod message;
+mod metrics;
+mod relay;
+mod row;
+mod sender;
+mod session;
+mod wire;
+
+pub use database::{Database, DatabaseError, DatabaseUrlError, TableName, TableNameError};
+pub use relay::{RelayError, relay};
+pub use session::Settings;

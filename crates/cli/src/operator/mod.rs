@@ -32,6 +32,7 @@ pub mod message;
 mod message_view;
 mod names;
 pub mod node;
+pub mod outbox;
 mod output;
 mod overview;
 mod pages;

@@ -1,0 +1,238 @@
+"""Temporary servers on loopback for the tests of the outbox: PostgreSQL, PgBouncer, Hikyaku and relays."""
+
+import contextlib
+import http.client
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.parse
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar
+
+BINARY = os.environ["HIKYAKU_BIN"]
+PASSWORD = "s3cret p@ss/word"
+DEADLINE_SECONDS = 60
+AUTHORIZATION = (
+    "AWS4-HMAC-SHA256 Credential=any/20260101/us-east-1/{}/aws4_request, SignedHeaders=host, Signature=" + "0" * 64
+)
+# PostgreSQL and PgBouncer do not run as root.
+OWNER = "nobody" if os.geteuid() == 0 else None
+
+T = TypeVar("T")
+
+
+def eventually(what: str, condition: Callable[[], T]) -> T:
+    deadline = time.monotonic() + DEADLINE_SECONDS
+    while not (result := condition()):
+        if time.monotonic() > deadline:
+            raise AssertionError(f"timed out waiting for {what}")
+        time.sleep(0.03)
+    return result
+
+
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return int(listener.getsockname()[1])
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as client:
+        return client.connect_ex(("127.0.0.1", port)) == 0
+
+
+def request(port: int, method: str, path: str, body: str | None = None, **headers: str) -> str:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE_SECONDS)) as connection:
+        connection.request(method, path, body, {name.replace("_", "-"): value for name, value in headers.items()})
+        response = connection.getresponse()
+        text = response.read().decode()
+        assert response.status == 200, text
+        return text
+
+
+class Process:
+    """A child process with its output in a file."""
+
+    def __init__(self, servers: "Servers", command: list[str], user: str | None = None, **variables: str) -> None:
+        descriptor, path = tempfile.mkstemp(dir=servers.directory, suffix=".log")
+        self.path = Path(path)
+        self.child = subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=descriptor,
+            stderr=descriptor,
+            cwd=servers.directory,
+            env=servers.environment | variables,
+            user=user,
+            start_new_session=True,
+        )
+        os.close(descriptor)
+
+    def log(self) -> str:
+        return self.path.read_text()
+
+    def wait_for(self, text: str) -> None:
+        eventually(f"{text!r} in the log", lambda: self.child.poll() is not None or text in self.log())
+        assert text in self.log(), self.log()
+
+    def wait(self) -> int:
+        return self.child.wait(DEADLINE_SECONDS)
+
+    def stop(self, number: int = signal.SIGKILL) -> int:
+        self.child.send_signal(number)
+        return self.wait()
+
+
+class Relay(Process):
+    def __init__(self, servers: "Servers", table: str, *flags: str, **variables: str) -> None:
+        self.metrics_port = free_port()
+        command = [BINARY, "outbox", "--endpoint-url", servers.endpoint, "--table", table, *flags]
+        command += ["--metrics-listen", f"127.0.0.1:{self.metrics_port}"]
+        super().__init__(servers, command, None, **({"DATABASE_URL": servers.relay_url} | variables))
+
+    def metric(self, name: str) -> float | None:
+        lines = request(self.metrics_port, "GET", "/metrics").splitlines()
+        return next((float(line.split()[1]) for line in lines if line.startswith(f"hikyaku_outbox_{name} ")), None)
+
+
+class Servers(contextlib.ExitStack):
+    """PostgreSQL with TLS and a development server, until `close`."""
+
+    def start(self, durable: bool = False) -> None:
+        signal.signal(signal.SIGTERM, lambda *_: os.kill(os.getpid(), signal.SIGINT))
+        self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="hikyaku-outbox-")))
+        self.port, self.admin_port, self.database_port = free_port(), free_port(), free_port()
+        self.endpoint = f"http://127.0.0.1:{self.port}"
+        self.url = self.relay_url = f"postgres://app@127.0.0.1:{self.database_port}/postgres?sslmode=disable"
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(self.directory),
+            "PGPASSWORD": PASSWORD,
+            "PGCLIENTENCODING": "UTF8",
+            "AWS_ACCESS_KEY_ID": "any",
+            "AWS_SECRET_ACCESS_KEY": "any",
+        }
+        listen = ["--listen", f"127.0.0.1:{self.port}", "--admin-listen", f"127.0.0.1:{self.admin_port}"]
+        self.hikyaku = Process(self, [BINARY, "dev", "--data-dir", "hikyaku", *listen])
+        self.callback(self.hikyaku.stop)
+        self.create_database(durable)
+        self.start_database()
+        self.callback(self.stop_database)
+        if os.environ.get("OUTBOX_PGBOUNCER"):
+            self.start_pgbouncer()
+        eventually("the server", lambda: is_listening(self.port))
+        eventually("the server's first response", self.is_ready)
+
+    def is_ready(self) -> bool:
+        with contextlib.suppress(AssertionError):
+            self.sqs("ListQueues")
+            return True
+        return False
+
+    def run(self, *command: str, text: str = "", user: str | None = None) -> str:
+        done = subprocess.run(
+            command,
+            input=text,
+            capture_output=True,
+            encoding="utf-8",
+            cwd=self.directory,
+            env=self.environment,
+            user=user,
+            timeout=10 * DEADLINE_SECONDS,
+            check=False,
+        )
+        assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
+        return done.stdout.strip()
+
+    def certificate(self, name: str, *flags: str) -> None:
+        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
+        self.run("openssl", "req", "-x509", *key, "-subj", f"/CN={name}", "-out", f"{name}.crt", *flags, user=OWNER)
+
+    def create_database(self, durable: bool) -> None:
+        if OWNER:
+            shutil.chown(self.directory, OWNER)
+        (self.directory / "password").write_text(PASSWORD + "\n")
+        (self.directory / "password").chmod(0o644)
+        flags = ["--username=app", "--pwfile=password", "--auth=scram-sha-256", "--encoding=UTF8", "--no-locale"]
+        self.run("initdb", "--no-sync", *flags, "postgres", user=OWNER)
+        self.certificate("ca")
+        self.certificate("other", "-addext", "subjectAltName=IP:127.0.0.1")
+        signed = ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"]
+        self.certificate("server", *signed, "-addext", "subjectAltName=IP:127.0.0.1")
+        self.certificate("certified", *signed)
+        (self.directory / "postgres/pg_hba.conf").write_text(
+            "hostssl all certified 127.0.0.1/32 cert\n"
+            "hostssl all encrypted 127.0.0.1/32 scram-sha-256\n"
+            "host all app,reader 127.0.0.1/32 scram-sha-256\n"
+        )
+        with (self.directory / "postgres/postgresql.conf").open("a") as settings:
+            settings.write(
+                f"listen_addresses = '127.0.0.1'\nport = {self.database_port}\nunix_socket_directories = ''\n"
+                "ssl = on\nssl_cert_file = '../server.crt'\nssl_key_file = '../server.key'\nssl_ca_file = '../ca.crt'\n"
+                f"fsync = {durable}\n"
+            )
+
+    def start_database(self) -> None:
+        self.postgres = Process(self, ["postgres", "-D", "postgres"], OWNER)
+        self.postgres.wait_for("ready to accept connections")
+
+    def stop_database(self) -> None:
+        self.postgres.stop(signal.SIGINT)
+
+    def start_pgbouncer(self) -> None:
+        port = free_port()
+        (self.directory / "users").write_text(f'"app" "{PASSWORD}"\n')
+        (self.directory / "pgbouncer.ini").write_text(
+            f"[databases]\npostgres = host=127.0.0.1 port={self.database_port}\n"
+            f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
+            "pool_mode = transaction\nserver_round_robin = 1\nserver_login_retry = 1\n"
+            "auth_type = scram-sha-256\nauth_file = users\n"
+        )
+        pgbouncer = Process(self, ["pgbouncer", "pgbouncer.ini"], OWNER)
+        self.callback(pgbouncer.stop)
+        pgbouncer.wait_for("process up")
+        self.relay_url = f"postgres://app@127.0.0.1:{port}/postgres"
+        print("relays connect through PgBouncer", file=sys.stderr)
+
+    def sql(self, text: str) -> str:
+        return self.run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", self.url, text=text)
+
+    def create_table(self, name: str) -> None:
+        self.sql(self.run(BINARY, "outbox", "--print-schema", "--table", name))
+
+    def sqs(self, action: str, **members: Any) -> Any:
+        headers = {"Content_Type": "application/x-amz-json-1.0", "X_Amz_Target": f"AmazonSQS.{action}"}
+        return json.loads(self.post("sqs", json.dumps(members), **headers) or "{}")
+
+    def sns(self, action: str, members: dict[str, str]) -> str:
+        form = urllib.parse.urlencode({"Action": action, "Version": "2010-03-31"} | members)
+        return self.post("sns", form, Content_Type="application/x-www-form-urlencoded")
+
+    def post(self, service: str, body: str, **headers: str) -> str:
+        signature = {"Authorization": AUTHORIZATION.format(service), "X_Amz_Date": "20260101T000000Z"}
+        return request(self.port, "POST", "/", body, **signature, **headers)
+
+    def create_queue(self, name: str) -> str:
+        attributes = {"FifoQueue": "true"} if name.endswith(".fifo") else {}
+        return str(self.sqs("CreateQueue", QueueName=name, Attributes=attributes)["QueueUrl"])
+
+    def depth(self, url: str) -> int:
+        name = "ApproximateNumberOfMessages"
+        return int(self.sqs("GetQueueAttributes", QueueUrl=url, AttributeNames=[name])["Attributes"][name])
+
+    def drain(self, url: str) -> list[Any]:
+        """Receives and deletes all messages."""
+        messages = []
+        names = {"MessageAttributeNames": ["All"], "MessageSystemAttributeNames": ["All"]}
+        while self.depth(url):
+            while batch := self.sqs("ReceiveMessage", QueueUrl=url, MaxNumberOfMessages=10, **names).get("Messages"):
+                entries = [{"Id": str(i), "ReceiptHandle": it["ReceiptHandle"]} for i, it in enumerate(batch)]
+                assert not self.sqs("DeleteMessageBatch", QueueUrl=url, Entries=entries).get("Failed")
+                messages += batch
+        return messages

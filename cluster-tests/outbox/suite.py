@@ -1,0 +1,324 @@
+"""`hikyaku outbox` between a real PostgreSQL and a development server. Start it with `run`."""
+
+import json
+import os
+import re
+import signal
+import unittest
+from pathlib import Path
+from typing import Any
+
+from servers import BINARY, PASSWORD, Process, Relay, Servers, eventually
+
+PAGE = Path(__file__).parents[2] / "docs/outbox.md"
+ACTIVE = "became the active relay"
+STANDBY = "standing by"
+
+# The entity's row is locked before the insert, as the page requires. The pause makes `seq` values commit out of order.
+WRITER = r"""
+\set entity random(1, 12)
+\set pause random(0, 8)
+\set fate random(1, 5)
+BEGIN;
+UPDATE entities SET version = version + 1 WHERE id = :entity;
+INSERT INTO crashes (destination, group_id, body) SELECT 'crashes.fifo', id, version FROM entities WHERE id = :entity;
+\sleep :pause ms
+\if :fate = 1
+ROLLBACK;
+\else
+COMMIT;
+\endif
+"""
+
+servers = Servers()
+sql = servers.sql
+
+
+def by_group(messages: list[Any]) -> dict[str, list[str]]:
+    groups: dict[str, list[str]] = {}
+    for message in messages:
+        groups.setdefault(message["Attributes"]["MessageGroupId"], []).append(message["Body"])
+    return groups
+
+
+def numbers(count: int) -> list[str]:
+    return [str(number) for number in range(1, count + 1)]
+
+
+class Outbox(unittest.TestCase):
+    def create(self, name: str, suffix: str = ".fifo") -> str:
+        """Creates a table and a queue of this name, and returns the queue's URL."""
+        self.table = name
+        servers.create_table(name)
+        return servers.create_queue(name + suffix)
+
+    def relay(self, *flags: str, **variables: str) -> Relay:
+        relay = Relay(servers, self.table, *flags, **variables)
+        self.addCleanup(relay.stop)
+        return relay
+
+    def insert(self, destination: str, group: str, count: int) -> None:
+        """Inserts numbered rows. `group` is an SQL expression."""
+        columns = f"{self.table} (destination, group_id, body)"
+        sql(f"INSERT INTO {columns} SELECT '{destination}', {group}, n FROM generate_series(1, {count}) n")
+
+    def wait_for_rows(self, count: int, condition: str = "true") -> None:
+        query = f"SELECT count(*) FROM {self.table} WHERE {condition}"
+        eventually(f"{count} rows where {condition}", lambda: sql(query) == str(count))
+
+    def assert_rejected(self, reason: str, *flags: str, **variables: str) -> None:
+        relay = self.relay(*flags, **variables)
+        self.assertEqual(relay.wait(), 1, relay.log())
+        self.assertIn(reason, relay.log())
+        self.assertNotIn("s3cret", relay.log())
+
+    def test_committed_rows_arrive_once_and_in_order_while_relays_are_killed(self) -> None:
+        queue = self.create("crashes")
+        sql("CREATE TABLE entities AS SELECT id, 0 AS version FROM generate_series(1, 12) id")
+        (servers.directory / "writer.sql").write_text(WRITER)
+        writers = Process(servers, ["pgbench", "-n", "-c4", "-R300", "-T120", "-fwriter.sql", servers.url])
+        self.addCleanup(writers.stop)
+        active = self.relay("--failover-timeout=2")
+        active.wait_for(ACTIVE)
+        for _ in range(5):
+            standby = self.relay("--failover-timeout=2")
+            standby.wait_for(STANDBY)
+            eventually("sends", lambda relay=active: relay.metric("sent_total") >= 40)
+            self.assertEqual((active.metric("active"), standby.metric("sent_total")), (1, 0))
+            active.stop()
+            standby.wait_for(ACTIVE)
+            active = standby
+        self.assertEqual(writers.stop(), -signal.SIGKILL, writers.log())
+        sql("BEGIN; LOCK entities; COMMIT")
+        self.wait_for_rows(0)
+        versions = json.loads(sql("SELECT json_object_agg(id, version) FROM entities WHERE version > 0"))
+        self.assertEqual(by_group(servers.drain(queue)), {id: numbers(last) for id, last in versions.items()})
+        self.assertGreater(int(sql("SELECT last_value FROM crashes_seq_seq")), sum(versions.values()), "no rollback")
+
+    def block_deletes(self) -> None:
+        """Makes deletes fail, after the relay has checked its privileges."""
+        sql(f"""CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE $$no delete$$; END';
+            CREATE TRIGGER fail BEFORE DELETE ON {self.table} FOR EACH ROW EXECUTE FUNCTION fail()""")
+
+    def test_a_crash_between_send_and_delete_repeats_nothing_on_a_fifo_queue(self) -> None:
+        queue = self.create("repeats")
+        self.insert("repeats.fifo", "'a'", 25)
+        self.block_deletes()
+        relay = self.relay()
+        relay.wait_for("no delete")
+        relay.stop()
+        self.assertGreater(servers.depth(queue), 0)
+        sql("DROP TRIGGER fail ON repeats")
+        self.relay()
+        self.wait_for_rows(0)
+        self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(25)})
+
+    def test_database_failures_repeat_nothing_on_a_standard_queue(self) -> None:
+        queue = self.create("restarts", "")
+        self.insert("restarts", "NULL", 30)
+        self.block_deletes()
+        relay = self.relay()
+        relay.wait_for("no delete")
+        sql("DROP TRIGGER fail ON restarts")
+        self.wait_for_rows(0)
+        servers.stop_database()
+        try:
+            eventually("the outage", lambda: relay.metric("database_up") == 0)
+        finally:
+            servers.start_database()
+        self.insert("restarts", "NULL", 5)
+        self.wait_for_rows(0)
+        self.assertCountEqual([it["Body"] for it in servers.drain(queue)], numbers(30) + numbers(5))
+
+    def test_a_standby_replaces_a_hung_relay(self) -> None:
+        queue = self.create("hung", "")
+        hung = self.relay("--failover-timeout=1")
+        hung.wait_for(ACTIVE)
+        hung.child.send_signal(signal.SIGSTOP)
+        self.insert("hung", "n % 3", 20)
+        standby = self.relay("--failover-timeout=4")
+        self.wait_for_rows(0)
+        hung.child.send_signal(signal.SIGCONT)
+        hung.wait_for(STANDBY)
+        self.assertEqual(standby.stop(signal.SIGTERM), 0)
+        self.assertCountEqual([it["Body"] for it in servers.drain(queue)], numbers(20))
+
+    def test_a_graceful_shutdown_deletes_all_that_was_sent(self) -> None:
+        queue = self.create("shutdown", "")
+        self.insert("shutdown", "n % 4", 20_000)
+        relay = self.relay()
+        eventually("sends", lambda: servers.depth(queue))
+        self.assertEqual(relay.stop(signal.SIGTERM), 0)
+        self.assertEqual(servers.depth(queue) + int(sql("SELECT count(*) FROM shutdown")), 20_000)
+
+    def test_a_bad_row_holds_back_only_its_group(self) -> None:
+        queue = self.create("bad")
+        sql(r"""INSERT INTO bad (destination, group_id, body, attributes, created_at)
+            SELECT 'bad.fifo', *, now() - interval '1 hour' FROM (VALUES
+            ('control', E'\x01', NULL::jsonb), ('empty', '', NULL), ('flag', 'x', '{"paid": true}'), ('good', '0', NULL),
+            ('huge', repeat('x', 5000000), NULL), ('large', repeat('x', 1048576), NULL), ('list', 'x', '[]'),
+            ('escapes', repeat(E'\x01', 1000000), NULL), ('name', 'x', '{"a b": 1}'), ('with space', 'x', NULL),
+            (NULL, 'x', NULL)) AS bad""")
+        self.insert("bad.fifo", "'control'", 5_000)
+        self.insert("bad.fifo", "'flag'", 2)
+        self.insert("bad.fifo", "'good'", 15)
+        relay = self.relay()
+        self.wait_for_rows(10, "error IS NOT NULL")
+        self.wait_for_rows(0, "group_id = 'good'")
+        self.assertEqual(by_group(servers.drain(queue)), {"good": ["0", *numbers(15)]})
+        errors = json.loads(sql("SELECT json_object_agg(coalesce(group_id, ''), error) FROM bad WHERE error > ''"))
+        for group, reason in [
+            ("control", "#x1"),
+            ("flag", 'attribute "paid"'),
+            ("huge", "5000000 bytes"),
+            ("large", "maximum is 1048576"),
+            ("list", "not a JSON object"),
+            ("with space", "MessageGroupId"),
+            ("", "group_id is null"),
+        ]:
+            self.assertIn(reason, errors[group])
+        eventually("the count of failed rows", lambda: relay.metric("failed_rows") == 10)
+        self.assertGreater(relay.metric("oldest_row_age_seconds"), 3_600)
+        sql("UPDATE bad SET attributes = NULL, error = NULL WHERE group_id = 'flag'")
+        self.wait_for_rows(0, "group_id = 'flag'")
+        self.assertEqual(by_group(servers.drain(queue)), {"flag": ["x", "1", "2"]})
+
+    def test_pages_reach_every_group_behind_held_back_ones(self) -> None:
+        queue = self.create("pages", "")
+        self.insert("pages", "'a' || n", 1_100)
+        sql("UPDATE pages SET error = 'held'")
+        self.insert("pages", "'a' || n", 1_100)
+        self.insert("pages", "'b' || n", 1_100)
+        self.insert("pages", "NULL", 1_100)
+        self.insert("pages", "'c' || n % 2", 8)
+        sql("UPDATE pages SET body = repeat('x', 700000) WHERE group_id LIKE 'c%'")
+        self.relay()
+        self.wait_for_rows(0, "group_id IS NULL OR group_id NOT LIKE 'a%'")
+        self.wait_for_rows(2_200)
+        self.assertEqual(servers.depth(queue), 2_208)
+
+    def test_a_missing_queue_is_retried_and_delays_no_other(self) -> None:
+        queue = self.create("missing")
+        self.insert("later.fifo", "'a'", 12)
+        sql("INSERT INTO missing (destination, body) SELECT 'absent-' || n, n FROM generate_series(1, 70) n")
+        self.insert(queue, "'a'", 2)
+        self.insert("arn:aws:sqs:us-east-1:000000000000:missing.fifo", "'b'", 2)
+        self.relay()
+        self.wait_for_rows(71, "error LIKE 'retrying: NonExistentQueue%'")
+        later = servers.create_queue("later.fifo")
+        self.wait_for_rows(70)
+        self.assertEqual(by_group(servers.drain(later)), {"a": numbers(12)})
+        self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(2), "b": numbers(2)})
+
+    def test_topics_and_queues_get_bodies_and_attributes_unchanged(self) -> None:
+        body = "a&b=<c> é😀\n\"'"
+        attributes = '{"s": "é &", "n": 12345678901234567890.5, "b": {"DataType": "Binary", "BinaryValue": "AAE="}}'
+        self.table = "topics"
+        servers.create_table("topics")
+        self.relay()
+        for name in ["events", "events.fifo"]:
+            queue = servers.create_queue(name)
+            topic, queue_arn = (f"arn:aws:{service}:us-east-1:000000000000:{name}" for service in ["sns", "sqs"])
+            fifo = {"Attributes.entry.1.key": "FifoTopic", "Attributes.entry.1.value": "true"}
+            servers.sns("CreateTopic", {"Name": name} | (fifo if "." in name else {}))
+            raw = {"Attributes.entry.1.key": "RawMessageDelivery", "Attributes.entry.1.value": "true"}
+            servers.sns("Subscribe", {"TopicArn": topic, "Protocol": "sqs", "Endpoint": queue_arn} | raw)
+            ids = sql(f"""INSERT INTO topics (destination, group_id, body, attributes) VALUES
+                ('{topic}', 'a', $${body}$$, '{attributes}'), ('{name}', 'a', $${body}$$, '{attributes}'),
+                ('{topic}', 'bad', '', NULL) RETURNING id""").split()
+            self.wait_for_rows(1, f"id = '{ids[2]}' AND error NOT LIKE 'retrying%'")
+            eventually("both messages", lambda queue=queue: servers.depth(queue) == 2)
+            messages = servers.drain(queue)
+            self.assertCountEqual([it["MessageAttributes"].pop("OutboxId")["StringValue"] for it in messages], ids[:2])
+            expected = {
+                "s": {"DataType": "String", "StringValue": "é &"},
+                "n": {"DataType": "Number", "StringValue": "12345678901234567890.5"},
+                "b": {"DataType": "Binary", "BinaryValue": "AAE="},
+            }
+            self.assertEqual([(it["Body"], it["MessageAttributes"]) for it in messages], [(body, expected)] * 2)
+        self.insert(topic, "'b'", 12)
+        eventually("the group", lambda: servers.depth(queue) == 12)
+        self.assertEqual(by_group(servers.drain(queue)), {"b": numbers(12)})
+
+    def test_a_view_with_an_unusual_name_maps_other_columns(self) -> None:
+        queue = servers.create_queue("order.fifo")
+        sql(r"""CREATE SCHEMA "Shop";
+            CREATE TABLE events (seq serial PRIMARY KEY, id uuid DEFAULT gen_random_uuid(), aggregatetype varchar,
+                aggregateid varchar, payload jsonb, created_at timestamp DEFAULT now(), error text);
+            CREATE VIEW "Shop"."a""b'; \c" AS SELECT seq, id, aggregatetype || '.fifo' AS destination,
+                aggregateid AS group_id, payload AS body, NULL::jsonb AS attributes, created_at, error FROM events;
+            INSERT INTO events (aggregatetype, aggregateid, payload) VALUES ('order', 'a', '1'), ('order', 'a', '2')""")
+        self.table = "Shop.a\"b'; \\c"
+        self.relay().wait_for("lacks the indexes")
+        self.table = "events"
+        self.wait_for_rows(0)
+        self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(2)})
+
+    def test_mistakes_stop_the_relay_at_its_start(self) -> None:
+        self.table = "mistakes"
+        self.assert_rejected('relation "mistakes" does not exist')
+        servers.create_table("mistakes")
+        self.assert_rejected("authentication failed", PGPASSWORD="s3cret, but wrong")
+        self.assert_rejected("cannot read absent", "--password-file=absent")
+        sql(f"CREATE USER reader PASSWORD '{PASSWORD}'; GRANT SELECT, UPDATE ON mistakes TO reader")
+        self.assert_rejected("permission denied", DATABASE_URL=servers.url.replace("app@", "reader@"))
+        relay = self.relay("--password-file=password", PGPASSWORD="wrong")
+        relay.wait_for(ACTIVE)
+        self.assertNotIn("WARN", relay.log())
+
+    def test_tls_follows_sslmode(self) -> None:
+        self.table = "tls"
+        servers.create_table("tls")
+        sql(f"CREATE USER encrypted PASSWORD '{PASSWORD}'; CREATE USER certified")
+        sql("GRANT SELECT, UPDATE, DELETE ON tls TO encrypted, certified")
+
+        def check(options: str, error: str = "", user: str = "encrypted", host: str = "127.0.0.1") -> None:
+            url = f"postgres://{user}@{host}:{servers.database_port}/postgres?hostaddr=127.0.0.1&{options}"
+            with self.subTest(options=options, host=host):
+                if error:
+                    self.assert_rejected(error, DATABASE_URL=url)
+                else:
+                    relay = self.relay(DATABASE_URL=url)
+                    relay.wait_for(" relay")
+                    self.assertIsNone(relay.child.poll())
+                    relay.stop()
+
+        check("sslmode=disable", "pg_hba.conf")
+        check("sslmode=allow")
+        check("")
+        check("sslmode=require&channel_binding=require")
+        check("sslmode=require&sslrootcert=other.crt", "UnknownIssuer")
+        check("sslmode=prefer&sslrootcert=other.crt", user="app")
+        check("sslmode=verify-ca&sslrootcert=ca.crt", host="localhost")
+        check("sslmode=verify-full&sslrootcert=ca.crt", "not valid for name", host="localhost")
+        check("sslmode=verify-full&sslrootcert=ca.crt&sslcert=certified.crt&sslkey=certified.key", user="certified")
+        sql("ALTER SYSTEM SET ssl_cert_file = '../other.crt'; ALTER SYSTEM SET ssl_key_file = '../other.key'")
+        sql("SELECT pg_reload_conf()")
+        eventually("the self-signed certificate", lambda: "other" in sql("SHOW ssl_cert_file"))
+        check("sslmode=verify-full&sslrootcert=other.crt")
+        check("sslmode=verify-full&sslrootcert=ca.crt", "invalid peer certificate")
+        sql("ALTER SYSTEM SET ssl = off; SELECT pg_reload_conf()")
+        eventually("the end of TLS", lambda: sql("SHOW ssl") == "off")
+        check("sslmode=require", "does not support TLS", user="app")
+
+    def test_the_example_of_the_page_works(self) -> None:
+        script = re.search(r"^```sh .*\n((?:.*\n)*?)```", PAGE.read_text(), re.MULTILINE)
+        assert script
+        (servers.directory / "bin").mkdir()
+        (servers.directory / "bin/hikyaku").symlink_to(BINARY)
+        example = Process(
+            servers,
+            ["bash", "-euo", "pipefail", "-c", script[1].replace("http://127.0.0.1:9324", servers.endpoint)],
+            PATH=f"{servers.directory}/bin:{os.environ['PATH']}",
+            DATABASE_URL=servers.relay_url,
+            HIKYAKU_ADMIN_ADDRESS=f"127.0.0.1:{servers.admin_port}",
+        )
+        self.addCleanup(os.killpg, example.child.pid, signal.SIGKILL)
+        self.assertEqual(example.wait(), 0, example.log())
+        self.assertIn('{"order": 7}', example.log())
+
+
+if __name__ == "__main__":
+    with servers:
+        servers.start()
+        unittest.main(verbosity=2)

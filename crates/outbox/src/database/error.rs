@@ -1,0 +1,100 @@
+//! Errors of the database and of its URL. None of them contains a password.
+
+use std::error::Error;
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tokio_postgres::error::SqlState;
+
+/// SQLSTATE classes of errors that pass by themselves: connection, transaction state (a read-only replica), rollback,
+/// resources, locks and operator intervention.
+const TRANSIENT_CLASSES: [&str; 6] = ["08", "25", "40", "53", "55", "57"];
+
+/// Why the database cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum DatabaseError {
+    /// No connection, TLS session or login.
+    #[error("cannot connect to PostgreSQL: {}", describe(.0))]
+    Connect(tokio_postgres::Error),
+    /// A statement failed, or the connection broke.
+    #[error("PostgreSQL: {}", describe(.0))]
+    Query(tokio_postgres::Error),
+    /// The time is over.
+    #[error("no response from PostgreSQL within {0:?}")]
+    Timeout(Duration),
+    /// A file with a password, key or certificates is of no use.
+    #[error("cannot read {0}: {1}")]
+    File(PathBuf, String),
+    /// The table's advisory lock was released.
+    #[error("lost the table's lock")]
+    LockLost,
+}
+
+/// Why a connection URL is invalid. The URL is never shown.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DatabaseUrlError {
+    /// Not a URL of PostgreSQL.
+    #[error(
+        "invalid database URL: expected postgres://USER@HOST[:PORT]/DATABASE[?OPTION=VALUE&...]"
+    )]
+    Form,
+    /// The end of the password is unclear.
+    #[error("invalid database URL: write an @ in the user name or password as %40")]
+    AtSign,
+    /// A part of the URL is invalid.
+    #[error("invalid database URL: {0}")]
+    Part(String),
+    /// An unknown `sslmode`.
+    #[error(
+        "invalid sslmode {0:?}: expected disable, allow, prefer, require, verify-ca or verify-full"
+    )]
+    SslMode(String),
+    /// The mode verifies, but there is nothing to verify against.
+    #[error("sslmode verify-ca and verify-full need sslrootcert: a PEM file, or `system`")]
+    NoRoots,
+    /// Anybody can get a certificate from a public CA.
+    #[error("sslrootcert=system needs sslmode=verify-full")]
+    WeakMode,
+    /// Half of a client certificate.
+    #[error("sslcert and sslkey must be set together")]
+    Identity,
+}
+
+impl DatabaseError {
+    /// Whether the error can pass without a change of the settings or the schema.
+    pub(crate) fn is_transient(&self) -> bool {
+        let error = match self {
+            Self::Connect(error) | Self::Query(error) => error,
+            Self::Timeout(_) | Self::LockLost => return true,
+            Self::File(..) => return false,
+        };
+        if let Some(state) = error.code() {
+            let mut classes = TRANSIENT_CLASSES.iter();
+            return classes.any(|class| state.code().starts_with(class));
+        }
+        // TLS reports its errors as invalid data.
+        let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+        let is_invalid = |kind| matches!(kind, ErrorKind::InvalidData | ErrorKind::InvalidInput);
+        error.is_closed() || cause.is_some_and(|cause| !is_invalid(cause.kind()))
+    }
+}
+
+impl From<tokio_postgres::Error> for DatabaseError {
+    fn from(error: tokio_postgres::Error) -> Self {
+        Self::Query(error)
+    }
+}
+
+/// Leaves out the server's detail, which can quote a row.
+pub(super) fn describe(error: &tokio_postgres::Error) -> String {
+    let Some(reported) = error.as_db_error() else {
+        let cause = error.source();
+        return cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"));
+    };
+    let (state, message) = (reported.code(), reported.message());
+    if [SqlState::UNDEFINED_TABLE, SqlState::UNDEFINED_COLUMN].contains(state) {
+        return format!("{message}; `hikyaku outbox --print-schema` prints the table's definition");
+    }
+    message.to_owned()
+}

@@ -1,0 +1,160 @@
+//! Finds the destinations that have rows, and runs a lane for each.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Instant, sleep_until};
+
+use crate::database::DatabaseError;
+use crate::lane::{self, Progress};
+use crate::session::Session;
+
+/// The most lanes at once, which bounds memory and connections. Further destinations take turns.
+const LANES_MAX: usize = 64;
+
+/// The destinations of one query. The next one waits until fewer than this many are queued.
+const PAGE_DESTINATIONS: usize = 1_000;
+
+/// The pause after a destination's first failure. It doubles with each further one.
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+
+/// The state of a destination is dropped this long after its pause has ended.
+const STATE_RETENTION: Duration = Duration::from_secs(60);
+
+struct Dispatcher<'a> {
+    session: &'a Arc<Session>,
+    stop: &'a watch::Sender<bool>,
+    lanes: JoinSet<EndedLane>,
+    waiting: VecDeque<(String, Progress)>,
+    /// The destinations that have a lane or wait for one.
+    scheduled: HashSet<String>,
+    /// The other recent destinations, with the earliest start of their next lane.
+    paused: HashMap<String, (Progress, Instant)>,
+    /// The last destination of the previous page.
+    cursor: Option<String>,
+}
+
+struct EndedLane {
+    destination: String,
+    progress: Progress,
+    duration: Duration,
+    result: Result<(), DatabaseError>,
+}
+
+/// Relays rows until `stop` is true, and sets it if the database fails. Returns after all lanes have ended.
+pub(crate) async fn dispatch(
+    session: &Arc<Session>,
+    stop: &watch::Sender<bool>,
+) -> Result<(), DatabaseError> {
+    let mut dispatcher = Dispatcher {
+        session,
+        stop,
+        lanes: JoinSet::new(),
+        waiting: VecDeque::new(),
+        scheduled: HashSet::new(),
+        paused: HashMap::new(),
+        cursor: None,
+    };
+    let mut result = dispatcher.run().await;
+    stop.send_replace(true);
+    while let Some(ended) = dispatcher.lanes.join_next().await {
+        result = result.and(dispatcher.pause(ended));
+    }
+    result
+}
+
+impl Dispatcher<'_> {
+    async fn run(&mut self) -> Result<(), DatabaseError> {
+        let mut stop = self.stop.subscribe();
+        let mut poll_at = Instant::now();
+        while !*stop.borrow_and_update() {
+            self.start_lanes();
+            tokio::select! {
+                _ = stop.changed() => {}
+                Some(ended) = self.lanes.join_next() => self.pause(ended)?,
+                () = sleep_until(poll_at), if self.waiting.len() < PAGE_DESTINATIONS => {
+                    self.discover().await?;
+                    poll_at = Instant::now() + self.session.shared.settings.poll_interval;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn discover(&mut self) -> Result<(), DatabaseError> {
+        let (store, after) = (&self.session.store, self.cursor.as_deref());
+        let found = store.destinations(after, PAGE_DESTINATIONS).await?;
+        self.cursor = found.get(PAGE_DESTINATIONS - 1).cloned();
+        let now = Instant::now();
+        for destination in found {
+            let paused = self.paused.get(&destination);
+            let is_due = paused.is_none_or(|(_, until)| *until <= now);
+            if is_due && self.scheduled.insert(destination.clone()) {
+                let progress = self.paused.remove(&destination).map(|(it, _)| it);
+                self.waiting
+                    .push_back((destination, progress.unwrap_or_default()));
+            }
+        }
+        self.paused
+            .retain(|_, (_, until)| now < *until + STATE_RETENTION);
+        Ok(())
+    }
+
+    fn start_lanes(&mut self) {
+        while self.lanes.len() < LANES_MAX
+            && let Some((destination, mut progress)) = self.waiting.pop_front()
+        {
+            let (session, stop) = (Arc::clone(self.session), self.stop.subscribe());
+            self.lanes.spawn(async move {
+                let started_at = Instant::now();
+                let result = lane::run(&session, &destination, &mut progress, stop).await;
+                EndedLane {
+                    destination,
+                    progress,
+                    duration: started_at.elapsed(),
+                    result,
+                }
+            });
+        }
+        let is_crowded = !self.waiting.is_empty();
+        self.session.is_crowded.store(is_crowded, Ordering::Relaxed);
+    }
+
+    fn pause(&mut self, ended: Result<EndedLane, JoinError>) -> Result<(), DatabaseError> {
+        // Lanes are cancelled only by dropping the set, so the error is a panic.
+        let ended = ended.unwrap_or_else(|error| resume_unwind(error.into_panic()));
+        let pause = match ended.progress.failures {
+            0 if ended.progress.found_rows => Duration::ZERO,
+            // All its groups are held back. Rereading them must not occupy the database.
+            0 => ended.duration.min(BACKOFF_MAX),
+            failures => backoff(failures),
+        };
+        self.scheduled.remove(&ended.destination);
+        self.paused
+            .insert(ended.destination, (ended.progress, Instant::now() + pause));
+        ended.result
+    }
+}
+
+/// The pause after this many consecutive failures, at least one.
+pub(crate) fn backoff(failures: u32) -> Duration {
+    let factor = 2_u32.saturating_pow(failures - 1);
+    BACKOFF_MIN.saturating_mul(factor).min(BACKOFF_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::backoff;
+
+    #[test]
+    fn the_backoff_doubles_up_to_its_limit() {
+        let pauses = [1, 2, 6, 7, u32::MAX].map(|failures| backoff(failures).as_millis());
+        assert_eq!(pauses, [100, 200, 3_200, 5_000, 5_000]);
+    }
+}
