@@ -22,6 +22,9 @@ pub enum WorkerError {
         /// The response.
         error: CallError,
     },
+    /// The first response was not one of SQS.
+    #[error("the endpoint is not an SQS endpoint (HTTP {0}): use a node's SQS port (listen)")]
+    NotSqs(u16),
     /// The handler's program is missing or not executable.
     #[error("cannot run {program:?}: {error}")]
     Command {

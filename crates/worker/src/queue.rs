@@ -111,10 +111,15 @@ impl Settings {
 impl Queue {
     /// Looks up a queue by its name or URL. Waits for an endpoint that is down.
     pub(crate) async fn open(sqs: Sqs, queue: &str) -> Result<Self, WorkerError> {
-        let failed = |action, error| WorkerError::Rejected {
-            action,
-            queue: queue.to_owned(),
-            error,
+        let failed = |action, error| match error {
+            CallError::Refused { status, code, .. } if code.starts_with('(') => {
+                WorkerError::NotSqs(status)
+            }
+            error => WorkerError::Rejected {
+                action,
+                queue: queue.to_owned(),
+                error,
+            },
         };
         let mut url = queue.to_owned();
         if !queue.contains("://") {

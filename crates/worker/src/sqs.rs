@@ -18,7 +18,7 @@ pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest pause between attempts. It is short, because leases run out meanwhile.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// The least time between two warnings about one outage.
+/// The least time between two warnings about failed requests.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A client for concurrent requests. It has as many connections as it had concurrent requests.
@@ -28,8 +28,10 @@ pub(crate) struct Sqs {
     idle: RefCell<Vec<SqsClient>>,
     /// Counts the changes of the connector.
     generation: Cell<u64>,
-    /// When the current outage was last logged.
+    /// When a failure was last logged.
     warned_at: Cell<Option<Instant>>,
+    /// Whether no request has succeeded since then.
+    is_failing: Cell<bool>,
 }
 
 /// One request, which may be sent several times.
@@ -57,6 +59,7 @@ impl Sqs {
             idle: RefCell::default(),
             generation: Cell::default(),
             warned_at: Cell::default(),
+            is_failing: Cell::default(),
         }
     }
 
@@ -82,7 +85,7 @@ impl Sqs {
         // The parser's message may quote a message body.
         let output = output
             .map_err(|_| CallError::NotUnderstood("not the output of an SQS action".to_owned()))?;
-        if self.warned_at.take().is_some() {
+        if self.is_failing.take() {
             info!("the SQS endpoint is available again");
         }
         Ok(output)
@@ -112,6 +115,7 @@ impl Sqs {
             .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
         {
             self.warned_at.set(Some(Instant::now()));
+            self.is_failing.set(true);
             let client = self.connector.borrow().borrow().client();
             warn!(
                 endpoint = client.authority(),

@@ -12,6 +12,10 @@ use std::process::Command;
 /// The hidden command that kills the handlers of a worker that was killed.
 pub const WATCHDOG: &str = "worker-watchdog";
 
+/// The generated usage would omit `--` and put the command before the queue.
+pub const USAGE: &str = "hikyaku worker [OPTIONS] <QUEUE> -- <COMMAND>...
+       hikyaku worker [OPTIONS] <QUEUE> --url <URL>";
+
 #[derive(Debug, Args)]
 pub struct Worker {
     #[command(flatten)]
