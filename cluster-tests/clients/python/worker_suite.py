@@ -1,0 +1,266 @@
+"""`hikyaku worker` with a handler under awslambdaric, and with an HTTP service."""
+
+import base64
+import os
+import re
+import signal
+import sys
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+
+from boto3_support import ENDPOINT, fresh_fifo_queue, fresh_queue, receive, send, sqs
+from worker_support import (
+    BINARY,
+    HERE,
+    LAMBDA,
+    Service,
+    WorkerTest,
+    counts,
+    fill,
+    free_port,
+    is_running,
+    with_dead_letters,
+)
+
+# The tests mostly wait, so several run at once.
+CONCURRENT_TESTS = 6
+
+CUSTOM_RUNTIME = ["--", sys.executable, str(HERE / "worker_runtime.py")]
+
+NUMBERS = [str(number) for number in range(12)]
+
+
+def text(value):
+    return {"DataType": "String", "StringValue": value}
+
+
+def bodies_of(queue):
+    return sorted(message["Body"] for message in receive(queue))
+
+
+class Lambda(WorkerTest):
+    def test_the_example_of_the_manual(self):
+        page = (HERE.parents[2] / "docs/worker.md").read_text()
+        blocks = dict(re.findall(r"^```(\w+)[^\n]*\n(.*?)^```", page, re.MULTILINE | re.DOTALL))
+        (self.folder / "app.py").write_text(blocks["python"])
+        (self.folder / "hikyaku").symlink_to(BINARY)
+        script = (
+            blocks["sh"].replace("http://127.0.0.1:9324", ENDPOINT).replace("hikyaku worker", "exec hikyaku worker")
+        )
+        worker = self.spawn("bash", "-ec", script, PATH=f"{self.folder}:{os.environ['PATH']}")
+        self.until(lambda: re.search(r"shipping order.*7", self.log()))
+        self.until_empty(sqs.get_queue_url(QueueName="orders")["QueueUrl"])
+        worker.send_signal(signal.SIGINT)
+        self.assert_exit(worker, 0)
+
+    def test_large_bodies_and_binary_attributes_arrive_in_events_of_limited_size(self):
+        queue, dead = with_dead_letters(1)
+        # Each is 2 MiB in JSON, so two fit into an event.
+        large = ['"' * (2**20 - 1) + digit for digit in "123"]
+        fill(queue, large)
+        send(queue, "飛脚", MessageAttributes={"b": {"DataType": "Binary", "BinaryValue": b"\0\xff"}})
+        self.worker(queue, "--batch-size 4 --batch-window 5 --timeout 100")
+        self.until_empty(queue)
+        self.assertTrue(sorted(body for batch in self.batches() for body in batch) == [*large, "飛脚"])
+        self.assertEqual(max(sum(len(body) > 2 for body in batch) for batch in self.batches()), 2)
+        invocations = self.notes("invocations")
+        record = next(it for invocation in invocations for it in invocation["records"] if it["body"] == "飛脚")
+        self.assertEqual(base64.b64decode(record["messageAttributes"]["b"]["binaryValue"]), b"\0\xff")
+        self.assertTrue(0 < invocations[0]["remaining_ms"] <= 100_000)
+        self.assertEqual(counts(dead), (0, 0))
+
+    def test_a_batch_closes_at_its_size_or_at_the_end_of_its_window(self):
+        queue = fresh_queue()
+        fill(queue, NUMBERS + NUMBERS)
+        self.worker(queue, "--batch-size 15 --batch-window 2 --concurrency 2")
+        self.until_empty(queue)
+        self.assertEqual(sorted(map(len, self.batches())), [9, 15])
+
+    def test_only_reported_failures_stay_unless_they_are_ignored(self):
+        for flags, failed in [("", ["fail"]), ("--ignore-batch-item-failures", [])]:
+            queue, dead = with_dead_letters(1)
+            fill(queue, ["a", "fail", "b"])
+            self.worker(queue, f"--error-visibility-timeout 0 {flags}")
+            self.until_empty(queue)
+            self.until(lambda dead=dead, failed=failed: bodies_of(dead) == failed)
+
+    def test_messages_on_which_the_handler_throws_hangs_or_exits_become_dead_letters(self):
+        queue, dead = with_dead_letters(1)
+        fill(queue, ["throw", "hang", "a", "exit", "b"])
+        self.worker(queue, "--batch-size 1 --timeout 2 --error-visibility-timeout 0")
+        self.until(lambda: counts(dead) == (3, 0) and counts(queue) == (0, 0))
+        self.assertEqual(bodies_of(dead), ["exit", "hang", "throw"])
+        self.until(lambda: not any(map(is_running, self.notes("starts")[:2] + self.notes("children"))))
+        self.assertIn("the handler reported ValueError", self.log())
+
+    def test_a_poison_message_does_not_take_its_batch_along(self):
+        queue, dead = with_dead_letters(1)
+        fill(queue, ["exit", "a", "b", "c"])
+        self.worker(queue, "--error-visibility-timeout 0")
+        self.until(lambda: counts(dead) == (1, 0) and counts(queue) == (0, 0))
+        self.assertEqual(bodies_of(dead), ["exit"])
+
+    def test_a_fifo_group_waits_behind_its_failed_message(self):
+        queue = fresh_fifo_queue(ContentBasedDeduplication="true")
+        for group, body in [("a", "first"), ("a", "fail once"), ("a", "last"), ("b", "other")]:
+            send(queue, body, MessageGroupId=group)
+        self.worker(queue, "--error-visibility-timeout 0")
+        self.until_empty(queue)
+        self.assertEqual(self.batches()[1:], [["fail once", "last"]])
+
+    def test_a_running_batch_stays_invisible_and_finishes_after_sigterm(self):
+        queue = fresh_queue(VisibilityTimeout="3")
+        fill(queue, ["wait"])
+        worker = self.worker(queue)
+        self.until(self.batches)
+        worker.terminate()
+        self.assertEqual(receive(queue, WaitTimeSeconds=4), [])
+        fill(queue, ["later"])
+        (self.folder / "proceed").touch()
+        self.assert_exit(worker, 0)
+        self.assertEqual((self.batches(), counts(queue)), ([["wait"]], (1, 0)))
+        self.assertFalse(any(map(is_running, self.notes("starts"))))
+
+    def test_sigterm_releases_a_batch_that_is_being_gathered(self):
+        queue = fresh_queue(VisibilityTimeout="600")
+        fill(queue, ["a"])
+        worker = self.worker(queue, "--batch-window 300")
+        self.until(lambda: counts(queue) == (0, 1))
+        worker.terminate()
+        self.assert_exit(worker, 0)
+        self.assertEqual((self.batches(), counts(queue)), ([], (1, 0)))
+
+    def test_no_process_outlives_a_worker_that_is_forced_to_stop(self):
+        for number, code, expected in [(signal.SIGTERM, 1, (1, 0)), (signal.SIGKILL, -signal.SIGKILL, (0, 1))]:
+            queue, children = fresh_queue(VisibilityTimeout="600"), self.notes("children")
+            fill(queue, ["hang"])
+            worker = self.worker(queue, "--shutdown-timeout 0")
+            self.until(lambda before=children: self.notes("children") != before)
+            worker.send_signal(number)
+            self.assert_exit(worker, code)
+            self.until(lambda: not any(map(is_running, self.notes("starts") + self.notes("children"))))
+            self.assertEqual(counts(queue), expected)
+
+    def test_an_init_error_and_a_crash_loop_make_no_dead_letters(self):
+        queue, dead = with_dead_letters(1)
+        fill(queue, NUMBERS)
+        for name in ["broken", "crashing"]:
+            (self.folder / name).touch()
+        self.worker(queue, "--error-visibility-timeout 0")
+        self.until(lambda: self.log().count("initialization failed") >= 2)
+        self.assertEqual(counts(queue), (12, 0))
+        (self.folder / "broken").unlink()
+        self.until(lambda: len(self.batches()) >= 3)
+        (self.folder / "crashing").unlink()
+        self.until_empty(queue)
+        self.assertEqual(counts(dead), (0, 0))
+
+    def test_mistakes_end_the_worker_with_their_cause(self):
+        queue = fresh_fifo_queue()
+        for name, flags, handler, code, cause in [
+            ("no-such-queue", "", LAMBDA, 1, 'GetQueueUrl failed for queue "no-such-queue"'),
+            (queue, "", ["--", "no-such-program"], 1, 'cannot run "no-such-program"'),
+            (queue, "--batch-window 1", LAMBDA, 2, "cannot be used with a FIFO queue"),
+            (queue, "", ["--url", "127.0.0.1:1"], 2, "invalid --url"),
+        ]:
+            self.assert_exit(self.worker(name, flags, handler), code)
+            self.assertIn(cause, self.log())
+        other = Service(lambda _: 405).listen().url.partition("/jobs")[0]
+        self.assert_exit(self.worker(queue, endpoint=other), 1)
+        self.assertIn("not an SQS endpoint (HTTP 405)", self.log())
+
+    def test_only_a_valid_response_to_the_current_invocation_deletes(self):
+        queue, dead = with_dead_letters(1)
+        fill(queue, ["trailer", "too large", "not json", "wrong id"])
+        self.worker(queue, "--batch-size 1 --concurrency 1 --error-visibility-timeout 0", CUSTOM_RUNTIME)
+        self.until(lambda: counts(dead) == (3, 0) and counts(queue) == (0, 0))
+        self.assertEqual(bodies_of(dead), ["not json", "too large", "trailer"])
+        self.until(lambda: self.notes("statuses") == [202, 413, 202, 400, 202])
+
+
+class Http(WorkerTest):
+    def test_messages_are_posted_as_by_sqsd_and_only_200_deletes(self):
+        queue, dead = with_dead_letters(1)
+        attributes = {"Colour": text("青"), "split": text("a\r\nX-Injected: 1"), "large": text("x" * 100_000)}
+        message_id = send(queue, "200", MessageAttributes=attributes)["MessageId"]
+        fill(queue, ["204", "302", "500"])
+        service = Service(int).listen()
+        self.worker(queue.rpartition("/")[2], "--error-visibility-timeout 0", ["--url", service.url])
+        self.until(lambda: counts(dead) == (3, 0) and counts(queue) == (0, 0))
+        (request,) = [request for request in service.requests if request.body == "200"]
+        headers = dict(request.headers)
+        self.assertRegex(headers.pop("X-Aws-Sqsd-First-Received-At"), r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$")
+        for name in ["Host", "Connection", "Content-Length", "X-Aws-Sqsd-Sender-Id"]:
+            del headers[name]
+        expected = {
+            "User-Agent": "aws-sqsd/1.1",
+            "Content-Type": "application/json",
+            "X-Aws-Sqsd-Msgid": message_id,
+            "X-Aws-Sqsd-Queue": queue.rpartition("/")[2],
+            "X-Aws-Sqsd-Receive-Count": "1",
+            "X-Aws-Sqsd-Attr-Colour": "青".encode().decode("latin-1"),
+        }
+        self.assertEqual((request.path, headers), ("/jobs?a=1", expected))
+
+    def test_a_closed_port_and_a_failing_proxy_make_no_dead_letters(self):
+        queue, dead = with_dead_letters(1)
+        fill(queue, NUMBERS)
+        service = Service(lambda body: 502 + int(body) % 2)
+        self.worker(queue, "--concurrency 2 --error-visibility-timeout 0", ["--url", service.url])
+        self.until(lambda: self.log().count("waiting for the handler") >= 2)
+        self.assertEqual(counts(queue), (12, 0))
+        service.listen()
+        self.until(lambda: len(service.requests) >= 5)
+        service.status = lambda _: 200
+        self.until_empty(queue)
+        self.assertEqual(counts(dead), (0, 0))
+
+    def test_fifo_groups_keep_their_order_through_failures(self):
+        queue = fresh_fifo_queue(ContentBasedDeduplication="true")
+        for number in NUMBERS:
+            send(queue, number, MessageGroupId=str(int(number) % 2))
+        failures = {"2": 503, "5": 500}
+        service = Service(lambda body: failures.pop(body, 200)).listen()
+        self.worker(queue, "--error-visibility-timeout 0", ["--url", service.url])
+        self.until_empty(queue)
+        seen = sorted((int(request.body) for request in service.requests), key=lambda number: number % 2)
+        self.assertEqual(seen, [0, 2, 2, 4, 6, 8, 10, 1, 3, 5, 5, 7, 9, 11])
+
+    def test_the_worker_outlasts_a_crash_of_the_server_but_not_its_queue(self):
+        address = f"127.0.0.1:{free_port()}"
+        endpoint = f"http://{address}"
+
+        def start_server():
+            return self.spawn(BINARY, "dev", "--listen", address, "--data-dir", "data")
+
+        def run(*arguments):
+            self.until(lambda: self.spawn(BINARY, *arguments, "--endpoint-url", endpoint).wait() == 0)
+
+        server = start_server()
+        run("queue", "create", "jobs", "VisibilityTimeout=3")
+        run("send", "jobs", "before")
+        service = Service(lambda body: (body == "before" and server.kill(), 200)[1]).listen()
+        worker = self.worker("jobs", handler=["--url", service.url], endpoint=endpoint)
+        self.until(lambda: "SQS request failed" in self.log())
+        server.wait()
+        start_server()
+        run("send", "jobs", "after")
+        self.until(lambda: "after" in [request.body for request in service.requests])
+        run("queue", "delete", "jobs", "--yes")
+        self.assert_exit(worker, 1)
+        self.assertIn("NonExistentQueue", self.log())
+
+
+class ConcurrentSuite(unittest.BaseTestSuite):
+    def run(self, result):
+        with ThreadPoolExecutor(CONCURRENT_TESTS) as pool:
+            list(pool.map(lambda test: test(result), self))
+        return result
+
+
+def load_tests(_loader, classes, _pattern):
+    return ConcurrentSuite(test for tests in classes for test in tests)
+
+
+if __name__ == "__main__":
+    unittest.main()
