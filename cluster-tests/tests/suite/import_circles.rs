@@ -40,7 +40,8 @@ impl Module {
             }
             let public = imported && at > 1 && matches!(tokens[at - 2], "pub" | ")");
             let mut paths = Vec::new();
-            at = paths_from(&tokens, at, &[], &mut paths);
+            // No path begins at a closing brace, as in the SQL text `{table}::regclass`.
+            at = paths_from(&tokens, at, &[], &mut paths).max(at + 1);
             for (path, name) in paths {
                 // A name that this file uses as well is an import, too.
                 if !public || tokens.iter().filter(|token| **token == name).count() > 1 {
