@@ -29,9 +29,9 @@ def relay_rate(servers: Servers, table: str, rows: int) -> float:
     """The rate from becoming active until the last row is deleted."""
     servers.create_table(table)
     queue = servers.create_queue(f"{table}.fifo")
-    servers.sql(f"""INSERT INTO {table} (destination, group_id, body)
-        SELECT '{table}.fifo', n % {GROUPS}, rpad(n::text, {BODY_BYTES}, 'x') FROM generate_series(1, {rows}) n;
-        CHECKPOINT""")
+    servers.sql(f"""CHECKPOINT;
+        INSERT INTO {table} (destination, group_id, body)
+        SELECT '{table}.fifo', n % {GROUPS}, rpad(n::text, {BODY_BYTES}, 'x') FROM generate_series(1, {rows}) n""")
     relay = Relay(servers, table)
     servers.callback(relay.stop)
     relay.wait_for("became the active relay")

@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import http.server
 import json
 import os
 import shutil
@@ -10,6 +11,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.parse
 from collections.abc import Callable
@@ -92,13 +94,42 @@ class Process:
 class Relay(Process):
     def __init__(self, servers: "Servers", table: str, *flags: str, **variables: str) -> None:
         self.metrics_port = free_port()
-        command = [BINARY, "outbox", "--endpoint-url", servers.endpoint, "--table", table, *flags]
-        command += ["--metrics-listen", f"127.0.0.1:{self.metrics_port}"]
+        command = [BINARY, "outbox", "--table", table, "--metrics-listen", f"127.0.0.1:{self.metrics_port}", *flags]
+        if not any(flag.startswith("--endpoint-url") for flag in flags):
+            command += ["--endpoint-url", servers.endpoint]
         super().__init__(servers, command, None, **({"DATABASE_URL": servers.relay_url} | variables))
 
     def metric(self, name: str) -> float | None:
         lines = request(self.metrics_port, "GET", "/metrics").splitlines()
         return next((float(line.split()[1]) for line in lines if line.startswith(f"hikyaku_outbox_{name} ")), None)
+
+
+class StallingProxy(http.server.ThreadingHTTPServer):
+    """Forwards requests to a port, but never responds to those that contain a marker."""
+
+    request_queue_size = 128
+
+    def __init__(self, port: int, marker: bytes) -> None:
+        stalled = self.stalled = []
+        stopped = self.stopped = threading.Event()
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                body = self.rfile.read(int(self.headers["Content-Length"]))
+                if marker in body:
+                    stalled.append(body)
+                    stopped.wait()
+                    return
+                response = request(port, "POST", "/", body.decode(), **self.headers).encode()
+                self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + response)
+
+        super().__init__(("127.0.0.1", 0), Handler)
+        threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
+
+    def stop(self) -> None:
+        self.stopped.set()
+        self.shutdown()
+        self.server_close()
 
 
 class Servers(contextlib.ExitStack):

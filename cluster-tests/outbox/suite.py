@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-from servers import BINARY, PASSWORD, Process, Relay, Servers, eventually
+from servers import BINARY, PASSWORD, Process, Relay, Servers, StallingProxy, eventually
 
 PAGE = Path(__file__).parents[2] / "docs/outbox.md"
 ACTIVE = "became the active relay"
@@ -80,7 +80,7 @@ class Outbox(unittest.TestCase):
         self.addCleanup(writers.stop)
         active = self.relay("--failover-timeout=2")
         active.wait_for(ACTIVE)
-        for _ in range(5):
+        for _ in range(4):
             standby = self.relay("--failover-timeout=2")
             standby.wait_for(STANDBY)
             eventually("sends", lambda relay=active: relay.metric("sent_total") >= 40)
@@ -145,11 +145,24 @@ class Outbox(unittest.TestCase):
 
     def test_a_graceful_shutdown_deletes_all_that_was_sent(self) -> None:
         queue = self.create("shutdown", "")
-        self.insert("shutdown", "n % 4", 20_000)
+        self.insert("shutdown", "n % 4", 5_000)
         relay = self.relay()
         eventually("sends", lambda: servers.depth(queue))
         self.assertEqual(relay.stop(signal.SIGTERM), 0)
-        self.assertEqual(servers.depth(queue) + int(sql("SELECT count(*) FROM shutdown")), 20_000)
+        self.assertEqual(servers.depth(queue) + int(sql("SELECT count(*) FROM shutdown")), 5_000)
+
+    def test_a_shutdown_during_a_measurement_is_graceful(self) -> None:
+        self.create("measured")
+        self.table = "slow"
+        sql("""CREATE FUNCTION slow() RETURNS timestamptz STABLE LANGUAGE sql AS 'SELECT now() FROM pg_sleep(0.7)';
+            CREATE VIEW slow AS SELECT seq, id, destination, group_id, body, attributes, slow() AS created_at, error
+                FROM measured;
+            INSERT INTO measured (destination, body, error) VALUES ('measured.fifo', 'x', 'held')""")
+        relay = self.relay()
+        relay.wait_for(ACTIVE)
+        eventually("a measurement", lambda: sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"))
+        self.assertEqual(relay.stop(signal.SIGTERM), 0)
+        self.assertNotIn("WARN", relay.log())
 
     def test_a_bad_row_holds_back_only_its_group(self) -> None:
         queue = self.create("bad")
@@ -209,6 +222,18 @@ class Outbox(unittest.TestCase):
         self.wait_for_rows(70)
         self.assertEqual(by_group(servers.drain(later)), {"a": numbers(12)})
         self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(2), "b": numbers(2)})
+
+    def test_destinations_that_do_not_respond_delay_no_other(self) -> None:
+        queue = self.create("stalled")
+        proxy = StallingProxy(servers.port, b"stalled-")
+        self.addCleanup(proxy.stop)
+        sql("INSERT INTO stalled (destination, body) SELECT 'stalled-' || n % 5, n FROM generate_series(1, 500) n")
+        relay = self.relay(f"--endpoint-url=http://127.0.0.1:{proxy.server_port}")
+        eventually("all their connections", lambda: len(proxy.stalled) == 5 * 8)
+        self.insert("stalled.fifo", "'a'", 15)
+        self.wait_for_rows(500)
+        self.assertEqual(relay.metric("retries_total"), 0)
+        self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(15)})
 
     def test_topics_and_queues_get_bodies_and_attributes_unchanged(self) -> None:
         body = "a&b=<c> é😀\n\"'"

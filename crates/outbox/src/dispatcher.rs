@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -14,11 +14,14 @@ use crate::database::DatabaseError;
 use crate::lane::{self, Progress};
 use crate::session::Session;
 
-/// The most lanes at once, which bounds memory and connections. Further destinations take turns.
-const LANES_MAX: usize = 64;
+/// The most lanes of each pool, which bounds memory and connections. Further destinations take turns.
+const LANES_MAX: [usize; 2] = [64, 16];
 
-/// The destinations of one query. The next one waits until fewer than this many are queued.
+/// The destinations of one query.
 const PAGE_DESTINATIONS: usize = 1_000;
+
+/// No further destinations are queried while this many have a lane or wait for one.
+const SCHEDULED_MAX: usize = 100_000;
 
 /// The pause after a destination's first failure. It doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
@@ -31,7 +34,8 @@ struct Dispatcher<'a> {
     session: &'a Arc<Session>,
     stop: &'a watch::Sender<bool>,
     lanes: JoinSet<EndedLane>,
-    waiting: VecDeque<(String, Progress)>,
+    /// For working destinations and for failing ones, so that the latter cannot take all lanes.
+    pools: [Pool; 2],
     /// The destinations that have a lane or wait for one.
     scheduled: HashSet<String>,
     /// The other recent destinations, with the earliest start of their next lane.
@@ -40,7 +44,16 @@ struct Dispatcher<'a> {
     cursor: Option<String>,
 }
 
+#[derive(Default)]
+struct Pool {
+    lanes: usize,
+    waiting: VecDeque<(String, Progress)>,
+    /// Whether destinations are waiting, for the lanes to see.
+    is_crowded: Arc<AtomicBool>,
+}
+
 struct EndedLane {
+    pool_index: usize,
     destination: String,
     progress: Progress,
     duration: Duration,
@@ -56,7 +69,7 @@ pub(crate) async fn dispatch(
         session,
         stop,
         lanes: JoinSet::new(),
-        waiting: VecDeque::new(),
+        pools: Default::default(),
         scheduled: HashSet::new(),
         paused: HashMap::new(),
         cursor: None,
@@ -78,7 +91,7 @@ impl Dispatcher<'_> {
             tokio::select! {
                 _ = stop.changed() => {}
                 Some(ended) = self.lanes.join_next() => self.pause(ended)?,
-                () = sleep_until(poll_at), if self.waiting.len() < PAGE_DESTINATIONS => {
+                () = sleep_until(poll_at), if self.scheduled.len() < SCHEDULED_MAX => {
                     self.discover().await?;
                     poll_at = Instant::now() + self.session.shared.settings.poll_interval;
                 }
@@ -96,9 +109,10 @@ impl Dispatcher<'_> {
             let paused = self.paused.get(&destination);
             let is_due = paused.is_none_or(|(_, until)| *until <= now);
             if is_due && self.scheduled.insert(destination.clone()) {
-                let progress = self.paused.remove(&destination).map(|(it, _)| it);
-                self.waiting
-                    .push_back((destination, progress.unwrap_or_default()));
+                let paused = self.paused.remove(&destination);
+                let progress = paused.map(|(it, _)| it).unwrap_or_default();
+                let pool = &mut self.pools[usize::from(progress.failures > 0)];
+                pool.waiting.push_back((destination, progress));
             }
         }
         self.paused
@@ -107,23 +121,29 @@ impl Dispatcher<'_> {
     }
 
     fn start_lanes(&mut self) {
-        while self.lanes.len() < LANES_MAX
-            && let Some((destination, mut progress)) = self.waiting.pop_front()
-        {
-            let (session, stop) = (Arc::clone(self.session), self.stop.subscribe());
-            self.lanes.spawn(async move {
-                let started_at = Instant::now();
-                let result = lane::run(&session, &destination, &mut progress, stop).await;
-                EndedLane {
-                    destination,
-                    progress,
-                    duration: started_at.elapsed(),
-                    result,
-                }
-            });
+        for (pool_index, pool) in self.pools.iter_mut().enumerate() {
+            while pool.lanes < LANES_MAX[pool_index]
+                && let Some((destination, mut progress)) = pool.waiting.pop_front()
+            {
+                pool.lanes += 1;
+                let (session, stop) = (Arc::clone(self.session), self.stop.subscribe());
+                let is_crowded = Arc::clone(&pool.is_crowded);
+                self.lanes.spawn(async move {
+                    let started_at = Instant::now();
+                    let lane = lane::run(&session, &destination, &mut progress, &is_crowded, stop);
+                    let result = lane.await;
+                    EndedLane {
+                        pool_index,
+                        destination,
+                        progress,
+                        duration: started_at.elapsed(),
+                        result,
+                    }
+                });
+            }
+            let is_crowded = !pool.waiting.is_empty();
+            pool.is_crowded.store(is_crowded, Ordering::Relaxed);
         }
-        let is_crowded = !self.waiting.is_empty();
-        self.session.is_crowded.store(is_crowded, Ordering::Relaxed);
     }
 
     fn pause(&mut self, ended: Result<EndedLane, JoinError>) -> Result<(), DatabaseError> {
@@ -135,6 +155,7 @@ impl Dispatcher<'_> {
             0 => ended.duration.min(BACKOFF_MAX),
             failures => backoff(failures),
         };
+        self.pools[ended.pool_index].lanes -= 1;
         self.scheduled.remove(&ended.destination);
         self.paused
             .insert(ended.destination, (ended.progress, Instant::now() + pause));

@@ -3,14 +3,14 @@
 //! Sends overlap with one database transaction at a time, which writes the outcomes so far and reads the next page.
 //! A *pass* reads the groups in the order of their names, so a large group gets the same share as a small one.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-use tracing::{debug, warn};
+use tracing::warn;
 
 use crate::buffer::{Buffer, Group};
 use crate::database::{DatabaseError, Page, Read};
@@ -54,6 +54,8 @@ struct Lane<'a> {
     session: &'a Session,
     destination: &'a str,
     progress: &'a mut Progress,
+    /// Whether other destinations are waiting for a lane.
+    is_crowded: &'a AtomicBool,
     buffer: Buffer,
     sends: FuturesUnordered<BoxFuture<'a, Sent>>,
     /// At most one.
@@ -76,6 +78,7 @@ pub(crate) async fn run(
     session: &Session,
     destination: &str,
     progress: &mut Progress,
+    is_crowded: &AtomicBool,
     stop: watch::Receiver<bool>,
 ) -> Result<(), DatabaseError> {
     let now = Instant::now();
@@ -84,6 +87,7 @@ pub(crate) async fn run(
         session,
         destination,
         progress,
+        is_crowded,
         buffer: Buffer::default(),
         sends: FuturesUnordered::new(),
         transactions: FuturesUnordered::new(),
@@ -98,8 +102,12 @@ pub(crate) async fn run(
     let result = lane.relay(stop).await;
     lane.progress.failures = match &lane.failure {
         Some(reason) => {
-            warn!(destination, reason, "cannot send; retrying");
-            lane.progress.failures.saturating_add(1)
+            let failures = lane.progress.failures.saturating_add(1);
+            // Ever more rarely, so that a lasting failure does not flood the log.
+            if failures.is_power_of_two() {
+                warn!(destination, failures, reason, "cannot send; retrying");
+            }
+            failures
         }
         None => 0,
     };
@@ -144,7 +152,7 @@ impl Lane<'_> {
             _ => 1,
         };
         let must_yield = self.has_read
-            && self.session.is_crowded.load(Ordering::Relaxed)
+            && self.is_crowded.load(Ordering::Relaxed)
             && self.started_at.elapsed() > TIME_SLICE;
         let has_room = self.buffer.rows() < rows_max && self.buffer.bytes() < BUFFER_BYTES;
         self.may_send() && has_room && !must_yield
@@ -248,8 +256,5 @@ fn log(destination: &str, attempts: &[Attempt]) {
     if let Some((seq, reason)) = failed.next() {
         let others = failed.count();
         warn!(destination, seq, reason, others, "row cannot be sent");
-    }
-    if !attempts.is_empty() {
-        debug!(destination, rows = attempts.len(), "writing outcomes");
     }
 }

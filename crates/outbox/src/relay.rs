@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -131,7 +130,6 @@ async fn connect(shared: &Arc<Shared>) -> Result<(Arc<Session>, Lock), DatabaseE
         shared: Arc::clone(shared),
         store,
         lease: Lease::default(),
-        is_crowded: AtomicBool::new(false),
     };
     Ok((Arc::new(session), lock))
 }
@@ -142,11 +140,9 @@ async fn run_session(
     mut lock: Lock,
     stop: &mut watch::Receiver<bool>,
 ) -> Result<(), DatabaseError> {
-    let measurements = measure(session);
-    tokio::pin!(measurements);
     tokio::select! {
         acquired = acquire(session, &mut lock) => acquired?,
-        error = &mut measurements => return Err(error),
+        error = measure(session) => return Err(error),
         () = until_true(stop) => return Ok(()),
     }
     let metrics = &session.shared.metrics;
@@ -158,7 +154,7 @@ async fn run_session(
     let supervision = async {
         let stopping = async {
             tokio::select! {
-                error = measurements => return error,
+                error = measure(session) => return error,
                 () = until_true(stop) => {}
             }
             stop_lanes.send_replace(true);
@@ -168,6 +164,9 @@ async fn run_session(
             error = lock.hold(&session.lease) => error,
             error = stopping => error,
         });
+        // The lanes may take a while to notice.
+        metrics.set_active(false);
+        metrics.set_connected(false);
         stop_lanes.send_replace(true);
         pending::<Infallible>().await
     };

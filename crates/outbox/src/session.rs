@@ -1,7 +1,6 @@
 //! The settings of a relay, and what its tasks share while it is connected.
 
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -43,8 +42,6 @@ pub(crate) struct Session {
     pub(crate) shared: Arc<Shared>,
     pub(crate) store: Store,
     pub(crate) lease: Lease,
-    /// Whether destinations are waiting for a lane.
-    pub(crate) is_crowded: AtomicBool,
 }
 
 impl Shared {

@@ -2,7 +2,8 @@
 
 use hikyaku_bench::CallError;
 use hikyaku_bench::query::{Form, elements, text};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde_json::json;
 
 use crate::message::Message;
 use crate::row::Outcome;
@@ -26,13 +27,6 @@ const INVALID_MESSAGE: [&str; 12] = [
 /// HTTP's Content Too Large, which a proxy may send without an error code.
 const TOO_LARGE: u16 = 413;
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct SendMessageBatch<'a> {
-    queue_url: &'a str,
-    entries: &'a [Message<'a>],
-}
-
 /// The response to either action.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -49,9 +43,8 @@ struct Entry {
     message: Option<String>,
 }
 
-pub(crate) fn send_message_batch(queue_url: &str, entries: &[Message<'_>]) -> Vec<u8> {
-    let request = SendMessageBatch { queue_url, entries };
-    serde_json::to_vec(&request).expect("all keys are strings")
+pub(crate) fn send_message_batch(queue_url: &str, entries: &[Message<'_>]) -> String {
+    json!({ "QueueUrl": queue_url, "Entries": entries }).to_string()
 }
 
 pub(crate) fn publish_batch(topic_arn: &str, entries: &[Message<'_>]) -> Form {

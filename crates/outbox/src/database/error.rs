@@ -69,9 +69,11 @@ impl DatabaseError {
             Self::Timeout(_) | Self::LockLost => return true,
             Self::File(..) => return false,
         };
-        if let Some(state) = error.code() {
+        if let Some(reported) = error.as_db_error() {
             let mut classes = TRANSIENT_CLASSES.iter();
-            return classes.any(|class| state.code().starts_with(class));
+            // PgBouncer reports all its errors in the connection class.
+            return classes.any(|class| reported.code().code().starts_with(class))
+                && !reported.message().contains("authentication failed");
         }
         // TLS reports its errors as invalid data.
         let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());

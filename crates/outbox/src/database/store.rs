@@ -202,7 +202,8 @@ impl Store {
     }
 
     /// Runs a transaction in one round trip. The driver sends statements in the order in which they are first polled,
-    /// so `work` must issue all of its statements at its first poll. After an error, `COMMIT` rolls back.
+    /// so `work` must issue all of its statements at its first poll. That also makes it safe to cancel.
+    /// After an error, `COMMIT` rolls back.
     async fn transaction<T>(
         &self,
         client: &Client,
