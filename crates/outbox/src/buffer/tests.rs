@@ -59,7 +59,7 @@ impl Model {
         }
         let batch = self.in_flight.swap_remove(choice % self.in_flight.len());
         for (position, group) in batch.into_iter().enumerate() {
-            if failures >> position & 1 == 1 {
+            if (failures >> position) & 1 == 1 {
                 self.buffer.complete(group, Outcome::Retry(String::new()));
             } else {
                 self.acknowledged.push(group.head().clone());
@@ -74,12 +74,12 @@ proptest! {
 
     #[test]
     fn each_row_is_acknowledged_once_and_in_the_order_of_its_group(
-        rows in prop::collection::vec((prop::option::of(0..15), 0..20usize), 0..80),
+        rows in prop::collection::vec((prop::option::of(0..15_u8), 0..20_usize), 0..80),
         steps in prop::collection::vec((0..3, any::<usize>(), any::<u16>()), 0..150),
     ) {
         let mut model = Model::default();
-        for (seq, (group, size)) in (0..).zip(&rows) {
-            let group = group.map(|number| number.to_string());
+        for (seq, (group, size)) in (0_i64..).zip(&rows) {
+            let group = group.as_ref().map(u8::to_string);
             let bytes = if *size == 0 { BATCH_BYTES_MAX + 1 } else { size << 11 };
             model.table.insert(seq, Row { seq, group, bytes, ..Row::default() });
         }
