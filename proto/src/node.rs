@@ -253,6 +253,12 @@ pub struct PeekedMessage {
     /// with PEEK_FILTER_BLOCKED_GROUPS
     #[prost(message, optional, tag = "13")]
     pub group: ::core::option::Option<BlockedGroup>,
+    /// the rest of its time to live
+    #[prost(uint64, optional, tag = "14")]
+    pub expires_in_ms: ::core::option::Option<u64>,
+    /// it is a dead letter because its time to live had ended
+    #[prost(bool, tag = "15")]
+    pub is_expired: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockedGroup {
@@ -961,6 +967,7 @@ pub enum WaitsFor {
     Group = 4,
     /// an operator has paused its queue or message group
     Resume = 5,
+    Backoff = 6,
 }
 impl WaitsFor {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -975,6 +982,7 @@ impl WaitsFor {
             Self::Delay => "WAITS_FOR_DELAY",
             Self::Group => "WAITS_FOR_GROUP",
             Self::Resume => "WAITS_FOR_RESUME",
+            Self::Backoff => "WAITS_FOR_BACKOFF",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -986,6 +994,7 @@ impl WaitsFor {
             "WAITS_FOR_DELAY" => Some(Self::Delay),
             "WAITS_FOR_GROUP" => Some(Self::Group),
             "WAITS_FOR_RESUME" => Some(Self::Resume),
+            "WAITS_FOR_BACKOFF" => Some(Self::Backoff),
             _ => None,
         }
     }

@@ -132,6 +132,7 @@ fn message(number: u8) -> SendMessage {
         delay_ms: None,
         message_group: None,
         deduplication_id: None,
+        options: Default::default(),
     }
 }
 

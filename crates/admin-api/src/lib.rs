@@ -11,6 +11,7 @@ mod declaration;
 mod message;
 pub mod operations;
 mod queue_stats;
+pub mod replays;
 mod selection;
 mod text_search;
 pub mod topics;

@@ -27,8 +27,11 @@ pub struct Message {
     /// Its state; absent in a response of `ReceiveMessage`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<WaitsFor>,
-    /// The rest of its delay or visibility timeout.
+    /// The rest of its delay, visibility timeout or backoff.
     pub visible_in_seconds: u64,
+    /// The time until it expires, if it has a time to live.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_in_seconds: Option<u64>,
     /// Identifies its delivery, if it is in flight. Unlike the receive count, it never repeats. Absent before 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub receive_number: Option<u32>,
@@ -64,6 +67,8 @@ pub enum WaitsFor {
     Group,
     /// Its queue or group is paused.
     Resume,
+    /// It waits out its backoff.
+    Backoff,
 }
 
 /// The client that received a message.

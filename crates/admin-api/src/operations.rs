@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::declaration::{Declaration, Permission, RequestKind};
 use crate::message::{Consumer, Message};
 use crate::queue_stats::QueueStats;
+use crate::replays::{CancelReplay, DescribeReplay, ReplayDescription, StartReplay};
 use crate::selection::{ScanProgress, Selection, SkippedMessage};
 use crate::topics::{
     CreateTopic, DeleteTopic, DescribeTopic, ListTopics, Publish, Published, ResourceArn,
@@ -70,6 +71,9 @@ operations! {
     MoveMessages -> MovedMessages, ManageQueues, Change;
     ReleaseMessages -> ReleasedMessages, ManageQueues, Change;
     ListBlockedGroups -> BlockedGroups, ReadMessages, Repeatable;
+    StartReplay -> ReplayDescription, ManageQueues, Change;
+    CancelReplay -> ReplayDescription, ManageQueues, Change;
+    DescribeReplay -> ReplayDescription, View, Repeatable;
     ListTopics -> TopicPage, View, Repeatable;
     DescribeTopic -> TopicDescription, View, Repeatable;
     CreateTopic -> ResourceArn, ManageQueues, Change;

@@ -37,6 +37,7 @@ pub use api::messages::{
 };
 pub use api::operating::OperateError;
 pub use api::queues::ControlError;
+pub use api::replays::{HistoryPage, ReplayStatus, RunningReplay};
 pub use api::status::ClusterStatus;
 pub use api::tenant_limits::LimitUsage;
 pub use api::topics::{PublishError, TopicStatistics};

@@ -24,6 +24,7 @@ mod metering;
 mod metrics;
 mod operator;
 mod pipeline;
+mod replay;
 mod service;
 mod services;
 mod startup_gate;

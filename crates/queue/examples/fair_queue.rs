@@ -88,6 +88,7 @@ impl Queue {
             delay_ms: None,
             message_group: group.map(str::to_owned),
             deduplication_id: None,
+            options: Default::default(),
         };
         let messages = vec![message; count];
         self.apply(now, Operation::Send { messages });

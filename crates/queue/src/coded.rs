@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
+use crate::ids::{
+    MessageId, MoveTaskId, Name, PackedName, PartitionId, QueueId, RequestId, SubscriptionId,
+};
 
 /// A value with one encoding. Forms that differ by version are written by hand.
 pub(crate) trait Coded: Sized {
@@ -112,6 +114,16 @@ values! {
     SubscriptionId: |it, writer| writer.message_id(MessageId(it.0)), |reader, _what| reader.message_id().map(|it| Self(it.0));
     Name: |it, writer| writer.name(*it), |reader, _what| reader.name();
     (): |_it, _writer| (), |_reader, _what| Ok(());
+}
+
+impl Coded for PackedName {
+    fn write(&self, writer: &mut Writer) {
+        writer.number(self.bits());
+    }
+
+    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        Self::from_bits(reader.number(what)?).ok_or(DecodeError::Impossible(what))
+    }
 }
 
 impl<A: Coded, B: Coded> Coded for (A, B) {

@@ -10,6 +10,7 @@ use crate::format::{Feature, FormatLevel};
 use crate::handle::ReceiptHandle;
 use crate::ids::{MoveTaskId, Name, ORDINAL_LIMIT, QueueId, RequestId, SubscriptionId};
 use crate::outbox::commands::{Deliver, Destination, Publish, Report};
+use crate::replay::ReplayStep;
 use crate::send_message::SendMessage;
 
 const COMMAND_VERSION: u8 = 1;
@@ -133,6 +134,13 @@ pub enum Operation {
         /// The last subscription of the previous page.
         after: Option<SubscriptionId>,
     },
+    /// Does a bounded amount of what is due in a queue: adds scheduled messages, removes expired ones, and trims the
+    /// history.
+    RunTimers,
+    /// Appends the next messages of a history to outboxes.
+    Replay(ReplayStep),
+    /// Reads the progress of a queue's replays. A leader with a current descriptor responds without a log entry.
+    ReadReplays,
 }
 
 impl Operation {
@@ -149,6 +157,21 @@ impl Operation {
         )
     }
 
+    /// The lowest level at which a partition may apply it. Levels below that of topics are not checked.
+    pub fn required_level(&self) -> FormatLevel {
+        let of_options = Feature::QueueOptions.level();
+        match self {
+            Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
+            Self::Send { messages } if messages.iter().any(SendMessage::has_options) => of_options,
+            Self::Deliver(it) if it.messages.iter().any(|(_, it)| it.has_options()) => of_options,
+            Self::PutDescriptor(it) if it.extensions.required_level() >= of_options => {
+                it.extensions.required_level()
+            }
+            _ if self.is_for_topics() => Feature::Topics.level(),
+            _ => FormatLevel::FIRST,
+        }
+    }
+
     /// An upper bound for the encoded size of its lists, in bytes, if these are not limited to ten entries.
     pub fn list_bytes(&self) -> usize {
         match self {
@@ -163,6 +186,7 @@ impl Operation {
                     .sum()
             }
             Self::Trim { taken } => 24 * taken.len(),
+            Self::Replay(step) => 64 * step.items.len(),
             _ => 0,
         }
     }
@@ -234,6 +258,9 @@ variants!(Operation {
     15 => Abandon { destination, taken },
     16 => Report(report),
     17 => ReadStatistics { after },
+    18 => RunTimers,
+    19 => Replay(step),
+    20 => ReadReplays,
 });
 
 fields! { ChosenMessage { name, message_group } }

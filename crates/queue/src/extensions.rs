@@ -55,6 +55,11 @@ impl Extensions {
         Some(value)
     }
 
+    /// The value of a field that holds a text.
+    pub fn text(&self, tag: ExtensionTag) -> Option<&str> {
+        std::str::from_utf8(self.get(tag)?).ok()
+    }
+
     /// All fields, by tag.
     pub fn iter(&self) -> impl Iterator<Item = (ExtensionTag, &[u8])> {
         self.0.iter().map(|(tag, value)| (*tag, &**value))

@@ -66,6 +66,7 @@ features! {
     6 Journals: "Usage and the audit log are stored in internal queues.",
     7 SharedPartitions: "New queues share few partitions, about one per node, and avoid crowded ones.",
     8 Topics: "The metadata stores topics, subscriptions and signing certificates; partitions have outboxes.",
+    9 QueueOptions: "Queues have priorities, expiry, backoff, long delays and a history; FIFO topics have an archive.",
 }
 
 impl FormatLevel {
@@ -92,6 +93,7 @@ impl FormatLevel {
             6 => Some("0.4.0"),
             7 => Some("0.5.0"),
             8 => Some("0.7.0"),
+            9 => Some("0.8.0"),
             _ => None,
         }
     }

@@ -123,7 +123,7 @@ impl MessageId {
     }
 }
 
-fn mix(value: u64) -> u64 {
+pub(crate) fn mix(value: u64) -> u64 {
     let value = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -146,6 +146,11 @@ pub(crate) const FIRST_EPOCH: u8 = 139;
 pub(crate) struct PackedName(u64);
 
 impl PackedName {
+    /// Below the name of every message: no entry has the index 0.
+    pub const BEFORE_ALL: Self = Self(0);
+    /// The highest name.
+    pub const LAST: Self = Self((INDEX_LIMIT << 16) - 1);
+
     pub fn new(index: u64, ordinal: u32) -> Self {
         assert!(index < INDEX_LIMIT, "log indexes have 40 bits");
         assert!(ordinal < ORDINAL_LIMIT, "ordinals have 16 bits");

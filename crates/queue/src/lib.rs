@@ -9,7 +9,7 @@
 //! Start with [`Partition::apply_entry`]. `partition/` has the state machine, `operation/` one file
 //! per operation, `slice/` the state of one queue with its two kinds `standard.rs` and `fifo/`, and
 //! `messages/` the compact tables of messages that both kinds use. `outbox/` carries the messages of
-//! topics to other partitions.
+//! topics and replays to other partitions.
 
 mod applied;
 mod codec;
@@ -22,8 +22,10 @@ mod handle;
 mod ids;
 mod messages;
 mod operation;
+mod options;
 mod outbox;
 mod partition;
+mod replay;
 mod reply;
 mod requests;
 mod send_message;
@@ -43,12 +45,14 @@ pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
 pub use messages::live_run::LiveRun;
+pub use options::{Backoff, MessageOptions, OnExpiry, Priority, QueueOptions, SHORT_DELAY_MAX_MS};
 pub use outbox::commands::{
     Deliver, Destination, Failure, Publish, Purpose, Report, Route, Subscriber, Target,
 };
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;
+pub use replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayProgress, ReplayState, ReplayStep};
 pub use reply::{
     ChangeVisibilityError, DeleteError, Delivery, Effects, MoveObstacle, Origin, Outcome, Reply,
     SendError, Sent,

@@ -7,6 +7,7 @@ use crate::coded::{Coded, fields, variants};
 use crate::handle::ReceiptHandle;
 use crate::ids::{MessageId, Name, QueueId, SubscriptionId};
 use crate::outbox::statistics::StatisticsPage;
+use crate::replay::ReplayProgress;
 use std::sync::Arc;
 
 const VERSION: u8 = 1;
@@ -106,9 +107,9 @@ pub enum Reply {
     Removed(Vec<bool>),
     /// Which of the chosen messages were moved; the others are in flight, or gone.
     Moved(Vec<bool>),
-    /// The publish was matched against older subscriptions: no effect. Match it again.
+    /// The publish was matched against older subscriptions, or the replay is elsewhere: no effect. Read them again.
     Outdated,
-    /// A subscription has no room for the publish: no effect.
+    /// A subscription has no room for the publish, or a replay for its step: no effect.
     BacklogFull(SubscriptionId),
     /// The queue has all items of the delivery.
     Delivered {
@@ -124,10 +125,17 @@ pub enum Reply {
         /// How many items had no dead-letter queue to go to.
         dropped: u32,
     },
-    /// A trim or a report is applied.
+    /// A trim, a report or a step of a replay is applied.
     Recorded,
     /// A page of a topic's statistics.
     Statistics(StatisticsPage),
+    /// What was due is done, within the limit of one command.
+    TimersRun {
+        /// Whether more is due.
+        has_more: bool,
+    },
+    /// The progress of the replays that the descriptor orders.
+    Replays(Vec<ReplayProgress>),
 }
 
 /// Why a dead letter cannot move back yet, or ever.
@@ -187,9 +195,16 @@ pub struct Origin {
     /// The name that the latest redrive gave it, in this queue or an earlier one; the message's id
     /// follows from it, see [`MessageId::redriven`].
     pub redriven: Option<Name>,
+    /// Whether it is a dead letter because its time to live had ended. Releases before 0.8.0 cannot read a reply with it.
+    pub is_expired: bool,
 }
 
 impl Delivery {
+    /// Whether it is a dead letter because its time to live had ended.
+    pub fn is_expired(&self) -> bool {
+        self.origin.as_ref().is_some_and(|it| it.is_expired)
+    }
+
     /// The name under which the log has the message's body.
     pub fn body(&self) -> Name {
         self.origin.as_ref().map_or(self.name, |origin| origin.body)
@@ -205,7 +220,7 @@ pub enum SendError {
     /// A FIFO queue needs a deduplication id.
     #[error("missing deduplication id")]
     NoDeduplicationId,
-    /// A FIFO queue knows only its own delay.
+    /// A FIFO queue without a maximum delay knows only its own.
     #[error("FIFO queues do not support per-message delays")]
     DelayOnFifo,
 }
@@ -257,6 +272,18 @@ impl Reply {
     /// Writes what has other numbers than its variant: deliveries by what earlier releases can read of them.
     fn write_form(&self, writer: &mut Writer) {
         match self {
+            Self::Received(deliveries) if deliveries.iter().any(Delivery::is_expired) => {
+                writer.byte(33);
+                writer.length(deliveries.len());
+                for delivery in deliveries {
+                    delivery.write(writer);
+                    writer.flag(delivery.origin.is_some());
+                    if let Some(origin) = &delivery.origin {
+                        origin.write(writer);
+                        writer.flag(origin.is_expired);
+                    }
+                }
+            }
             Self::Received(deliveries) if deliveries.iter().any(|it| it.origin.is_some()) => {
                 let origins = deliveries.iter().filter_map(|it| it.origin.as_ref());
                 let all_letters = origins.into_iter().all(|it| it.is_plain_letter());
@@ -298,6 +325,15 @@ impl Reply {
             19 => Self::Received(reader.list("delivery", |reader| {
                 read_delivery(reader, |reader| Origin::read(reader, "origin"))
             })?),
+            33 => Self::Received(reader.list("delivery", |reader| {
+                read_delivery(reader, |reader| {
+                    let (origin, is_expired) = Coded::read(reader, "origin")?;
+                    Ok(Origin {
+                        is_expired,
+                        ..origin
+                    })
+                })
+            })?),
             other => return Err(DecodeError::UnknownTag("reply", other)),
         })
     }
@@ -329,6 +365,8 @@ variants!(Reply {
     28 => Abandoned { failed, dropped },
     29 => Recorded,
     30 => Statistics(page),
+    31 => TimersRun { has_more },
+    32 => Replays(progress),
     else Received, MoveBlocked
 });
 
@@ -361,11 +399,12 @@ impl Origin {
             sent_at: reader.optional_number("sent at")?,
             source: Some(reader.text("source")?.into()),
             redriven: None,
+            is_expired: false,
         })
     }
 }
 
-fields! { Origin { body, sent_at, source, redriven } }
+fields! { Origin { body, sent_at, source, redriven; is_expired } }
 fields! { Delivery { name, receive_count, first_received_at, deadline, sequence, receipt; origin } }
 fields! { Sent { id, sequence, duplicate } }
 

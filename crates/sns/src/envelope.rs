@@ -60,7 +60,8 @@ pub fn certificate_id(path: &str) -> Option<&str> {
 }
 
 /// `Timestamp`, for a time in ms since the epoch.
-pub(crate) fn timestamp(ms: u64) -> String {
+#[must_use]
+pub fn timestamp(ms: u64) -> String {
     let moment = i64::try_from(ms)
         .ok()
         .and_then(DateTime::from_timestamp_millis);

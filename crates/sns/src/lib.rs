@@ -7,6 +7,7 @@
 //! The crate is pure: no clock, randomness or I/O.
 
 pub mod action;
+pub mod archive;
 pub mod arn;
 pub mod confirmation;
 pub mod delivery_policy;

@@ -48,6 +48,8 @@ pub struct Recipient {
     pub format: Format,
     /// The `SequenceNumber` of the publish; used only if the topic is FIFO.
     pub sequence: u64,
+    /// Whether it comes from the topic's archive.
+    pub is_replayed: bool,
 }
 
 /// A published message.
@@ -110,6 +112,7 @@ impl<'a> Publication<'a> {
             },
             message: StoredMessage {
                 id,
+                replay_of: None,
                 sender_id: "".into(),
                 message_group: message.message_group.map(Cow::Borrowed),
                 deduplication_id: message.deduplication_id.as_deref().map(Cow::Borrowed),
@@ -124,7 +127,7 @@ impl<'a> Publication<'a> {
     pub fn sign(&mut self, protocol: Protocol, signer: &dyn Signer) {
         if self.signature(protocol).is_none() {
             let signature =
-                self.with_members(protocol, 0, |members| envelope::sign(members, signer));
+                self.with_members(protocol, None, |members| envelope::sign(members, signer));
             self.header.signatures[protocol as usize] = Some(signature);
         }
     }
@@ -173,6 +176,34 @@ impl<'a> Publication<'a> {
         self.message.id
     }
 
+    /// The `Timestamp` of the publish, in ms since the epoch.
+    #[must_use]
+    pub const fn timestamp_ms(&self) -> u64 {
+        self.header.timestamp_ms
+    }
+
+    /// The ARN under which it was published.
+    #[must_use]
+    pub fn topic_arn(&self) -> &str {
+        &self.header.topic_arn
+    }
+
+    /// The message as it was published, to be matched again.
+    #[must_use]
+    pub fn message(&self) -> Message<'_> {
+        let stored = &self.message;
+        let texts = self.header.texts.iter().flatten().map(String::len);
+        Message {
+            default_text: Cow::Borrowed(&stored.body),
+            texts: self.header.texts.clone(),
+            subject: self.header.subject.as_deref(),
+            attributes: stored.attributes.clone(),
+            message_group: stored.message_group.as_deref(),
+            deduplication_id: stored.deduplication_id.as_deref().map(str::to_owned),
+            size_bytes: stored.body.len() + texts.sum::<usize>() + stored.attributes.size_bytes(),
+        }
+    }
+
     /// The message that a queue gets, with this id.
     #[must_use]
     pub fn for_queue(
@@ -185,6 +216,7 @@ impl<'a> Publication<'a> {
         let has_attributes = recipient.format.is_raw && recipient.format.protocol == Protocol::Sqs;
         StoredMessage {
             id,
+            replay_of: recipient.is_replayed.then_some(self.message.id),
             sender_id: SERVICE_PRINCIPAL.into(),
             message_group: self.message.message_group.clone().filter(|_| passes_ids),
             deduplication_id: self.message.deduplication_id.clone().filter(|_| passes_ids),
@@ -235,7 +267,7 @@ impl<'a> Publication<'a> {
         let subscription = MessageId(recipient.subscription);
         let unsubscribe =
             format!("{base_url}/?Action=Unsubscribe&SubscriptionArn={topic_arn}:{subscription}");
-        Cow::Owned(self.with_members(protocol, recipient.sequence, |members| {
+        Cow::Owned(self.with_members(protocol, Some(recipient), |members| {
             envelope::write(
                 members,
                 self.signature(protocol),
@@ -248,10 +280,12 @@ impl<'a> Publication<'a> {
     fn with_members<T>(
         &self,
         protocol: Protocol,
-        sequence: u64,
+        recipient: Option<Recipient>,
         using: impl FnOnce(&Members<'_>) -> T,
     ) -> T {
-        let sequence = self.is_fifo().then(|| sequence.to_string());
+        let sequence = recipient
+            .filter(|_| self.is_fifo())
+            .map(|it| it.sequence.to_string());
         using(&[
             ("Type", Some(NOTIFICATION)),
             ("MessageId", Some(&self.message.id.to_string())),
@@ -262,6 +296,10 @@ impl<'a> Publication<'a> {
             (
                 "Timestamp",
                 Some(&envelope::timestamp(self.header.timestamp_ms)),
+            ),
+            (
+                "Replayed",
+                recipient.filter(|it| it.is_replayed).map(|_| "true"),
             ),
         ])
     }
@@ -285,6 +323,7 @@ mod tests {
                 subscription: [0; 16],
                 format: Format::from_byte(format).unwrap(),
                 sequence: 0,
+                is_replayed: false,
             };
             publication.for_webhook(recipient).body.into_owned()
         };

@@ -5,13 +5,22 @@ use std::collections::BTreeMap;
 use hikyaku_sqs::arn::QueueArn;
 use serde_json::Value;
 
+use crate::archive::{self, REPLAY_POLICY};
 use crate::delivery_policy;
 use crate::error::SnsError;
 use crate::filter::{self, FilterPolicy, FilterScope};
 use crate::topic_attributes::{boolean, is_same};
 
 /// The attributes that can be set. Each is checked with the values of those before it.
-pub const NAMES: [&str; 6] = [RAW, SCOPE, FILTER, REDRIVE, DELIVERY, "SubscriptionRoleArn"];
+pub const NAMES: [&str; 7] = [
+    RAW,
+    SCOPE,
+    FILTER,
+    REDRIVE,
+    DELIVERY,
+    "SubscriptionRoleArn",
+    REPLAY_POLICY,
+];
 
 const RAW: &str = "RawMessageDelivery";
 const SCOPE: &str = "FilterPolicyScope";
@@ -101,6 +110,12 @@ impl<'a> SubscriptionAttributes<'a> {
         dead_letter_queue(self.get(REDRIVE)?).ok()
     }
 
+    /// The period of its replay policy; see [`archive::replay_period`].
+    #[must_use]
+    pub fn replay_period(self) -> Option<(u64, Option<u64>)> {
+        archive::replay_period(self.get(REPLAY_POLICY)?).ok()?
+    }
+
     /// Its own delivery policy.
     #[must_use]
     pub fn delivery_policy(self) -> Option<&'a str> {
@@ -185,6 +200,7 @@ fn check(
             Some(value.to_owned())
         }
         (_, "") => None,
+        (REPLAY_POLICY, _) => archive::replay_period(value)?.map(|_| value.to_owned()),
         (DELIVERY, _) => Some(delivery_policy::of_subscription(value, others.is_raw())?),
         _ if value.len() > TEXT_MAX => return Err(name.to_owned()),
         _ => Some(value.to_owned()),

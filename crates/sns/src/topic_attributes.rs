@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::archive::{self, ARCHIVE_POLICY};
 use crate::arn::{FIFO_SUFFIX, TopicArn, is_topic_name};
 use crate::error::SnsError;
 use crate::{delivery_policy, policy};
 
-/// The attributes that can be set, other than `Policy`. Positions are stored, so a new one goes last.
+/// The attributes that can be set, other than `Policy` and `ArchivePolicy`. Positions are stored, so a new one goes last.
 pub const STORED: [&str; 23] = [
     "DisplayName",
     "SignatureVersion",
@@ -208,8 +209,13 @@ fn default_of(name: &str, topic: &TopicArn) -> String {
 
 /// The value to store. The error follows `Invalid parameter: `.
 fn check(name: &str, value: &str, is_fifo: bool) -> Result<String, String> {
-    let is_for_fifo = matches!(name, "ContentBasedDeduplication" | "FifoThroughputScope");
-    if (name != "Policy" && !STORED.contains(&name)) || (is_for_fifo && !is_fifo) {
+    let is_for_fifo = matches!(
+        name,
+        "ContentBasedDeduplication" | "FifoThroughputScope" | ARCHIVE_POLICY
+    );
+    if (!matches!(name, "Policy" | ARCHIVE_POLICY) && !STORED.contains(&name))
+        || (is_for_fifo && !is_fifo)
+    {
         return Err("AttributeName".to_owned());
     }
     let integer = value.parse::<u32>().ok();
@@ -217,6 +223,9 @@ fn check(name: &str, value: &str, is_fifo: bool) -> Result<String, String> {
     match name {
         _ if value.is_empty() => Ok(String::new()),
         "Policy" => policy::submitted(value),
+        ARCHIVE_POLICY => Ok(archive::retention_seconds(value)?
+            .map_or("", |_| value)
+            .to_owned()),
         "DeliveryPolicy" => delivery_policy::of_topic(value),
         "ContentBasedDeduplication" => boolean(name, value).map(|it| it.to_string()),
         "DisplayName" => {

@@ -65,6 +65,7 @@ impl<'a> WebhookRequest<'a> {
     #[must_use]
     pub fn into_message(self, id: MessageId) -> StoredMessage<'a> {
         StoredMessage {
+            replay_of: None,
             id,
             sender_id: SERVICE_PRINCIPAL.into(),
             message_group: self.message_group,
@@ -97,6 +98,7 @@ impl<'a> WebhookRequest<'a> {
             });
         let id = self.id;
         StoredMessage {
+            replay_of: None,
             attributes: MessageAttributes::try_new(attributes.collect())
                 .expect("the names are distinct"),
             ..self.into_message(id)

@@ -15,7 +15,7 @@ pub const MAX_NUMBER_OF_MESSAGES: u8 = 10;
 /// The most items on a page of a listing.
 pub const MAX_PAGE: u32 = 1_000;
 
-/// How long a message stays hidden after it was sent: 0 to 900 seconds.
+/// How long a message stays hidden after it was sent: 0 to 900 seconds, or to its queue's own maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DelaySeconds(u32);
 
@@ -43,13 +43,16 @@ fn in_range(number: i64, lowest: u32, highest: u32) -> Option<u32> {
 }
 
 impl DelaySeconds {
-    pub(crate) fn parse(Integer(number): Integer) -> Result<Self, SqsError> {
-        in_range(number, 0, MAX_DELAY_SECONDS)
-            .map(Self)
-            .ok_or_else(|| {
-                let reason = "DelaySeconds must be >= 0 and <= 900.";
-                SqsError::invalid_parameter("DelaySeconds", number, reason)
-            })
+    /// `maximum` is the queue's `Hikyaku.MaximumDelaySeconds`.
+    pub(crate) fn parse(Integer(number): Integer, maximum: Option<u32>) -> Result<Self, SqsError> {
+        let seconds = in_range(number, 0, maximum.unwrap_or(MAX_DELAY_SECONDS));
+        seconds.map(Self).ok_or_else(|| {
+            let reason = match maximum {
+                Some(it) => &format!("DelaySeconds must be >= 0 and <= {it}, the queue's Hikyaku.MaximumDelaySeconds."),
+                None => "DelaySeconds must be >= 0 and <= 900.",
+            };
+            SqsError::invalid_parameter("DelaySeconds", number, reason)
+        })
     }
 
     /// The delay in seconds.
@@ -149,7 +152,10 @@ mod tests {
 
     #[test]
     fn ranges_include_their_bounds() {
-        assert_eq!(DelaySeconds::parse(Integer(900)).unwrap().seconds(), 900);
+        assert_eq!(
+            DelaySeconds::parse(Integer(900), None).unwrap().seconds(),
+            900
+        );
         assert_eq!(
             VisibilityTimeout::parse(Integer(43_200)).unwrap().seconds(),
             43_200
@@ -164,7 +170,7 @@ mod tests {
     fn refusals_say_what_aws_says() {
         let texts = [
             (
-                DelaySeconds::parse(Integer(54_524)).unwrap_err(),
+                DelaySeconds::parse(Integer(54_524), None).unwrap_err(),
                 "Value 54524 for parameter DelaySeconds is invalid. Reason: DelaySeconds must be >= 0 and <= 900.",
             ),
             (
@@ -195,7 +201,7 @@ mod tests {
         for (error, text) in texts {
             assert_eq!(error.message, text);
         }
-        assert!(DelaySeconds::parse(Integer(-1)).is_err());
+        assert!(DelaySeconds::parse(Integer(-1), None).is_err());
         assert!(MaxResults::parse(Integer(0)).is_err());
     }
 }

@@ -168,6 +168,7 @@ pub fn stored_message() -> Vec<u8> {
         trace_header: Some("Root=1".into()),
         body: "h\u{e9}llo\r<&>".into(),
         attributes: MessageAttributes::try_new(attributes).expect("names are distinct"),
+        replay_of: None,
     };
     stored.encode()
 }

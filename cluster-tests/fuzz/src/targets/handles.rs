@@ -119,6 +119,7 @@ fn stored_messages() -> Vec<Vec<u8>> {
         trace_header: None,
         body: "hello".into(),
         attributes: attributes(&[]),
+        replay_of: None,
     };
     let full = StoredMessage {
         message_group: Some("group".into()),

@@ -197,6 +197,7 @@ fn message(number: u8, message_group: Option<&str>) -> SendMessage {
         delay_ms: (number == 3).then_some(5_000),
         message_group: message_group.map(str::to_owned),
         deduplication_id: message_group.map(|_| format!("d{number}")),
+        options: Default::default(),
     }
 }
 

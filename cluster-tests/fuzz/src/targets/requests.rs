@@ -104,6 +104,8 @@ impl Place {
             maximum_message_size: if byte & 4 == 0 { 1_048_576 } else { 1_024 },
             fifo: byte & 1 != 0,
             content_based_deduplication: byte & 3 == 3,
+            options: hikyaku_queue::QueueOptions::NONE,
+            retention_seconds: 345_600,
         };
         let envelope = Envelope {
             path: if byte & 8 == 0 {
@@ -199,6 +201,7 @@ fn act(action: Action, request: &Request<'_>, facts: QueueFacts) -> Result<u32, 
                 first_received_ms: 1_700_000_000_000,
                 sequence_number: facts.fifo.then_some(7),
                 dead_letter_source: None,
+                is_expired: false,
             })];
             answered(action, &ReceiveMessageResponse { messages });
             u32::from(checked.max_number_of_messages.get())

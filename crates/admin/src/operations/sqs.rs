@@ -82,6 +82,7 @@ fn rule(action: &str) -> AuditRule {
         | "PurgeQueue"
         | "RemoveMessages"
         | "PauseQueue"
+        | "CancelReplay"
         | "RemovePermission"
         | "CancelMessageMoveTask" => AuditRule::Always,
         _ => AuditRule::Buffered,

@@ -89,6 +89,7 @@ pub fn state(message: &Message) -> String {
             None => format!("in flight, visible in {seconds}s"),
         },
         Some(WaitsFor::Resume) => "paused".to_owned(),
+        Some(WaitsFor::Backoff) => "backoff".to_owned(),
         Some(WaitsFor::Delay) => format!("delayed, visible in {seconds}s"),
         Some(WaitsFor::Group) => "blocked by its group".to_owned(),
         None => "received".to_owned(),

@@ -36,6 +36,10 @@ pub struct Peeked {
     pub sent_at_ms: u64,
     /// The name of its source queue, if it is a dead letter.
     pub dead_letter_source: Option<String>,
+    /// Whether it is a dead letter because its time to live had ended.
+    pub is_expired: bool,
+    /// The rest of its time to live, if it has one.
+    pub expires_in_ms: Option<u64>,
     /// The latest redrive of the message. A redriven message has a new id.
     pub redriven: Option<Redriven>,
     /// The client that has it, if it is in flight and the client is known.
@@ -232,6 +236,8 @@ fn shown(partition: PartitionId, message: PeekedMessage) -> Peeked {
         first_received_at_ms,
         sent_at_ms,
         dead_letter_source,
+        is_expired,
+        expires_in_ms,
         redriven,
         consumer,
         group,
@@ -247,6 +253,8 @@ fn shown(partition: PartitionId, message: PeekedMessage) -> Peeked {
         first_received_at_ms,
         sent_at_ms,
         dead_letter_source,
+        is_expired,
+        expires_in_ms,
         redriven: redriven.map(|name| Redriven { partition, name }),
         consumer,
         group,
@@ -276,6 +284,8 @@ mod tests {
             redriven: None,
             consumer: None,
             body: Bytes::new(),
+            expires_in_ms: None,
+            is_expired: false,
         }
     }
 

@@ -5,6 +5,7 @@ pub mod inspection;
 pub mod messages;
 pub mod operating;
 pub mod queues;
+pub mod replays;
 pub mod status;
 pub mod storage_quota;
 pub mod tenant_limits;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hikyaku_metadata::{self as metadata, Envelope, FormatLevel, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Command, Descriptor};
+use hikyaku_queue::{Command, Delivery, Descriptor, Feature};
 
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlUnavailable;
@@ -47,6 +47,13 @@ pub async fn router_supports_queue(
     // Boxed, so that this rare path does not enlarge the future of every forwarded command.
     let descriptor = Box::pin(view.control.describe(queue)).await?;
     Ok(descriptor.as_ref().is_none_or(supports))
+}
+
+/// Removes from a delivery what its router cannot decode. A dead-letter queue needs no options to get expired messages.
+pub fn downgrade_delivery(delivery: &mut Delivery, known_formats: u32) {
+    if let Some(origin) = &mut delivery.origin {
+        origin.is_expired &= sender_level(known_formats).supports(Feature::QueueOptions);
+    }
 }
 
 /// The response to a node that tries to join below the cluster's level; `None` for every other command.

@@ -99,6 +99,7 @@ impl Node {
             delay_ms: None,
             message_group: None,
             deduplication_id: None,
+            options: Default::default(),
         };
         let sent = self.send(&queue, bodies.into_iter().map(message).collect());
         match sent.await.into_iter().find_map(Result::err) {

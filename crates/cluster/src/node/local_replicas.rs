@@ -466,6 +466,7 @@ impl LocalReplicas {
             refusals: Arc::clone(&self.refusals),
             busy: self.busy.clone(),
             relay: Arc::clone(&self.relays.of(partition).wake),
+            replays: Arc::clone(&self.relays.replays),
         };
         let (handle, serve) = LeaderTask::start(parts, open.stop.subscribe());
         open.tasks.spawn(serve);

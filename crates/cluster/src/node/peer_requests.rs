@@ -13,7 +13,7 @@ use hikyaku_raft::NodeCalls;
 use tokio::time::Instant;
 
 use crate::consumer::Consumer;
-use crate::formats::older_peers::{reject_join, router_supports_queue};
+use crate::formats::older_peers::{downgrade_delivery, reject_join, router_supports_queue};
 use crate::limits::body_memory::BodyPermit;
 use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::cluster_view::ClusterView;
@@ -110,7 +110,8 @@ impl PeerRequestHandler {
                         }
                     };
                     let mut kept = Vec::with_capacity(read.len());
-                    for delivered in read {
+                    for mut delivered in read {
+                        downgrade_delivery(&mut delivered.delivery, known_formats);
                         kept.push(delivered.delivery);
                         sent_at_ms.push(delivered.sent_at_ms);
                         bodies.push(Bytes::from_owner(CountedBody {

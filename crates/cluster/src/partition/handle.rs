@@ -207,10 +207,18 @@ impl PartitionHandle {
         }
     }
 
-    /// Reads the published bodies of outbox items, up to the first that cannot be read.
-    pub async fn read_published(&self, names: impl Iterator<Item = Name>) -> Vec<Bytes> {
+    /// Reads the bodies of outbox items or of a history with their times of day, up to the first that cannot be read, or
+    /// that exceeds `most_bytes`.
+    pub async fn read_published(
+        &self,
+        names: impl Iterator<Item = Name>,
+        most_bytes: usize,
+    ) -> Vec<(u64, Bytes)> {
         let names: Vec<(u64, u32)> = names.map(|it| (it.index, it.ordinal)).collect();
-        let read = self.group.read_bodies_while(&names, |_| Some(())).await;
+        let read = self
+            .group
+            .read_bodies_while(&names, up_to(most_bytes))
+            .await;
         let bodies = read.bodies.into_iter().map_while(|body| match body {
             Ok((body, ())) => unstamp(body),
             Err(ReadError::Gone { .. }) => None,
@@ -219,7 +227,7 @@ impl PartitionHandle {
                 None
             }
         });
-        bodies.map(|(_, body)| body).collect()
+        bodies.collect()
     }
 
     /// For each queue with messages here: how many, and the log time of the oldest.
@@ -297,5 +305,15 @@ fn stopped(no_effect: bool) -> SubmitError {
     SubmitError::NotLeader {
         leader_node: None,
         no_effect,
+    }
+}
+
+/// Admits bodies until they exceed a size; the first has any.
+pub(super) fn up_to(most_bytes: usize) -> impl FnMut(usize) -> Option<()> + Send + 'static {
+    let mut left = Some(most_bytes);
+    move |bytes| {
+        let admitted = left.is_some().then_some(());
+        left = left.and_then(|left| left.checked_sub(bytes));
+        admitted
     }
 }

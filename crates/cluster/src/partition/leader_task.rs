@@ -5,6 +5,7 @@ mod answers;
 mod forced;
 mod memory;
 mod proposing;
+mod timers;
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -33,6 +34,7 @@ use super::message_rates::RateCounter;
 use super::pacing::Pacing;
 use super::pending_deliveries::PendingDeliveries;
 use super::return_path::ToLeader;
+use super::timer_rounds::TimerRounds;
 use super::unconfirmed_deliveries::ReturnPath;
 use super::waiting_calls::WaitingCalls;
 use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
@@ -131,6 +133,8 @@ pub struct LeaderTask {
     crowded: Arc<AtomicBool>,
     busy: mpsc::Sender<BusyQueue>,
     relay: Arc<Notify>,
+    replays: Arc<Notify>,
+    timers: TimerRounds,
     last_housekeeping: Instant,
     housekeeping_at: Instant,
     /// When memory is reported ahead of the next housekeeping.
@@ -165,6 +169,8 @@ pub struct LeaderTaskParts {
     pub busy: mpsc::Sender<BusyQueue>,
     /// Notified when the outboxes may have items to send.
     pub relay: Arc<Notify>,
+    /// Notified while the partition has a replay that needs steps.
+    pub replays: Arc<Notify>,
 }
 
 impl LeaderTask {
@@ -223,6 +229,8 @@ impl LeaderTask {
             crowded,
             busy: parts.busy,
             relay: parts.relay,
+            replays: parts.replays,
+            timers: TimerRounds::default(),
             last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
             memory_report_at: None,
@@ -316,14 +324,16 @@ impl LeaderTask {
         }
     }
 
-    /// Covers the items of entries whose outcome this task did not see.
+    /// Covers the items and replays of entries whose outcome this task did not see.
     fn wake_relay_if_needed(&self) {
-        if self.serving
-            && !self
-                .group
-                .with_machine(|machine| machine.0.outboxes().is_empty())
-        {
+        let (has_items, is_replaying) = self
+            .group
+            .with_machine(|machine| (!machine.0.outboxes().is_empty(), machine.0.is_replaying()));
+        if self.serving && has_items {
             self.relay.notify_one();
+        }
+        if self.serving && is_replaying {
+            self.replays.notify_one();
         }
     }
 
@@ -371,9 +381,11 @@ impl LeaderTask {
             applied.reply.len() == calls.len(),
             "every command of an entry is answered"
         );
-        let (now_ms, state_bytes) = self
-            .group
-            .with_machine(|machine| (machine.0.now(), machine.0.state_bytes()));
+        let (now_ms, state_bytes) = self.group.with_machine(|machine| {
+            let machine = &machine.0;
+            self.timers.next_ms = machine.next_timer(machine.day_offset_ms(u64::MAX));
+            (machine.now(), machine.state_bytes())
+        });
         self.report_applied_memory(state_bytes);
         for (call, outcome) in calls.into_iter().zip(applied.reply) {
             self.answer(call, outcome.reply, now_ms);
@@ -420,6 +432,7 @@ impl LeaderTask {
             lead,
             self.propose_at(),
             self.memory_report_at,
+            self.timers_at(),
         ];
         wake_ups
             .into_iter()
@@ -437,6 +450,9 @@ impl LeaderTask {
         for queue in self.long_polls.take_due(now_ms) {
             self.grant(queue);
             self.refresh_deadline(queue);
+        }
+        if now >= self.housekeeping_at || self.timers_at().is_some_and(|at| at <= Instant::now()) {
+            self.run_timers(now);
         }
         if now >= self.housekeeping_at || self.memory_report_at.is_some_and(|at| now >= at) {
             self.report_memory();

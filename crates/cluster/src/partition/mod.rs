@@ -26,6 +26,7 @@ mod pacing;
 mod peek;
 mod pending_deliveries;
 mod return_path;
+mod timer_rounds;
 mod unconfirmed_deliveries;
 mod waiting_calls;
 

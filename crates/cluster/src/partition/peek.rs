@@ -5,7 +5,7 @@ use hikyaku_queue::{BlockedGroup, Look, Name, PeekFilter, Place, QueueId, WaitsF
 use hikyaku_raft::ReadError;
 
 use super::batch::unstamp;
-use super::handle::PartitionHandle;
+use super::handle::{PartitionHandle, up_to};
 use crate::consumer::Consumer;
 
 /// Some messages that an operator looks at.
@@ -38,6 +38,10 @@ pub struct PeekedMessage {
     pub sent_at_ms: u64,
     /// The name of its source queue, if it is a dead letter.
     pub dead_letter_source: Option<String>,
+    /// Whether it is a dead letter because its time to live had ended.
+    pub is_expired: bool,
+    /// The rest of its time to live, if it has one.
+    pub expires_in_ms: Option<u64>,
     /// The name that its latest redrive gave it.
     pub redriven: Option<Name>,
     /// The client that has it, if it is in flight and the client is known.
@@ -75,13 +79,7 @@ impl PartitionHandle {
         let mut holders = self.holders().of(queue);
         let bodies = peeked.iter().map(|message| message.body());
         let bodies: Vec<(u64, u32)> = bodies.map(|name| (name.index, name.ordinal)).collect();
-        let mut left = Some(most_bytes);
-        let admit = move |bytes: usize| {
-            let admitted = left.is_some().then_some(());
-            left = left.and_then(|left| left.checked_sub(bytes));
-            admitted
-        };
-        let read = group.read_bodies_while(&bodies, admit).await;
+        let read = group.read_bodies_while(&bodies, up_to(most_bytes)).await;
         let places = peeked.iter().map(|message| message.place);
         let last = places.take(read.bodies.len()).next_back();
         let is_cut = read.bodies.len() < peeked.len();
@@ -109,12 +107,14 @@ impl PartitionHandle {
                 first_received_at_ms,
                 sent_at_ms: redriven_at_ms.unwrap_or(sent_at_ms),
                 dead_letter_source: source.map(str::to_owned),
+                is_expired: message.origin.as_ref().is_some_and(|it| it.is_expired),
+                expires_in_ms: message.expires_at.map(|at| at.saturating_sub(now)),
                 redriven: message.origin.as_ref().and_then(|it| it.redriven),
                 consumer: match message.waits_for {
                     WaitsFor::Deletion => {
                         holders.remove(&(message.place.name, message.receive_number))
                     }
-                    WaitsFor::Receive | WaitsFor::Delay | WaitsFor::Group | WaitsFor::Resume => {
+                    WaitsFor::Receive | WaitsFor::Delay | WaitsFor::Group | WaitsFor::Resume | WaitsFor::Backoff => {
                         None
                     }
                 },

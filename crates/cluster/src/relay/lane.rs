@@ -101,7 +101,7 @@ impl Lane<'_> {
             .relays
             .of(self.source.partition())
             .taken_by(destination);
-        let mut budget = Budget(Some(self.batch_bytes()), true);
+        let mut budget = Budget::new(self.batch_bytes());
         self.source.group().with_machine(|machine| {
             let items = machine.0.outboxes().items_after(destination, taken);
             let items = items
@@ -162,7 +162,8 @@ impl Lane<'_> {
         Ok(self.view.catalogue.get(queue).ok_or(CallError::QueueGone)?)
     }
 
-    /// Shortens a batch to what the quota of the queue's owner allows. Its own topics' messages count already.
+    /// Shortens a batch to what the quota of the queue's owner allows. Its own topics' messages count already, and were
+    /// admitted when they were published. The copies of a replay were not.
     async fn admit(self, queue: &QueueRecord, batch: &mut Vec<(Item, u64)>) -> Result<(), Stall> {
         let ClusterView {
             catalogue, router, ..
@@ -176,9 +177,10 @@ impl Lane<'_> {
             return Ok(());
         };
         let is_own = |item: &Item| {
-            catalogue
-                .get(item.topic)
-                .is_some_and(|it| it.tenant == queue.tenant)
+            item.purpose != Purpose::Replay
+                && catalogue
+                    .get(item.topic)
+                    .is_some_and(|it| it.tenant == queue.tenant)
         };
         let stored = &self.relays.stored_bytes;
         if batch.iter().any(|(item, _)| !is_own(item)) && stored.must_ask(Instant::now()) {
@@ -201,12 +203,12 @@ impl Lane<'_> {
         batch: &[(Item, u64)],
     ) -> Result<(Vec<(u64, SendMessage)>, Vec<Bytes>), Stall> {
         let names = batch.iter().map(|(item, _)| item.body());
-        let published = self.source.read_published(names).await;
-        let mut budget = Budget(Some(self.batch_bytes()), true);
+        let published = self.source.read_published(names, usize::MAX).await;
+        let mut budget = Budget::new(self.batch_bytes());
         let rendered = batch
             .iter()
             .zip(published)
-            .map_while(|((item, sequence), body)| {
+            .map_while(|((item, sequence), (_, body))| {
                 let (message, body) = (self.settings.render)(item, *sequence, &body, queue)?;
                 let fits = budget.take(body.len());
                 fits.then(|| ((item.number, message), Bytes::from(body)))
@@ -229,7 +231,7 @@ impl Lane<'_> {
             match item.purpose {
                 Purpose::Queue => counts.delivered += 1,
                 Purpose::DeadLetter => counts.dead_lettered += 1,
-                Purpose::Buffer => {}
+                Purpose::Buffer | Purpose::Replay => {}
             }
         }
     }
@@ -272,12 +274,23 @@ fn weight(item: &Item) -> usize {
     item.size_bytes as usize + ITEM_OVERHEAD_BYTES
 }
 
-/// The bytes that are left for a batch, and whether it is still empty.
-struct Budget(Option<usize>, bool);
+/// The bytes of a batch. Its first item always fits.
+struct Budget {
+    /// `None` once it is exceeded.
+    left: Option<usize>,
+    is_empty: bool,
+}
 
 impl Budget {
+    fn new(bytes: usize) -> Self {
+        Self {
+            left: Some(bytes),
+            is_empty: true,
+        }
+    }
+
     fn take(&mut self, bytes: usize) -> bool {
-        self.0 = self.0.and_then(|left| left.checked_sub(bytes));
-        std::mem::take(&mut self.1) || self.0.is_some()
+        self.left = self.left.and_then(|left| left.checked_sub(bytes));
+        std::mem::take(&mut self.is_empty) || self.left.is_some()
     }
 }

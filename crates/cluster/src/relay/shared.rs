@@ -44,6 +44,8 @@ pub struct TopicCounts {
 
 /// The relays of a node.
 pub struct Relays {
+    /// Notified while a partition that this node leads has a replay that needs steps.
+    pub replays: Arc<Notify>,
     partitions: Vec<PartitionRelay>,
     is_started: AtomicBool,
     counts: Mutex<TopicCounts>,
@@ -74,6 +76,7 @@ impl Relays {
         };
         Self {
             partitions: (0..partitions).map(relay).collect(),
+            replays: Arc::default(),
             is_started: AtomicBool::new(false),
             counts: Mutex::default(),
             stored_bytes: StoredBytes::default(),

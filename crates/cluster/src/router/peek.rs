@@ -140,6 +140,7 @@ fn peeked_to_wire(message: PeekedMessage) -> wire::PeekedMessage {
         WaitsFor::Delay => wire::WaitsFor::Delay,
         WaitsFor::Group => wire::WaitsFor::Group,
         WaitsFor::Resume => wire::WaitsFor::Resume,
+        WaitsFor::Backoff => wire::WaitsFor::Backoff,
     };
     wire::PeekedMessage {
         waits_for: waits_for.into(),
@@ -149,6 +150,8 @@ fn peeked_to_wire(message: PeekedMessage) -> wire::PeekedMessage {
         sent_at_ms: message.sent_at_ms,
         dead_letter_source: message.dead_letter_source.unwrap_or_default(),
         body: message.body,
+        is_expired: message.is_expired,
+        expires_in_ms: message.expires_in_ms,
         redriven_index: message.redriven.map_or(0, |name| name.index),
         redriven_ordinal: message.redriven.map_or(0, |name| name.ordinal),
         consumer: message.consumer.map_or_else(String::new, |it| it.to_wire()),
@@ -171,6 +174,7 @@ fn peeked_from_wire(message: wire::PeekedMessage) -> Option<PeekedMessage> {
         wire::WaitsFor::Delay => WaitsFor::Delay,
         wire::WaitsFor::Group => WaitsFor::Group,
         wire::WaitsFor::Resume => WaitsFor::Resume,
+        wire::WaitsFor::Backoff => WaitsFor::Backoff,
         wire::WaitsFor::Unspecified => return None,
     };
     let first_received_at_ms = message.first_received_at_ms;
@@ -186,6 +190,8 @@ fn peeked_from_wire(message: wire::PeekedMessage) -> Option<PeekedMessage> {
         first_received_at_ms: (first_received_at_ms > 0).then_some(first_received_at_ms),
         sent_at_ms: message.sent_at_ms,
         dead_letter_source: Some(message.dead_letter_source).filter(|it| !it.is_empty()),
+        is_expired: message.is_expired,
+        expires_in_ms: message.expires_in_ms,
         redriven: (redriven.index > 0).then_some(redriven),
         consumer: Consumer::from_wire(&message.consumer),
         receive_number: message.receive_number,
@@ -231,6 +237,8 @@ mod tests {
             }),
             consumer: Some(Consumer::new([10, 0, 0, 7].into(), Some("key"), None)),
             body: Bytes::from_static(b"six"),
+            expires_in_ms: None,
+            is_expired: false,
         };
         let plain = PeekedMessage {
             waits_for: WaitsFor::Group,

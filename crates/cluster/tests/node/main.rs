@@ -188,6 +188,7 @@ fn message(number: u8) -> Outgoing {
         delay_ms: None,
         message_group: None,
         deduplication_id: None,
+        options: Default::default(),
     }
 }
 

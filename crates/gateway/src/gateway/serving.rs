@@ -69,7 +69,7 @@ impl Gateway {
     ) {
         let mut connections = JoinSet::new();
         let mut pushers = JoinSet::new();
-        pushers.spawn(Arc::clone(&self).push_webhooks());
+        pushers.spawn(Arc::clone(&self).deliver_in_background());
         let limits = &self.limiter.connections;
         // Evicted connections that do not close delay only one accept.
         let mut is_stalled = false;
@@ -114,12 +114,18 @@ impl Gateway {
         }
     }
 
-    /// Delivers to HTTP subscriptions, once there is a node and no other listener does it.
-    async fn push_webhooks(self: Arc<Self>) {
+    /// Delivers to HTTP subscriptions and runs replays, once there is a node and no other listener does it.
+    async fn deliver_in_background(self: Arc<Self>) {
         let _only = self.pushing.lock().await;
         loop {
             match self.node.get() {
-                Some(node) => return supervise(Arc::clone(node), Arc::clone(&self.topics)).await,
+                Some(node) => {
+                    tokio::join!(
+                        supervise(Arc::clone(node), Arc::clone(&self.topics)),
+                        crate::replay::supervise(Arc::clone(node), Arc::clone(&self.topics))
+                    );
+                    return;
+                }
                 None => self.node_set.notified().await,
             }
         }

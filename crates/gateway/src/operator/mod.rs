@@ -11,6 +11,7 @@ mod pause_queue;
 mod peek_messages;
 mod release_messages;
 mod remove_messages;
+mod replays;
 mod selection;
 mod topics;
 
@@ -57,6 +58,9 @@ pub(crate) async fn run(request: QueueRequest, sns: SnsCall<'_>) -> Result<Vec<u
         QueueRequest::RemoveMessages(request) => respond(request, call).await,
         QueueRequest::MoveMessages(request) => respond(request, call).await,
         QueueRequest::ReleaseMessages(request) => respond(request, call).await,
+        QueueRequest::StartReplay(request) => respond(request, call).await,
+        QueueRequest::CancelReplay(request) => respond(request, call).await,
+        QueueRequest::DescribeReplay(request) => respond(request, call).await,
         QueueRequest::ListBlockedGroups(request) => respond(request, call).await,
     }
 }

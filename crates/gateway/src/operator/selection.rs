@@ -210,6 +210,7 @@ pub(super) fn decode(peeked: &Peeked, call: &Call<'_>) -> Option<Message> {
         first_received_ms: peeked.first_received_at_ms.unwrap_or(0),
         sequence_number: None,
         dead_letter_source: source.as_ref(),
+        is_expired: peeked.is_expired,
     });
     let mut message: Message = serde_json::to_value(received)
         .and_then(serde_json::from_value)
@@ -225,8 +226,10 @@ pub(super) fn decode(peeked: &Peeked, call: &Call<'_>) -> Option<Message> {
         hikyaku_queue::WaitsFor::Delay => WaitsFor::Delay,
         hikyaku_queue::WaitsFor::Group => WaitsFor::Group,
         hikyaku_queue::WaitsFor::Resume => WaitsFor::Resume,
+        hikyaku_queue::WaitsFor::Backoff => WaitsFor::Backoff,
     });
     message.visible_in_seconds = peeked.visible_in_ms.div_ceil(1_000);
+    message.expires_in_seconds = peeked.expires_in_ms.map(|it| it.div_ceil(1_000));
     let is_delivery = message.is_in_flight() && peeked.receive_number > 0;
     message.receive_number = is_delivery.then_some(peeked.receive_number);
     message.consumer = peeked.consumer.as_ref().map(|consumer| Consumer {

@@ -10,7 +10,7 @@ use hikyaku_sns::filter::FilterInput;
 use hikyaku_sns::message::Message;
 use hikyaku_sns::publication::Format;
 
-use super::plans::{Plan, Planned};
+use super::plans::Planned;
 use super::queue_access::{NamedQueue, QueueAccess};
 
 /// Who gets which messages of one command.
@@ -34,11 +34,11 @@ struct Matcher<'a> {
 }
 
 impl FanOut {
-    /// Matches up to ten messages.
+    /// Matches up to ten messages against these subscriptions of their topic.
     pub(crate) fn new(
         node: &Node,
         queues: &QueueAccess,
-        plan: &Plan,
+        subscriptions: &[Planned],
         topic_arn: &str,
         messages: &[&Message<'_>],
     ) -> Self {
@@ -52,8 +52,7 @@ impl FanOut {
             has_unresolved_queue: false,
         };
         Self {
-            subscribers: plan
-                .subscriptions
+            subscribers: subscriptions
                 .iter()
                 .map(|it| matcher.subscriber(it))
                 .collect(),

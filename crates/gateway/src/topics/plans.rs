@@ -28,13 +28,13 @@ const FILTER_EXPANSION: usize = 4;
 pub(crate) struct Plan {
     pub(crate) topic: Arc<QueueRecord>,
     pub(crate) signs_with_sha256: bool,
-    pub(super) subscriptions: Vec<Planned>,
+    pub(crate) subscriptions: Vec<Planned>,
     filter_size: FilterSize,
     bytes: usize,
 }
 
 /// A subscription.
-pub(super) struct Planned {
+pub(crate) struct Planned {
     pub record: Arc<SubscriptionRecord>,
     pub is_confirmed: bool,
     pub filter: Result<Option<FilterPolicy>, String>,

@@ -2,7 +2,8 @@
 
 use hikyaku_aws::arn::AccountId;
 use hikyaku_metadata::{Attributes, Feature, QueueRecord, SubscriptionRecord, SubscriptionState};
-use hikyaku_queue::{DeduplicationScope, ExtensionTag};
+use hikyaku_queue::{DeduplicationScope, ExtensionTag, QueueOptions};
+use hikyaku_sns::archive::{self, ARCHIVE_POLICY};
 use hikyaku_sns::arn::TopicArn;
 use hikyaku_sns::delivery_policy::DeliveryPolicy;
 use hikyaku_sns::endpoint::Protocol;
@@ -17,7 +18,8 @@ const FIRST_TAG: u8 = 16;
 
 fn tags() -> impl Iterator<Item = (&'static str, ExtensionTag)> {
     let numbered = STORED.into_iter().zip(FIRST_TAG..);
-    numbered.map(|(name, number)| (name, ExtensionTag::new(Feature::Topics, number)))
+    let tags = numbered.map(|(name, number)| (name, ExtensionTag::new(Feature::Topics, number)));
+    tags.chain([(ARCHIVE_POLICY, QueueOptions::ARCHIVE_POLICY)])
 }
 
 /// The attributes that were set on a topic.
@@ -46,6 +48,13 @@ pub(crate) fn to_metadata(change: &TopicAttributes) -> Attributes {
     };
     for (name, tag) in tags() {
         attributes.tagged.set(tag, change.get(name).map(Vec::from));
+    }
+    if let Some(policy) = change.get(ARCHIVE_POLICY) {
+        let seconds = archive::retention_seconds(policy).ok().flatten();
+        let value = seconds.map(|it| it.to_string()).unwrap_or_default();
+        attributes
+            .tagged
+            .set(QueueOptions::HISTORY, Some(value.into_bytes()));
     }
     attributes
 }

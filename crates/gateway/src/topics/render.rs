@@ -1,10 +1,14 @@
-//! Turns published messages into the messages of queues, for the relay and for direct sends.
+//! Turns published and replayed messages into the messages of queues, for the relay and for direct sends.
 
 use hikyaku_cluster::Outgoing;
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{self as queue, Item, Purpose, SendMessage};
+use hikyaku_queue::{self as queue, Item, MessageOptions, Purpose, SendMessage};
 use hikyaku_sns::publication::{Format, Publication, Recipient};
+use hikyaku_sqs::message::options::of_delivered;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
+
+/// The format of an item whose body is a message of a queue. No [`Format`] has this byte.
+pub(crate) const QUEUE_MESSAGE: u8 = u8::MAX;
 
 /// See [`hikyaku_cluster::Render`].
 pub(crate) fn render(
@@ -13,27 +17,55 @@ pub(crate) fn render(
     body: &[u8],
     queue: &QueueRecord,
 ) -> Option<(SendMessage, Vec<u8>)> {
+    if item.format == QUEUE_MESSAGE {
+        return Some(encode(item, &copy(item, body, queue)?, queue));
+    }
     let publication = Publication::decode(body)?;
     let recipient = Recipient {
         subscription: item.subscription.0,
         format: Format::from_byte(item.format)?,
         sequence,
+        is_replayed: item.purpose == Purpose::Replay,
     };
     let id = queue::MessageId(publication.id().0).delivered(item.number);
-    let is_for_buffer = item.purpose == Purpose::Buffer;
-    let stored = match is_for_buffer {
-        true => publication.for_webhook(recipient).into_stored(),
-        false => publication.for_queue(recipient, MessageId(id.0), queue.is_fifo()),
+    let stored = match item.purpose {
+        Purpose::Buffer => publication.for_webhook(recipient).into_stored(),
+        _ => publication.for_queue(recipient, MessageId(id.0), queue.is_fifo()),
     };
-    let group = stored.message_group.as_deref().filter(|_| !is_for_buffer);
-    let message = SendMessage {
+    let (message, body) = encode(item, &stored, queue);
+    Some((SendMessage { id, ..message }, body))
+}
+
+/// The copy that a replay makes of a queue's message.
+fn copy<'a>(item: &Item, body: &'a [u8], queue: &QueueRecord) -> Option<StoredMessage<'a>> {
+    let first = StoredMessage::decode(body).ok()?;
+    let id = MessageId(queue::MessageId(first.id.0).delivered(item.number).0);
+    Some(StoredMessage {
         id,
-        size_bytes: size_bytes(&stored),
+        replay_of: Some(first.id),
+        // A consumer that passes the deduplication id on must not make the copy a duplicate.
+        deduplication_id: queue.is_fifo().then(|| id.to_string().into()),
+        ..first
+    })
+}
+
+fn encode(item: &Item, stored: &StoredMessage<'_>, queue: &QueueRecord) -> (SendMessage, Vec<u8>) {
+    let group = stored
+        .message_group
+        .as_deref()
+        .filter(|_| item.purpose != Purpose::Buffer);
+    let message = SendMessage {
+        id: queue::MessageId(stored.id.0),
+        size_bytes: size_bytes(stored),
         delay_ms: None,
         message_group: group.map(str::to_owned),
         deduplication_id: None,
+        options: MessageOptions {
+            is_replayed: item.purpose == Purpose::Replay,
+            ..of_delivered(&stored.attributes, queue.options())
+        },
     };
-    Some((message, stored.encode()))
+    (message, stored.encode())
 }
 
 /// A message that is sent without an outbox: a confirmation, or the dead letter of an HTTP subscription.
@@ -45,9 +77,11 @@ pub(crate) fn outgoing(stored: &StoredMessage<'_>) -> Outgoing {
         delay_ms: None,
         message_group: stored.message_group.as_deref().map(str::to_owned),
         deduplication_id: stored.deduplication_id.as_deref().map(str::to_owned),
+        options: MessageOptions::default(),
     }
 }
 
-fn size_bytes(stored: &StoredMessage<'_>) -> u32 {
+/// The size that counts towards stored bytes.
+pub(crate) fn size_bytes(stored: &StoredMessage<'_>) -> u32 {
     u32::try_from(stored.body.len() + stored.attributes.size_bytes()).unwrap_or(u32::MAX)
 }

@@ -11,6 +11,7 @@ use crate::record::move_task::{MoveStatus, MoveTask};
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{
     DeduplicationScope, Descriptor, FormatLevel, MoveTaskId, PartitionId, QueueId, QueueKind,
+    QueueOptions,
 };
 use std::collections::BTreeMap;
 
@@ -136,6 +137,20 @@ impl QueueRecord {
     /// Whether it is a FIFO queue.
     pub fn is_fifo(&self) -> bool {
         matches!(self.descriptor.kind, QueueKind::Fifo { .. })
+    }
+
+    /// Its options beyond those of SQS.
+    pub fn options(&self) -> QueueOptions {
+        QueueOptions::of(&self.descriptor.extensions)
+    }
+
+    /// The time of day since which its history has every message, at the time of day `now_ms`. It is before the queue's
+    /// creation if the history is as old as the queue. `None` without a history.
+    pub fn history_start_ms(&self, now_ms: u64) -> Option<u64> {
+        let kept_ms = u64::from(self.options().history_seconds?) * 1_000;
+        let start = self.descriptor.extensions.text(QueueOptions::HISTORY_START);
+        let start = start.and_then(|it| it.parse().ok()).unwrap_or(0);
+        Some(now_ms.saturating_sub(kept_ms).max(start))
     }
 
     /// The name of the topic, if it is the record of one.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_queue::{FormatLevel, QueueId, SubscriptionId};
+use hikyaku_queue::{FormatLevel, QueueId, ReplayOrder, SubscriptionId};
 
 use crate::catalogue::record::{Checkpointed, Layout, Record, RecordKey};
 use crate::codec::{DecodeError, Reader, Writer};
@@ -73,6 +73,9 @@ const UNCONFIRMED_LIFE_MS: u64 = 48 * 3_600_000;
 
 /// The attribute that holds a filter policy.
 const FILTER_POLICY: &str = "FilterPolicy";
+/// The attribute that holds the times of its replay in ms, with spaces between them: of the order, of the period's start,
+/// and of its end if it has one. SNS has no attribute of this name.
+const REPLAY: &str = "replay";
 
 impl SubscriptionKey {
     /// The keys of a topic's subscriptions.
@@ -115,6 +118,41 @@ impl SubscriptionRecord {
             }
             SubscriptionState::Confirmed => None,
         }
+    }
+
+    /// Its replay of the topic's archive, if it has one.
+    pub fn replay(&self) -> Option<ReplayOrder> {
+        let mut times = self
+            .attributes
+            .get(REPLAY)?
+            .split(' ')
+            .map_while(|it| it.parse().ok());
+        Some(ReplayOrder {
+            id: self.key.id,
+            started_ms: times.next()?,
+            from_ms: times.next()?,
+            until_ms: times.next(),
+            target: None,
+            rate: None,
+            is_cancelled: false,
+        })
+    }
+
+    /// Orders a replay of a period in these attributes of it, or removes the order.
+    pub fn set_replay(
+        &self,
+        attributes: &mut BTreeMap<String, String>,
+        period: Option<(u64, Option<u64>)>,
+        now_ms: u64,
+    ) {
+        let Some((from_ms, until_ms)) = period else {
+            attributes.remove(REPLAY);
+            return;
+        };
+        let started_ms = now_ms.max(self.replay().map_or(0, |it| it.started_ms + 1));
+        let times = [started_ms, from_ms].into_iter().chain(until_ms);
+        let times: Vec<String> = times.map(|it| it.to_string()).collect();
+        attributes.insert(REPLAY.to_owned(), times.join(" "));
     }
 
     pub(crate) fn has_filter(&self) -> bool {

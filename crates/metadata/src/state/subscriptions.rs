@@ -3,7 +3,7 @@
 //! Each change raises the version of the topic's descriptor, so that partitions can reject a publish that was matched
 //! against earlier subscriptions.
 
-use hikyaku_queue::{QueueId, SubscriptionId};
+use hikyaku_queue::{Feature, QueueId, QueueOptions, ReplayOrder, SubscriptionId};
 
 use super::ClusterState;
 use super::subscription_index::SubscriptionIndex;
@@ -11,7 +11,7 @@ use crate::catalogue::table::Removal;
 use crate::ensure::{Checked, ensure};
 use crate::record::hidden::{BUFFER_PREFIX, SUBSCRIPTIONS_REVISION};
 use crate::record::queue::QueueRecord;
-use crate::record::subscription::{SubscriptionKey, SubscriptionRecord};
+use crate::record::subscription::{SubscriptionKey, SubscriptionRecord, SubscriptionState};
 use crate::record::tenant_id::TenantId;
 
 impl ClusterState {
@@ -99,7 +99,8 @@ impl ClusterState {
         }
     }
 
-    /// Raises the version of a topic's descriptor after a change of a record, and returns it.
+    /// Raises the version of a topic's descriptor after a change of a record, and returns it. The descriptor orders the
+    /// replays of its subscriptions.
     pub(crate) fn touch_topic(&mut self, topic: QueueId) -> u64 {
         let mut record = self.records.queues[&topic].clone();
         let revision = Some(self.revision.to_be_bytes().to_vec());
@@ -107,6 +108,17 @@ impl ClusterState {
             .descriptor
             .extensions
             .set(SUBSCRIPTIONS_REVISION, revision);
+        if record.is_fifo() && self.formats.supports(Feature::QueueOptions) {
+            let confirmed = self
+                .subscriptions_of(topic)
+                .filter(|it| it.state == SubscriptionState::Confirmed);
+            let orders =
+                ReplayOrder::encode_all(confirmed.filter_map(SubscriptionRecord::replay).collect());
+            record
+                .descriptor
+                .extensions
+                .set(QueueOptions::REPLAYS, orders);
+        }
         self.change(record)
     }
 

@@ -29,7 +29,7 @@ pub(crate) struct TrackedMessage {
     first_received_after: u32,
     /// Receives that count.
     pub receive_count: u32,
-    /// Receives that were taken back.
+    /// Receives that were taken back, and [`IN_BACKOFF`].
     returned: u32,
     /// FIFO: the slot of its message group. Standard: the same with [`FAIR_GROUP`], or 0 without a
     /// group.
@@ -39,12 +39,15 @@ pub(crate) struct TrackedMessage {
 /// Marks the slot of a standard queue's message group; slots are always lower.
 const FAIR_GROUP: u32 = 1 << 31;
 
+/// Marks a message whose visibility timeout has ended, and whose `visible_at` is the end of its backoff.
+const IN_BACKOFF: u32 = 1 << 31;
+
 /// What a tracked message waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wait {
     /// For its deletion or the end of its visibility timeout.
     InFlight,
-    /// For the end of its delay.
+    /// For the end of its delay or backoff.
     Delayed,
     /// For the next receive.
     Receive,
@@ -75,24 +78,40 @@ impl TrackedMessage {
         };
         let receive_count = self.receive_count.saturating_add(1);
         Self {
-            visible_at,
             first_received_after,
             receive_count,
-            ..self
+            ..self.visible_from(visible_at)
         }
     }
 
     /// The same message, visible from another time on.
     pub fn visible_from(self, visible_at: u64) -> Self {
-        Self { visible_at, ..self }
+        Self {
+            visible_at,
+            returned: self.returned & !IN_BACKOFF,
+            ..self
+        }
+    }
+
+    /// The same message, which no consumer holds and which is hidden until `visible_at`.
+    pub fn backing_off_until(self, visible_at: u64) -> Self {
+        Self {
+            visible_at,
+            returned: self.returned | IN_BACKOFF,
+            ..self
+        }
+    }
+
+    /// Whether `visible_at` is the end of a backoff.
+    pub fn is_backing_off(self) -> bool {
+        self.returned & IN_BACKOFF != 0
     }
 
     /// The same message, which becomes a dead letter at `now`.
     pub fn as_dead_letter(self, now: u64) -> Self {
         Self {
-            visible_at: now,
             first_received_after: self.after(now),
-            ..self
+            ..self.visible_from(now)
         }
     }
 
@@ -136,7 +155,7 @@ impl TrackedMessage {
     /// no later receive gets the same one.
     pub fn returned_unread(self, visible_at: u64) -> Self {
         let receive_count = self.receive_count.saturating_sub(1);
-        let returned = self.returned.saturating_add(1);
+        let returned = ((self.returned & !IN_BACKOFF) + 1).min(!IN_BACKOFF);
         Self {
             visible_at,
             receive_count,
@@ -152,12 +171,13 @@ impl TrackedMessage {
 
     /// The number of the latest receive, including those taken back.
     pub fn receive_number(self) -> u32 {
-        self.receive_count.saturating_add(self.returned)
+        self.receive_count
+            .saturating_add(self.returned & !IN_BACKOFF)
     }
 
     /// Whether `handle` is of the latest receive and its visibility timeout has not ended.
     pub fn is_held_by(self, handle: &ReceiptHandle, now: u64) -> bool {
-        self.receive_number() == handle.receive_number && self.visible_at > now
+        self.receive_number() == handle.receive_number && self.is_in_flight(now)
     }
 
     /// Whether it was received and its visibility timeout has not ended.
@@ -165,8 +185,9 @@ impl TrackedMessage {
         !self.is_delayed() && self.visible_at > now
     }
 
-    fn is_delayed(self) -> bool {
-        self.receive_number() == 0
+    /// Whether `visible_at` is the end of a delay or backoff, not of a visibility timeout.
+    pub fn is_delayed(self) -> bool {
+        self.receive_number() == 0 || self.is_backing_off()
     }
 
     /// A time as `first_received_after` holds it.

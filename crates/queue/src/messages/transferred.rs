@@ -16,6 +16,7 @@ use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
 use crate::messages::live_run::LiveRun;
 use crate::messages::untouched::NameRange;
+use crate::options::Priority;
 use crate::reply::Origin;
 
 /// One message that came from another queue.
@@ -31,12 +32,18 @@ pub(crate) struct Transferred {
     pub first_received_at: u64,
     /// Receives before the transfer.
     pub receive_count: u32,
-    /// The bits of the name that its latest redrive gave it; zero without one, since no entry has
-    /// the index 0.
+    /// In the low 56 bits, the name that its latest redrive gave it; zero without one, since no entry has the
+    /// index 0. Above them its priority and [`EXPIRED`], which are zero for a message without options.
     redriven: u64,
     /// Index of its source's name.
     source: u32,
 }
+
+const NAME_MASK: u64 = (1 << PRIORITY_SHIFT) - 1;
+/// The position of two bits: the priority, XOR the default one.
+const PRIORITY_SHIFT: u32 = 56;
+/// Marks a dead letter whose time to live had ended. It is the highest bit in use.
+const EXPIRED: u64 = 1 << 58;
 
 /// Memory of one message: its entry in a map that is 7/8 full.
 pub(crate) const TRANSFERRED_BYTES: usize = (8 + size_of::<Transferred>()) * 8 / 7;
@@ -88,9 +95,24 @@ impl Transferred {
     /// The same message with the name that an earlier redrive gave it.
     pub fn as_before(self, before: Option<Self>) -> Self {
         Self {
-            redriven: before.map_or(0, |before| before.redriven),
+            redriven: before.map_or(0, |before| before.redriven & NAME_MASK),
             ..self
         }
+    }
+
+    /// The same message with the priority that it was sent with, and with whether it is a dead letter by expiry.
+    pub fn with_options(self, priority: Priority, is_expired: bool) -> Self {
+        let priority = u64::from(priority.get() ^ Priority::DEFAULT.get()) << PRIORITY_SHIFT;
+        Self {
+            redriven: (self.redriven & NAME_MASK) | priority | (u64::from(is_expired) * EXPIRED),
+            ..self
+        }
+    }
+
+    /// The priority that it was sent with, whether or not this queue has priorities.
+    pub fn priority(self) -> Priority {
+        let bits = (self.redriven >> PRIORITY_SHIFT) as u8 & Priority::MAX.get();
+        Priority::new(bits ^ Priority::DEFAULT.get()).expect("a priority has two bits")
     }
 }
 
@@ -106,12 +128,14 @@ impl TransferredMessages {
     /// What a delivery says about where the message came from.
     pub fn origin(&self, name: PackedName) -> Option<Box<Origin>> {
         let transferred = self.get(name)?;
-        let redriven = PackedName::from_bits(transferred.redriven).filter(|it| it.bits() > 0);
+        let redriven =
+            PackedName::from_bits(transferred.redriven & NAME_MASK).filter(|it| it.bits() > 0);
         Some(Box::new(Origin {
             body: transferred.body.name(),
             sent_at: (transferred.sent_at > 0).then_some(transferred.sent_at),
             source: self.source(name),
             redriven: redriven.map(PackedName::name),
+            is_expired: transferred.redriven & EXPIRED != 0,
         }))
     }
 
@@ -265,8 +289,9 @@ impl TransferredMessages {
             let source = texts.get(source).ok_or(DecodeError::Impossible("source"))?;
             if redriven {
                 account.redriven = reader.number("redriven")?;
-                PackedName::from_bits(account.redriven)
-                    .ok_or(DecodeError::Impossible("redriven name"))?;
+                if account.redriven >= EXPIRED << 1 {
+                    return Err(DecodeError::Impossible("redriven name"));
+                }
             }
             if transferred.get(name).is_some() {
                 return Err(DecodeError::Impossible("a message transferred twice"));

@@ -226,6 +226,23 @@ impl UntouchedMessages {
         self.ranges.front().copied()
     }
 
+    pub fn back(&self) -> Option<NameRange> {
+        self.ranges.back().copied()
+    }
+
+    pub fn contains(&self, name: PackedName) -> bool {
+        let at = self.ranges.partition_point(|range| range.last() < name);
+        self.ranges
+            .get(at)
+            .is_some_and(|range| range.contains(name))
+    }
+
+    /// The last message whose stamp is at most this one.
+    pub fn last_stamped_until(&self, stamp: u64) -> Option<PackedName> {
+        let count = self.ranges.partition_point(|it| it.sent_at() <= stamp);
+        Some(self.ranges[count.checked_sub(1)?].last())
+    }
+
     /// Removes the oldest message and returns it with its stamp.
     pub fn pop(&mut self) -> Option<(PackedName, u64)> {
         let range = self.ranges.pop_front()?;

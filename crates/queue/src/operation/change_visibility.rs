@@ -29,8 +29,7 @@ fn change_visibility(
         .name(handle)
         .ok_or(ChangeVisibilityError::ForeignHandle)?;
     let tracked = slice
-        .tracked()
-        .get(name)
+        .tracked(name)
         .ok_or(ChangeVisibilityError::NotAvailable)?;
     if let Messages::Fifo(_) = slice.messages
         && !tracked.is_held_by(handle, now)
@@ -42,10 +41,9 @@ fn change_visibility(
     if change.timeout_ms > 0 && visible_at > latest {
         return Err(ChangeVisibilityError::TotalTimeoutTooLong);
     }
-    let tracked = tracked.visible_from(visible_at);
-    match &mut slice.messages {
-        Messages::Standard(standard) => standard.replace(name, tracked, now),
-        Messages::Fifo(fifo) => fifo.replace(name, tracked, now),
-    }
+    slice
+        .with_mut(name)
+        .replace(name, tracked.visible_from(visible_at), now);
+    slice.back_off(name, now);
     Ok(())
 }

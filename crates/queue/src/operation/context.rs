@@ -4,6 +4,7 @@ use crate::applied::Applied;
 use crate::format::FormatLevel;
 use crate::handle::ReceiptHandle;
 use crate::ids::{PackedName, PartitionId, QueueId, RequestId};
+use crate::messages::scheduled::Moment;
 
 /// Where and when a command is applied.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +15,8 @@ pub(crate) struct Context {
     pub queue: QueueId,
     pub request: RequestId,
     pub applied: Applied,
+    /// The entry's log time and time of day.
+    pub moment: Moment,
     /// Ordinal of the command's first message.
     pub first_ordinal: u32,
     pub level: FormatLevel,

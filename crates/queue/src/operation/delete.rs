@@ -21,10 +21,10 @@ pub(super) fn apply(slice: &mut Slice, context: &Context, handles: &[ReceiptHand
 fn delete(slice: &mut Slice, context: &Context, handle: &ReceiptHandle) -> Result<(), DeleteError> {
     let name = context.name(handle).ok_or(DeleteError::ForeignHandle)?;
     // Deleting a missing message succeeds: a client that lost the answer deletes it again.
-    let Some(tracked) = slice.tracked().get(name) else {
+    let Some(tracked) = slice.tracked(name) else {
         return Ok(());
     };
-    match &mut slice.messages {
+    match slice.with_mut(name) {
         Messages::Standard(standard) => {
             standard.remove(name, context.applied.now);
         }

@@ -8,7 +8,6 @@ mod change_visibility;
 pub(crate) mod context;
 mod delete;
 mod receive;
-mod remove;
 mod return_unread;
 mod send;
 
@@ -20,7 +19,7 @@ use crate::slice::dead_lettering::DeadLettering;
 use context::Context;
 
 pub(crate) use receive::{is_refused, repeated_receive};
-pub(crate) use send::deduplicate;
+pub(crate) use send::accept;
 
 /// Applies one operation; `None` if it is not an operation on a slice. `requests` is for the
 /// operation that takes an answer back, `dead_lettering` for the one that finds dead letters.
@@ -56,11 +55,14 @@ pub(crate) fn apply(
         Operation::AskEmpty => Reply::Emptiness {
             empty: slice.is_empty(),
         },
-        Operation::Remove { messages } => remove::apply(slice, context, messages),
         Operation::PutDescriptor(_)
         | Operation::Housekeep
         | Operation::MoveBack { .. }
+        | Operation::Remove { .. }
         | Operation::Move { .. }
+        | Operation::RunTimers
+        | Operation::Replay(_)
+        | Operation::ReadReplays
         | Operation::Publish(_)
         | Operation::Deliver(_)
         | Operation::Trim { .. }

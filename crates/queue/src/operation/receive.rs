@@ -29,18 +29,21 @@ pub(super) fn apply(
     let timeout_ms = visibility_timeout_ms.unwrap_or(slice.descriptor.visibility_timeout_ms);
     let visible_at = now.saturating_add(timeout_ms);
     let limit = u64::from(slice.descriptor.in_flight_limit);
-    let room = limit.saturating_sub(slice.tracked().in_flight());
+    let room = limit.saturating_sub(slice.in_flight(now));
     let max = usize::from(max.min(MAX_MESSAGES)).min(usize::try_from(room).unwrap_or(usize::MAX));
     let taken = match &mut slice.messages {
         // AWS refuses on a standard queue and answers nothing on a FIFO queue.
         Messages::Standard(_) if room == 0 => return Reply::OverInFlightLimit,
-        Messages::Standard(standard) => {
-            standard.receive(context.level, max, now, visible_at, dead_lettering)
-        }
+        Messages::Standard(_) => by_priority(slice, context, max, visible_at, dead_lettering),
         Messages::Fifo(fifo) => {
             if let Some(id) = attempt_id {
                 if repeat(fifo, id, now, visible_at) {
-                    return Reply::Received(repeated(slice, id));
+                    let deliveries = repeated(slice, id);
+                    let names = deliveries
+                        .iter()
+                        .filter_map(|it| PackedName::from_name(it.name));
+                    names.for_each(|name| slice.back_off(name, now));
+                    return Reply::Received(deliveries);
                 }
                 if context.level.supports(Feature::SqsDeliveryRules) && is_spent(fifo, id) {
                     return Reply::AttemptSpent;
@@ -50,9 +53,14 @@ pub(super) fn apply(
         }
     };
     let deliveries: Vec<Delivery> = taken
-        .into_iter()
-        .map(|(name, tracked)| delivery(slice, context, name, tracked))
+        .iter()
+        .map(|(name, tracked)| delivery(slice, context, *name, *tracked))
         .collect();
+    if timeout_ms == 0 {
+        taken
+            .iter()
+            .for_each(|(name, _)| slice.back_off(*name, now));
+    }
     if let Messages::Fifo(fifo) = &mut slice.messages
         && let Some(id) = attempt_id
         && !deliveries.is_empty()
@@ -61,6 +69,28 @@ pub(super) fn apply(
             .remember(id, now, context.request, &deliveries);
     }
     Reply::Received(deliveries)
+}
+
+/// Takes messages of a standard queue, those of a lower priority only when no higher one is left.
+fn by_priority(
+    slice: &mut Slice,
+    context: &Context,
+    max: usize,
+    visible_at: u64,
+    dead_lettering: &mut DeadLettering,
+) -> Vec<(PackedName, TrackedMessage)> {
+    let (level, now) = (context.level, context.applied.now);
+    let mut taken = Vec::new();
+    for messages in slice.by_priority_mut() {
+        if let Messages::Standard(standard) = messages {
+            let more = standard.receive(level, max - taken.len(), now, visible_at, dead_lettering);
+            match taken.is_empty() {
+                true => taken = more,
+                false => taken.extend(more),
+            }
+        }
+    }
+    taken
 }
 
 /// Hands out the messages of the attempt `id` again, under the same handles, if the attempt can be
@@ -84,7 +114,7 @@ fn repeated(slice: &Slice, id: &str) -> Vec<Delivery> {
     let remembered = fifo.attempts.deliveries(id).unwrap_or_default();
     let with_origin = |delivery: &Delivery| Delivery {
         origin: PackedName::from_name(delivery.name)
-            .and_then(|name| slice.transferred().origin(name)),
+            .and_then(|name| slice.messages.transferred().origin(name)),
         ..delivery.clone()
     };
     remembered.iter().map(with_origin).collect()
@@ -123,6 +153,7 @@ fn is_spent(fifo: &Fifo, id: &str) -> bool {
         tracked.receive_number() == delivery.receipt.receive_number
             && tracked.receive_count == delivery.receive_count
             && tracked.visible_at != delivery.deadline
+            && !tracked.is_backing_off()
     })
 }
 
@@ -146,11 +177,12 @@ fn delivery(
     name: PackedName,
     tracked: TrackedMessage,
 ) -> Delivery {
-    let fifo = matches!(slice.messages, Messages::Fifo(_));
+    let messages = slice.with(name);
+    let fifo = matches!(messages, Messages::Fifo(_));
     Delivery {
         name: name.name(),
         receive_count: tracked.receive_count,
-        first_received_at: slice.first_received_at(name, tracked),
+        first_received_at: messages.first_received_at(name, tracked),
         deadline: tracked.visible_at,
         sequence: fifo.then(|| name.sequence(context.epoch)),
         receipt: ReceiptHandle {
@@ -161,6 +193,6 @@ fn delivery(
             received_at: context.applied.now,
             deadline: tracked.visible_at,
         },
-        origin: slice.transferred().origin(name),
+        origin: messages.transferred().origin(name),
     }
 }

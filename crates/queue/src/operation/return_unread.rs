@@ -18,7 +18,7 @@ use crate::ids::{Name, PackedName, RequestId};
 use crate::messages::tracked::TrackedMessage;
 use crate::reply::{Delivery, Reply};
 use crate::requests::Requests;
-use crate::slice::{Messages, Slice};
+use crate::slice::Slice;
 
 pub(super) fn apply(
     slice: &mut Slice,
@@ -53,15 +53,12 @@ fn take_back(slice: &mut Slice, context: &Context, delivery: &Delivery) {
         return;
     };
     // The holder of an older handle has set this timeout and relies on it.
-    let visible_at = match tracked.visible_at == delivery.deadline {
+    let visible_at = match tracked.visible_at == delivery.deadline || tracked.is_backing_off() {
         true => tracked.visible_at.min(now),
         false => tracked.visible_at,
     };
     let returned = tracked.returned_unread(visible_at);
-    match &mut slice.messages {
-        Messages::Standard(standard) => standard.replace(name, returned, now),
-        Messages::Fifo(fifo) => fifo.replace(name, returned, now),
-    }
+    slice.with_mut(name).replace(name, returned, now);
 }
 
 /// The message, if it still exists and was not received again.
@@ -71,6 +68,6 @@ fn latest(
     delivery: &Delivery,
 ) -> Option<(PackedName, TrackedMessage)> {
     let name = context.name(&delivery.receipt)?;
-    let tracked = slice.tracked().get(name)?;
+    let tracked = slice.tracked(name)?;
     (tracked.receive_number() == delivery.receipt.receive_number).then_some((name, tracked))
 }

@@ -15,52 +15,46 @@ pub(super) fn apply(slice: &mut Slice, context: &Context, messages: &[SendMessag
     if !slice.descriptor.spread.contains(&context.partition) {
         return Reply::TakesNoSends;
     }
-    let queue_delay_ms = slice.descriptor.delay_ms;
+    let takes_delays = slice.options().maximum_delay_seconds.is_some();
     let results = (context.first_ordinal..)
         .zip(messages)
         .map(|(ordinal, message)| {
             let name = PackedName::new(context.applied.index, ordinal);
-            match &mut slice.messages {
-                Messages::Standard(standard) => {
-                    let delay_ms = message.delay_ms.unwrap_or(queue_delay_ms);
-                    standard.send(
-                        name,
-                        context.applied.now,
-                        delay_ms,
-                        message.message_group.as_deref(),
-                        message.size_bytes,
-                    );
-                    Ok(Sent {
-                        id: message.id,
-                        sequence: None,
-                        duplicate: false,
-                    })
-                }
-                Messages::Fifo(fifo) => send_fifo(fifo, context, name, message),
+            let sent = accept(slice, context, name, message, takes_delays)?;
+            if !sent.duplicate {
+                slice.send(name, message, context.moment, context.level);
             }
+            Ok(sent)
         });
     Reply::Sent(results.collect())
 }
 
-fn send_fifo(
-    fifo: &mut Fifo,
+/// The result of a send or publish, whose message the caller adds unless it is a duplicate. `takes_delays`: whether a
+/// FIFO queue accepts a message with its own delay.
+pub(crate) fn accept(
+    slice: &mut Slice,
     context: &Context,
     name: PackedName,
     message: &SendMessage,
+    takes_delays: bool,
 ) -> Result<Sent, SendError> {
-    let sent = deduplicate(fifo, context, name, message)?;
-    if let (false, Some(group)) = (sent.duplicate, &message.message_group) {
-        fifo.send(name, context.applied.now, group, message.size_bytes);
+    match &mut slice.messages {
+        Messages::Standard(_) => Ok(Sent {
+            id: message.id,
+            sequence: None,
+            duplicate: false,
+        }),
+        Messages::Fifo(fifo) => deduplicate(fifo, context, name, message, takes_delays),
     }
-    Ok(sent)
 }
 
 /// Checks a message for a FIFO queue or topic, and remembers its deduplication id.
-pub(crate) fn deduplicate(
+fn deduplicate(
     fifo: &mut Fifo,
     context: &Context,
     name: PackedName,
     message: &SendMessage,
+    takes_delays: bool,
 ) -> Result<Sent, SendError> {
     let message_group = message
         .message_group
@@ -71,7 +65,7 @@ pub(crate) fn deduplicate(
         .as_deref()
         .ok_or(SendError::NoDeduplicationId)?;
     // An explicit zero is accepted by AWS and means the queue's delay.
-    if message.delay_ms.is_some_and(|delay_ms| delay_ms > 0) {
+    if !takes_delays && message.delay_ms.is_some_and(|delay_ms| delay_ms > 0) {
         return Err(SendError::DelayOnFifo);
     }
     let key = deduplication::key(fifo.scope, message_group, id);

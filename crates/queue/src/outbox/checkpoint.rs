@@ -7,7 +7,6 @@ use super::statistics::{DeliveryCounts, SubscriptionStatistics, TopicStatistics}
 use super::{Item, Outboxes};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
-use crate::ids::PackedName;
 
 /// An upper bound for counts, far from an overflow.
 const COUNT_LIMIT: u64 = 1 << 62;
@@ -80,16 +79,6 @@ impl Outboxes {
         is_possible
             .then_some(())
             .ok_or("messages are counted one by one")
-    }
-}
-
-impl Coded for PackedName {
-    fn write(&self, writer: &mut Writer) {
-        writer.number(self.bits());
-    }
-
-    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
-        Self::from_bits(reader.number(what)?).ok_or(DecodeError::Impossible(what))
     }
 }
 

@@ -69,6 +69,8 @@ pub enum Purpose {
     Buffer,
     /// The subscription's dead-letter queue.
     DeadLetter,
+    /// The queue that a replay copies a message of a history to.
+    Replay,
 }
 
 /// Why a message was not delivered to a subscriber.
@@ -139,7 +141,7 @@ fields! { Destination { queue, partition } }
 fields! { Deliver { source, messages, capacity } }
 fields! { Report { subscription, delivered, failed, dead_lettered, error } }
 
-variants!(Purpose { 1 => Queue, 2 => Buffer, 3 => DeadLetter, });
+variants!(Purpose { 1 => Queue, 2 => Buffer, 3 => DeadLetter, 4 => Replay, });
 
 variants!(Failure {
     1 => NoQueue,

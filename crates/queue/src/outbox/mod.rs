@@ -13,7 +13,8 @@ pub(crate) mod statistics;
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::ids::{Name, PackedName, PartitionId, QueueId, SubscriptionId};
-use crate::messages::live_run::LiveRun;
+use crate::messages::live_run::{LiveRun, collect_sorted};
+use crate::replay::ReplayItem;
 use commands::{Destination, Failure, Publish, Purpose, Report, Route, Target};
 use statistics::{
     Backlog, DeliveryCounts, StatisticsPage, SubscriptionStatistics, TopicStatistics,
@@ -156,13 +157,7 @@ impl Outboxes {
         let mut names: Vec<PackedName> = self.items.values().flatten().map(|it| it.body).collect();
         names.sort_unstable();
         names.dedup();
-        let adjacent = |one: &PackedName, next: &PackedName| {
-            one.index() == next.index() && one.ordinal() + 1 == next.ordinal()
-        };
-        live.extend(names.chunk_by(adjacent).map(|run| LiveRun {
-            count: run.len() as u32,
-            ..LiveRun::from(run[0])
-        }));
+        collect_sorted(names.into_iter(), live);
     }
 
     /// Skips the numbers that lost entries may have used, even if the wall clock is behind them.
@@ -250,6 +245,53 @@ impl Outboxes {
         }
     }
 
+    /// Appends a message of a history for a subscription or replay.
+    pub(crate) fn append_from_history(
+        &mut self,
+        (topic, subscription): (QueueId, SubscriptionId),
+        body: PackedName,
+        message: &ReplayItem,
+        purpose: Purpose,
+        day_ms: u64,
+    ) {
+        let item = Item {
+            number: 0,
+            body,
+            topic,
+            subscription,
+            size_bytes: message.size_bytes,
+            format: 0,
+            purpose,
+        };
+        self.statistics(topic, subscription).dead_letter = message.dead_letter;
+        match &message.target {
+            Ok(target) => self.append(item, *target, purpose, day_ms),
+            Err(failure) => self.fail(item, failure.clone(), message.dead_letter, day_ms),
+        }
+    }
+
+    /// The items of a subscription or replay that wait, dead letters included, and how many have failed.
+    pub(crate) fn waiting_and_failed(&self, topic: QueueId, id: SubscriptionId) -> (Backlog, u64) {
+        let known = self.topics.get(&topic);
+        let Some(it) = known.and_then(|it| it.subscriptions.get(&id)) else {
+            return Default::default();
+        };
+        let waiting = Backlog {
+            messages: it.waiting(),
+            bytes: it.backlog.bytes + it.dead_letters.bytes,
+        };
+        (waiting, it.counts.failed)
+    }
+
+    /// Forgets the other replays of a queue, unless items of them wait.
+    pub(crate) fn forget_other_replays(&mut self, queue: QueueId, current: SubscriptionId) {
+        if let Some(known) = self.topics.get_mut(&queue).map(|it| &mut it.subscriptions) {
+            let before = known.len();
+            known.retain(|id, it| it.waiting() > 0 || *id == current);
+            self.subscription_count -= before - known.len();
+        }
+    }
+
     fn route(&mut self, item: Item, route: &Route, has_room: bool, day_ms: u64) {
         self.statistics(item.topic, item.subscription).dead_letter = route.dead_letter;
         match &route.target {
@@ -320,7 +362,7 @@ impl Outboxes {
         while let Some(item) = self.pop(to, through) {
             let counts = &mut self.statistics(item.topic, item.subscription).counts;
             match item.purpose {
-                Purpose::Queue => counts.delivered += 1,
+                Purpose::Queue | Purpose::Replay => counts.delivered += 1,
                 Purpose::DeadLetter => counts.dead_lettered += 1,
                 Purpose::Buffer => {}
             }
@@ -344,7 +386,7 @@ impl Outboxes {
                     statistics.last_failure = Some((day_ms, Failure::NoDeadLetterQueue));
                     dropped += 1;
                 }
-                Purpose::Queue => {
+                Purpose::Queue | Purpose::Replay => {
                     let is_other = |it: &Target| it.destination.queue != to.queue;
                     let dead_letter = statistics.dead_letter.filter(is_other);
                     self.fail(item, Failure::NoQueue, dead_letter, day_ms);

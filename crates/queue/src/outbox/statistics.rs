@@ -75,7 +75,7 @@ pub struct DeliveryCounts {
 
 /// Items in outboxes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Backlog {
+pub(crate) struct Backlog {
     pub messages: u64,
     pub bytes: u64,
 }
@@ -120,7 +120,7 @@ impl SubscriptionStatistics {
 
     pub(super) fn backlog_for(&mut self, purpose: Purpose) -> &mut Backlog {
         match purpose {
-            Purpose::Queue | Purpose::Buffer => &mut self.backlog,
+            Purpose::Queue | Purpose::Buffer | Purpose::Replay => &mut self.backlog,
             Purpose::DeadLetter => &mut self.dead_letters,
         }
     }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::agenda::Agenda;
 use super::time_of_day::TimeOfDay;
 use super::{Hosted, Partition, Tombstone};
 use crate::applied::Applied;
@@ -19,6 +20,7 @@ use crate::messages::transferred::TransferredMessages;
 use crate::outbox::Outboxes;
 use crate::requests::Requests;
 use crate::slice::fair::FairGroups;
+use crate::slice::timers::NextWork;
 use crate::slice::{Slice, TaskProgress};
 
 /// A partition without transferred messages; also readable by releases that do not know them.
@@ -55,16 +57,20 @@ impl Partition {
     /// time; 7 once an entry has carried the format level.
     pub fn encode(&self) -> Vec<u8> {
         let slices = || self.slices.values().map(|hosted| &hosted.slice);
-        let with_transferred: Vec<&Slice> =
-            slices().filter(|it| it.transferred().len() > 0).collect();
-        let with_fair = slices().filter_map(|slice| Some((slice.descriptor.id, slice.fair()?)));
+        let with_transferred: Vec<&Slice> = slices()
+            .filter(|it| it.messages.transferred().len() > 0)
+            .collect();
+        let with_fair =
+            slices().filter_map(|slice| Some((slice.descriptor.id, slice.messages.fair()?)));
         let with_fair: Vec<(QueueId, &FairGroups)> = with_fair.collect();
         let moving: Vec<&Slice> = slices().filter(|slice| slice.moving.is_some()).collect();
-        let with_sizes: Vec<&Slice> = slices().filter(|it| !it.sizes().is_empty()).collect();
+        let with_sizes: Vec<&Slice> = slices()
+            .filter(|it| !it.messages.sizes().is_empty())
+            .collect();
         let redriven = !moving.is_empty()
             || with_transferred
                 .iter()
-                .any(|slice| slice.transferred().has_redriven());
+                .any(|slice| slice.messages.transferred().has_redriven());
         let version = match (with_transferred.is_empty(), with_fair.is_empty()) {
             _ if self.logged_level.is_some() => LEVEL_VERSION,
             _ if !self.time_of_day.is_empty() => DAY_VERSION,
@@ -100,7 +106,7 @@ impl Partition {
             writer.length(with_transferred.len());
             for slice in with_transferred {
                 writer.queue(slice.descriptor.id);
-                slice.transferred().write(&mut writer, redriven);
+                slice.messages.transferred().write(&mut writer, redriven);
             }
         }
         if version >= FAIR_VERSION {
@@ -117,7 +123,7 @@ impl Partition {
             writer.length(with_sizes.len());
             for slice in with_sizes {
                 writer.queue(slice.descriptor.id);
-                slice.sizes().write(&mut writer);
+                slice.messages.sizes().write(&mut writer);
             }
         }
         if version >= DAY_VERSION {
@@ -125,6 +131,14 @@ impl Partition {
         }
         if self.format_level().supports(Feature::Topics) {
             self.outboxes.write(&mut writer);
+        }
+        if self.format_level().supports(Feature::QueueOptions) {
+            let with_options: Vec<&Slice> = slices().filter(|it| it.uses_options()).collect();
+            writer.length(with_options.len());
+            for slice in with_options {
+                writer.queue(slice.descriptor.id);
+                slice.write_options(&mut writer);
+            }
         }
         writer.finish()
     }
@@ -184,6 +198,13 @@ impl Partition {
         if partition.format_level().supports(Feature::Topics) {
             partition.outboxes = Outboxes::read(&mut reader)?;
         }
+        if partition.format_level().supports(Feature::QueueOptions) {
+            for _ in 0..reader.length("slices with options")? {
+                let slice = slices.get_mut(&reader.queue()?);
+                let slice = slice.ok_or(DecodeError::Impossible("options without a slice"))?;
+                slice.read_options(&mut reader)?;
+            }
+        }
         for (queue, slice) in slices {
             partition.host(queue, slice);
         }
@@ -216,9 +237,11 @@ impl Partition {
             return Err("no transfer is pending after an entry");
         }
         let mut due_queues = BTreeSet::new();
+        let mut agenda = Agenda::default();
         let mut bytes = 0;
         for (queue, hosted) in &self.slices {
-            hosted.slice.check()?;
+            hosted.slice.check(self.applied.now)?;
+            agenda.update(*queue, NextWork::default(), hosted.slice.next_work());
             if *queue != hosted.slice.descriptor.id || self.tombstones.contains_key(queue) {
                 return Err("a queue is hosted under its id, or has a tombstone");
             }
@@ -230,13 +253,13 @@ impl Partition {
             if moving.is_some_and(|it| it.before > self.applied.index) {
                 return Err("no move task came with a later entry");
             }
-            if hosted.slice.tracked().advanced_to() > self.applied.now {
-                return Err("no slice is ahead of log time");
-            }
             if (hosted.next_due, hosted.bytes) != (hosted.slice.next_due(), hosted.slice.bytes()) {
                 return Err("a slice is indexed by its current keys");
             }
-            let mut transferred = hosted.slice.transferred().names();
+            let mut transferred = hosted
+                .slice
+                .by_priority()
+                .flat_map(|it| it.transferred().names());
             if transferred.any(|name| name.index() > self.applied.index) {
                 return Err("no message was transferred by a later entry");
             }
@@ -248,33 +271,34 @@ impl Partition {
                 .iter()
                 .map(|(queue, tombstone)| (tombstone.until, *queue)),
         );
-        if due_queues != self.due_queues || bytes != self.slice_bytes {
-            return Err("due_queues and the memory estimate follow the slices");
+        if due_queues != self.due_queues || agenda != self.agenda || bytes != self.slice_bytes {
+            return Err("due_queues, the agenda and the memory estimate follow the slices");
         }
         self.check_names()
     }
 
     /// Each message exists once, and none is of an entry that was not applied yet.
     fn check_names(&self) -> Result<(), &'static str> {
-        let live = self.live_runs();
-        let mut published = Vec::new();
-        self.outboxes.collect_live_runs(&mut published);
-        let mut held: u64 = published.iter().map(|run| u64::from(run.count)).sum();
+        let (mut live, mut held) = (Vec::new(), 0);
         for Hosted { slice, .. } in self.slices.values() {
-            let counts = slice.counts(slice.tracked().advanced_to());
+            slice.collect_live_runs(&mut live);
+            let counts = slice.counts(self.applied.now);
             held += counts.visible + counts.in_flight + counts.delayed;
         }
+        live.sort_unstable_by_key(|run| (run.first_index, run.ordinal));
         let messages: u64 = live
             .iter()
             .map(|run| run.entries * u64::from(run.count))
             .sum();
         if messages != held {
-            return Err("the live runs are the messages of slices and outboxes");
+            return Err("the live runs are the messages of slices");
         }
         if !are_distinct(&live) {
             return Err("a message exists once");
         }
-        let last = live.iter().map(|run| run.last_index()).max();
+        let histories = self.slices.values().filter_map(|it| it.slice.history());
+        let last = live.iter().map(LiveRun::last_index);
+        let last = last.chain(histories.map(|it| it.last().index())).max();
         (last <= Some(self.applied.index))
             .then_some(())
             .ok_or("no message is ahead of the log")
@@ -292,10 +316,10 @@ fn read_transferred(
             "transferred messages without a slice",
         ))?;
         let transferred = TransferredMessages::read(reader, redriven)?;
-        if transferred.len() == 0 || slice.transferred().len() > 0 {
+        if transferred.len() == 0 || slice.messages.transferred().len() > 0 {
             return Err(DecodeError::Impossible("transferred messages of a slice"));
         }
-        slice.set_transferred(transferred);
+        slice.messages.set_transferred(transferred);
     }
     Ok(())
 }
@@ -347,10 +371,10 @@ fn read_sizes(
         let slice = slices.get_mut(&reader.queue()?);
         let slice = slice.ok_or(DecodeError::Impossible("sizes without a slice"))?;
         let sizes = Sizes::read(reader)?;
-        if sizes.is_empty() || !slice.sizes().is_empty() {
+        if sizes.is_empty() || !slice.messages.sizes().is_empty() {
             return Err(DecodeError::Impossible("sizes of a slice"));
         }
-        slice.set_sizes(sizes);
+        slice.messages.set_sizes(sizes);
     }
     Ok(())
 }

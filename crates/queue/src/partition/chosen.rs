@@ -3,6 +3,7 @@
 //! They move as a redrive moves them, within one entry: no message is ever in both queues or in neither. What is
 //! in flight stays, because its consumer may be about to delete it.
 
+use super::transfers::Arrival;
 use super::{Partition, effects, has_taken_effect, without_effect};
 use crate::command::{ChosenMessage, Command, Operation};
 use crate::ids::{PackedName, QueueId};
@@ -46,7 +47,7 @@ impl Partition {
         let Some(name) = PackedName::from_name(message.name) else {
             return false;
         };
-        let tracked = slice.tracked().get(name);
+        let tracked = slice.tracked(name);
         if tracked.is_some_and(|it| it.is_in_flight(now)) {
             return false;
         }
@@ -54,7 +55,7 @@ impl Partition {
         let Some(removed) = removed else {
             return false;
         };
-        self.start_transfer(removed, target, None);
+        self.start_transfers([removed], target, &Arrival::Redriven);
         true
     }
 }

@@ -70,9 +70,9 @@ impl Partition {
         messages: &[ChosenMessage],
         now: u64,
     ) -> Option<Operation> {
-        let tracked = self.slice(queue)?.tracked();
+        let slice = self.slice(queue)?;
         let changes = messages.iter().take(MOVES_MAX).filter_map(|message| {
-            let found = tracked.get(PackedName::from_name(message.name)?)?;
+            let found = slice.tracked(PackedName::from_name(message.name)?)?;
             let delivery = (message.name, found.receive_number());
             let change = end_delivery(self.id, queue, delivery);
             found.is_in_flight(now).then_some(change)

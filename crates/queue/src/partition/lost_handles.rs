@@ -36,10 +36,10 @@ impl Partition {
             return true;
         };
         let name = PackedName::from_name(handle.name);
-        let Some((name, tracked)) = name.and_then(|it| Some((it, slice.tracked().get(it)?))) else {
+        let Some((name, tracked)) = name.and_then(|it| Some((it, slice.tracked(it)?))) else {
             return true;
         };
-        let first_received_at = slice.first_received_at(name, tracked);
+        let first_received_at = slice.with(name).first_received_at(name, tracked);
         match handle.receive_number {
             number if number > tracked.receive_number() => false,
             // The time of a receive that was taken back is not stored.

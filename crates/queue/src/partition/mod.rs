@@ -5,17 +5,22 @@
 //! replica. Between entries the leader asks read-only questions about times that may be ahead of the
 //! last entry's.
 //!
-//! Invariants: log time never falls; a queue has a slice or a tombstone, not both; `due_queues` and
+//! Invariants: log time never falls; a queue has a slice or a tombstone, not both; `due_queues`, the agenda and
 //! the estimate of memory follow every change of a slice.
 
+mod agenda;
 mod checkpoint;
 mod chosen;
 mod dead_letters;
 mod forced;
 mod housekeeping;
 mod lost_handles;
+mod queries;
 mod redrive;
+mod remove;
+mod replays;
 mod time_of_day;
+mod timers;
 mod topics;
 mod transfers;
 
@@ -26,15 +31,15 @@ use crate::codec::DecodeError;
 use crate::command::{Command, Head, Operation, read_head};
 use crate::descriptor::{Descriptor, QueueState};
 use crate::format::{Feature, FormatLevel};
-use crate::ids::{FIRST_EPOCH, INDEX_LIMIT, Name, PackedName, PartitionId, QueueId, RequestId};
-use crate::messages::live_run::LiveRun;
+use crate::ids::{FIRST_EPOCH, INDEX_LIMIT, PartitionId, QueueId, RequestId};
+use crate::messages::scheduled::Moment;
 use crate::operation::{self, context::Context};
 use crate::outbox::Outboxes;
 use crate::reply::{Effects, Outcome, Reply};
 use crate::requests::Requests;
 use crate::slice::Slice;
-use crate::slice::counts::Counts;
-use crate::slice::peek::{Look, PeekPage};
+use crate::slice::timers::NextWork;
+use agenda::Agenda;
 use time_of_day::TimeOfDay;
 use transfers::Transfers;
 
@@ -50,6 +55,7 @@ const REQUESTS_FORGOTTEN_PER_COMMAND: usize = 4;
 struct Hosted {
     slice: Slice,
     next_due: u64,
+    next_work: NextWork,
     bytes: usize,
 }
 
@@ -75,6 +81,7 @@ pub struct Partition {
     tombstones: BTreeMap<QueueId, Tombstone>,
     /// When each slice and tombstone has something to drop.
     due_queues: BTreeSet<(u64, QueueId)>,
+    agenda: Agenda,
     slice_bytes: usize,
     /// Messages that the entry being applied moves from one slice to another.
     transfers: Transfers,
@@ -94,6 +101,7 @@ impl Partition {
             slices: BTreeMap::new(),
             tombstones: BTreeMap::new(),
             due_queues: BTreeSet::new(),
+            agenda: Agenda::default(),
             slice_bytes: 0,
             transfers: Transfers::default(),
             outboxes: Outboxes::default(),
@@ -145,21 +153,24 @@ impl Partition {
     }
 
     fn apply(&mut self, command: Command, first_ordinal: u32) -> Outcome {
-        match command.operation {
-            Operation::PutDescriptor(descriptor) => self.put_descriptor(descriptor),
+        // Checkpoints of lower levels have no room for its effects.
+        if command.operation.required_level() > self.format_level() {
+            return without_effect(Reply::Late);
+        }
+        match &command.operation {
+            Operation::PutDescriptor(descriptor) => self.put_descriptor(descriptor.clone()),
             Operation::Housekeep => self.housekeep(),
-            Operation::MoveBack { task, max } => match self.refusal(&command) {
-                Some(reply) => without_effect(reply),
-                None => self.move_back(&command, task, max),
-            },
-            Operation::Move { .. } => match self.refusal(&command) {
-                Some(reply) => without_effect(reply),
-                None => self.move_chosen(&command),
-            },
             _ if command.operation.is_for_topics() => {
                 self.apply_for_topics(&command, first_ordinal)
             }
-            _ => self.apply_once(&command, first_ordinal),
+            _ if let Some(reply) = self.refusal(&command) => without_effect(reply),
+            Operation::MoveBack { task, max } => self.move_back(&command, *task, *max),
+            Operation::Move { .. } => self.move_chosen(&command),
+            Operation::Remove { messages } => self.remove_chosen(&command, messages),
+            Operation::ReadReplays => without_effect(Reply::Replays(self.replays(command.queue))),
+            Operation::RunTimers => self.run_timers(&command),
+            Operation::Replay(step) => self.replay(command.queue, step),
+            _ => self.apply_on_slice(&command, first_ordinal),
         }
     }
 
@@ -182,12 +193,9 @@ impl Partition {
         older.then_some(Reply::DescriptorNeeded { have })
     }
 
-    /// Applies an operation on a slice, unless the command is refused.
-    fn apply_once(&mut self, command: &Command, first_ordinal: u32) -> Outcome {
+    /// Applies an operation that concerns only its queue's slice.
+    fn apply_on_slice(&mut self, command: &Command, first_ordinal: u32) -> Outcome {
         let Applied { now, .. } = self.applied;
-        if let Some(reply) = self.refusal(command) {
-            return without_effect(reply);
-        }
         let mut dead_lettering = match self.dead_lettering(command) {
             Ok(dead_lettering) => dead_lettering,
             Err(target) => return without_effect(Reply::TargetNeeded { target }),
@@ -235,9 +243,26 @@ impl Partition {
             queue: command.queue,
             request: command.request_id,
             applied: self.applied,
+            moment: self.moment(),
             first_ordinal,
             level: self.format_level(),
         }
+    }
+
+    /// The log time and the time of day of the last entry.
+    fn moment(&self) -> Moment {
+        let now = self.applied.now;
+        let day_ms = now.saturating_add_signed(self.time_of_day.offset_at(now));
+        Moment { now, day_ms }
+    }
+
+    /// Advances a slice for a command. The caller reindexes it.
+    fn use_slice(&mut self, queue: QueueId) -> &mut Slice {
+        let hosted = self.slices.get_mut(&queue);
+        let slice = &mut hosted.expect("a queue with a descriptor has a slice").slice;
+        slice.advance_to(self.applied.now);
+        slice.used_at = self.applied.now;
+        slice
     }
 
     fn put_descriptor(&mut self, descriptor: Descriptor) -> Outcome {
@@ -289,13 +314,16 @@ impl Partition {
 
     fn host(&mut self, queue: QueueId, slice: Slice) {
         let (next_due, bytes) = (slice.next_due(), slice.bytes());
+        let next_work = slice.next_work();
         self.due_queues.insert((next_due, queue));
+        self.agenda.update(queue, NextWork::default(), next_work);
         self.slice_bytes += bytes;
         self.slices.insert(
             queue,
             Hosted {
                 slice,
                 next_due,
+                next_work,
                 bytes,
             },
         );
@@ -304,6 +332,8 @@ impl Partition {
     fn remove_slice(&mut self, queue: QueueId) {
         if let Some(hosted) = self.slices.remove(&queue) {
             self.due_queues.remove(&(hosted.next_due, queue));
+            self.agenda
+                .update(queue, hosted.next_work, NextWork::default());
             self.slice_bytes -= hosted.bytes;
         }
     }
@@ -316,7 +346,7 @@ impl Partition {
         self.due_queues.insert((until, queue));
     }
 
-    /// Updates `due_queues` and the estimate of memory after a slice has changed.
+    /// Updates `due_queues`, the agenda and the estimate of memory after a slice has changed.
     fn reindex(&mut self, queue: QueueId) {
         let Some(hosted) = self.slices.get_mut(&queue) else {
             return;
@@ -327,6 +357,8 @@ impl Partition {
             self.due_queues.insert((next_due, queue));
             hosted.next_due = next_due;
         }
+        let before = std::mem::replace(&mut hosted.next_work, hosted.slice.next_work());
+        self.agenda.update(queue, before, hosted.next_work);
         self.slice_bytes = self.slice_bytes - hosted.bytes + bytes;
         hosted.bytes = bytes;
     }
@@ -368,123 +400,6 @@ impl Partition {
     /// How far the time of day was ahead of the log time when that was `time`, in milliseconds.
     pub fn day_offset_ms(&self, time: u64) -> i64 {
         self.time_of_day.offset_at(time)
-    }
-
-    /// Whether a receive at `now` may find a message. The leader proposes no receive that would find
-    /// nothing. In rare cases all messages found have expired; the receive then removes them.
-    pub fn has_candidate(&self, queue: QueueId, now: u64) -> bool {
-        self.slice(queue)
-            .is_some_and(|slice| slice.has_candidate(now))
-    }
-
-    /// Whether a receive at `now` with this `ReceiveRequestAttemptId` would repeat the attempt's
-    /// answer or be refused. The leader proposes such a receive even if there is no other message.
-    pub fn is_repeatable(&self, queue: QueueId, attempt_id: &str, now: u64) -> bool {
-        let slice = self
-            .slice(queue)
-            .filter(|slice| !slice.descriptor.paused.queue);
-        slice.is_some_and(|slice| {
-            operation::repeated_receive(slice, attempt_id, now).is_some()
-                || (self.format_level().supports(Feature::SqsDeliveryRules)
-                    && operation::is_refused(slice, attempt_id))
-        })
-    }
-
-    /// Whether the answer to this request is kept. The leader proposes such a retry even if there is
-    /// no message to receive.
-    pub fn has_answer(&self, request: RequestId) -> bool {
-        self.requests.contains(request)
-    }
-
-    /// Whether the slice has reached its limit of messages in flight. Then no receive finds a
-    /// message, and a short poll of a standard queue is answered [`Reply::OverInFlightLimit`]
-    /// without a proposal.
-    pub fn is_over_in_flight_limit(&self, queue: QueueId, now: u64) -> bool {
-        let slice = self
-            .slice(queue)
-            .filter(|slice| !slice.descriptor.paused.queue);
-        slice.is_some_and(|slice| slice.is_full(now))
-    }
-
-    /// The next log time after `now` at which a receive may find something that it would not find now.
-    pub fn next_deadline(&self, queue: QueueId, now: u64) -> Option<u64> {
-        self.slice(queue)?.next_deadline(now)
-    }
-
-    /// The version of the queue's configuration that the slice has.
-    pub fn descriptor(&self, queue: QueueId) -> Option<&Descriptor> {
-        self.slice(queue).map(|slice| &slice.descriptor)
-    }
-
-    /// Whether the queue was deleted, as far as the partition remembers.
-    pub fn is_gone(&self, queue: QueueId) -> bool {
-        self.tombstones.contains_key(&queue)
-    }
-
-    /// The descriptor of the first queue after an id that has a slice or a tombstone here.
-    pub fn descriptor_after(&self, after: QueueId) -> Option<Descriptor> {
-        let from = QueueId(after.0.checked_add(1)?);
-        let live = self.slices.range(from..).next();
-        let live = live.map(|(_, hosted)| hosted.slice.descriptor.clone());
-        let deleted = self.tombstones.range(from..).next();
-        let deleted = deleted.map(|(queue, tombstone)| Descriptor {
-            version: tombstone.version,
-            ..Descriptor::of_a_gone_queue(*queue)
-        });
-        live.into_iter().chain(deleted).min_by_key(|it| it.id)
-    }
-
-    /// The queues that have a slice here, by id.
-    pub fn queues(&self) -> impl Iterator<Item = QueueId> {
-        self.slices.keys().copied()
-    }
-
-    /// The messages of a slice at `now`, which may be ahead of the last entry.
-    pub fn counts(&self, queue: QueueId, now: u64) -> Option<Counts> {
-        self.slice(queue).map(|slice| slice.counts(now))
-    }
-
-    /// The messages of a look at `now`. Nothing is handed out.
-    pub fn peek(&self, queue: QueueId, look: &Look, now: u64) -> PeekPage {
-        let slice = self.slice(queue);
-        slice.map_or_else(PeekPage::default, |slice| slice.peek(look, now))
-    }
-
-    /// Whether a message is in flight since the receive with this number.
-    pub fn is_held(&self, queue: QueueId, name: Name, receive_number: u32, now: u64) -> bool {
-        let name = PackedName::from_name(name);
-        let slice = self.slice(queue).zip(name);
-        slice.is_some_and(|(slice, name)| slice.is_held(name, receive_number, now))
-    }
-
-    /// What the messages of a slice count towards their owner's stored bytes, including delayed ones
-    /// and those in flight, but not those of releases that did not count sizes. An estimate when
-    /// messages of different sizes were partly deleted: see `sizes.rs`.
-    pub fn stored_bytes(&self, queue: QueueId) -> u64 {
-        self.slice(queue).map_or(0, |slice| slice.sizes().total())
-    }
-
-    /// The bytes of memory the partition holds, estimated.
-    pub fn state_bytes(&self) -> usize {
-        self.slice_bytes + self.requests.bytes() + self.outboxes.bytes()
-    }
-
-    /// The part of [`Partition::state_bytes`] that each queue holds. A topic may appear twice.
-    pub fn state_bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
-        let slices = self.slices.iter().map(|(queue, it)| (*queue, it.bytes));
-        slices.chain(self.outboxes.bytes_by_topic())
-    }
-
-    /// Where the bodies of all existing messages are, ordered by first index and ordinal. Runs of
-    /// several entries may interleave. Storage may drop all other bodies.
-    pub fn live_runs(&self) -> Vec<LiveRun> {
-        let mut live = Vec::new();
-        for Hosted { slice, .. } in self.slices.values() {
-            slice.collect_live_runs(&mut live);
-        }
-        self.outboxes.collect_live_runs(&mut live);
-        live.sort_unstable_by_key(|run| (run.first_index, run.ordinal));
-        live
     }
 }
 

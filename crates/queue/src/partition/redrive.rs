@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use super::transfers::Arrival;
 use super::{Partition, effects, has_taken_effect};
 use crate::command::Command;
 use crate::descriptor::QueueKind;
@@ -58,7 +59,7 @@ impl Partition {
                         .get_mut(&queue)
                         .expect("the slice was just used");
                     let message = hosted.slice.take_out(name, now);
-                    self.start_transfer(message, target, None);
+                    self.start_transfers([message], target, &Arrival::Redriven);
                     moved += 1;
                 }
                 Err(reply) if moved == 0 => return reply,
@@ -89,7 +90,7 @@ impl Partition {
         let (target, source): (_, Option<Arc<str>>) = match order.destination {
             Some(destination) => (Some(destination), None),
             None => {
-                let source = slice.transferred().source(name);
+                let source = slice.with(name).transferred().source(name);
                 let no_source = || Reply::MoveBlocked(MoveObstacle::NoSource);
                 let source = source.ok_or_else(no_source)?;
                 (order.sources.get(&*source).copied(), Some(source))

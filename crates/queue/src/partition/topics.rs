@@ -1,16 +1,17 @@
 //! Applies the commands of topics: publishes at the source partition, deliveries at the destination.
 //!
-//! The slice of a topic never has messages. It holds the topic's descriptor and, if it is FIFO, its deduplication ids.
+//! The slice of a topic never has messages. It holds the topic's descriptor and, if it is FIFO, its deduplication ids and
+//! its archive.
 
 use super::{Partition, effects, without_effect};
 use crate::command::{Command, Operation};
-use crate::format::Feature;
 use crate::ids::{PackedName, QueueId};
-use crate::operation::deduplicate;
+use crate::operation::accept;
 use crate::outbox::commands::{Deliver, Publish};
 use crate::outbox::{Accepted, Item, Outboxes};
-use crate::reply::{Outcome, Reply, Sent};
-use crate::slice::{Messages, Slice};
+use crate::replay::ReplayItem;
+use crate::reply::{Outcome, Reply};
+use crate::slice::replay::Replay;
 
 impl Partition {
     /// The outboxes, and the statistics of topics.
@@ -38,10 +39,6 @@ impl Partition {
 
     /// Applies an operation for which [`Operation::is_for_topics`] holds.
     pub(super) fn apply_for_topics(&mut self, command: &Command, first_ordinal: u32) -> Outcome {
-        // Checkpoints of lower levels have no outboxes.
-        if !self.format_level().supports(Feature::Topics) {
-            return without_effect(Reply::Late);
-        }
         let reply = match &command.operation {
             Operation::Trim { taken } => {
                 for (destination, through) in taken {
@@ -51,7 +48,7 @@ impl Partition {
             }
             Operation::Abandon { destination, taken } => {
                 self.outboxes.trim(*destination, *taken);
-                let (failed, dropped) = self.outboxes.abandon(*destination, self.day_ms());
+                let (failed, dropped) = self.outboxes.abandon(*destination, self.moment().day_ms);
                 Reply::Abandoned { failed, dropped }
             }
             Operation::ReadStatistics { after } => {
@@ -68,7 +65,8 @@ impl Partition {
                 reply
             }
             Operation::Report(report) => {
-                self.outboxes.report(command.queue, report, self.day_ms());
+                self.outboxes
+                    .report(command.queue, report, self.moment().day_ms);
                 self.requests.remember(command, &Reply::Recorded);
                 Reply::Recorded
             }
@@ -90,19 +88,13 @@ impl Partition {
             self.reindex(topic);
             return Reply::BacklogFull(subscription);
         }
-        let messages = &mut self.use_slice(topic).messages;
+        let slice = self.use_slice(topic);
         let mut accepted = Vec::with_capacity(publish.messages.len());
         let results = (0..).zip(&publish.messages).map(|(position, message)| {
             let name = PackedName::new(context.applied.index, first_ordinal + position);
-            let sent = match messages {
-                Messages::Fifo(fifo) => deduplicate(fifo, &context, name, message)?,
-                Messages::Standard(_) => Sent {
-                    id: message.id,
-                    sequence: None,
-                    duplicate: false,
-                },
-            };
+            let sent = accept(slice, &context, name, message, false)?;
             if !sent.duplicate {
+                slice.record(name, message, context.moment.day_ms);
                 accepted.push(Accepted {
                     bit: 1_u32.unbounded_shl(position),
                     name,
@@ -112,9 +104,14 @@ impl Partition {
             Ok(sent)
         });
         let results = results.collect();
+        let rest = self.defer_for_replays(topic, publish, &accepted);
         self.reindex(topic);
-        self.outboxes
-            .publish(topic, publish, &accepted, self.day_ms());
+        self.outboxes.publish(
+            topic,
+            rest.as_ref().unwrap_or(publish),
+            &accepted,
+            context.moment.day_ms,
+        );
         if is_latest {
             self.outboxes.forget_ended(topic, publish);
         }
@@ -141,20 +138,14 @@ impl Partition {
             return without_effect(Reply::AtCapacity);
         }
         let deadline_before = slice.next_deadline(now);
+        let (moment, level) = (self.moment(), self.format_level());
         let slice = self.use_slice(queue);
         let mut inserted = 0;
         for (ordinal, (number, message)) in (first_ordinal..).zip(&deliver.messages) {
             if *number <= mark {
                 continue;
             }
-            let name = PackedName::new(index, ordinal);
-            let (group, size_bytes) = (message.message_group.as_deref(), message.size_bytes);
-            match &mut slice.messages {
-                Messages::Standard(standard) => {
-                    standard.send(name, now, slice.descriptor.delay_ms, group, size_bytes);
-                }
-                Messages::Fifo(fifo) => fifo.send(name, now, group.unwrap_or_default(), size_bytes),
-            }
+            slice.send(PackedName::new(index, ordinal), message, moment, level);
             mark = *number;
             inserted += 1;
         }
@@ -165,18 +156,35 @@ impl Partition {
         Outcome { reply, effects }
     }
 
-    /// Advances a slice for a command. The caller reindexes it.
-    fn use_slice(&mut self, queue: QueueId) -> &mut Slice {
-        let hosted = self.slices.get_mut(&queue);
-        let slice = &mut hosted.expect("a queue with a descriptor has a slice").slice;
-        slice.advance_to(self.applied.now);
-        slice.used_at = self.applied.now;
-        slice
-    }
-
-    /// The wall-clock time of the entry, in ms since the epoch.
-    fn day_ms(&self) -> u64 {
-        let now = self.applied.now;
-        now.saturating_add_signed(self.day_offset_ms(now))
+    /// Sets aside the messages for subscriptions that a replay keeps from getting them now. Returns the rest of the
+    /// publish, if there are such subscriptions.
+    fn defer_for_replays(
+        &mut self,
+        topic: QueueId,
+        publish: &Publish,
+        accepted: &[Accepted],
+    ) -> Option<Publish> {
+        let replays = &mut self.use_slice(topic).option_state.as_mut()?.replays;
+        if replays.values().all(Replay::is_live) {
+            return None;
+        }
+        let mut rest = publish.clone();
+        for subscriber in &mut rest.subscribers {
+            let Some(replay) = replays.get_mut(&subscriber.id).filter(|it| !it.is_live()) else {
+                continue;
+            };
+            let routes = std::mem::take(&mut subscriber.routes);
+            for message in accepted {
+                if let Some(route) = routes.iter().find(|it| it.messages & message.bit != 0) {
+                    replay.defer(ReplayItem {
+                        name: message.name.name(),
+                        size_bytes: message.size_bytes,
+                        target: route.target.clone(),
+                        dead_letter: route.dead_letter,
+                    });
+                }
+            }
+        }
+        Some(rest)
     }
 }

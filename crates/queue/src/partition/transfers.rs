@@ -13,10 +13,19 @@ pub(super) struct Transfer {
     pub target: QueueId,
     /// The target's purge epoch when the message was removed.
     pub purge_epoch: u64,
-    /// The name of the queue whose dead letter it is; `None` for a message that a move task brings
-    /// back.
-    pub source: Option<Arc<str>>,
+    pub arrival: Arrival,
     pub message: RemovedMessage,
+}
+
+/// Why a message enters a slice.
+#[derive(Debug, Clone)]
+pub(super) enum Arrival {
+    /// It is a dead letter of the queue of this name.
+    DeadLetter(Arc<str>),
+    /// A move task or an operator moves it.
+    Redriven,
+    /// It was scheduled in the same slice.
+    Due,
 }
 
 /// See the module.

@@ -1,45 +1,49 @@
 //! The state of one queue inside one partition.
 //!
 //! All effects of passing time happen in [`Slice::advance_to`], which runs before each command of
-//! the slice and in housekeeping. A deadline needs no log entry of its own.
+//! the slice and in housekeeping. A deadline needs no log entry of its own. What the options of a queue add to that is in
+//! `timers.rs`.
 
+mod adding;
+mod checkpoint;
 pub(crate) mod counts;
 pub(crate) mod dead_lettering;
 pub(crate) mod deduplication;
 pub(crate) mod fair;
 pub(crate) mod fifo;
+pub(crate) mod messages;
+pub(crate) mod option_state;
 pub(crate) mod peek;
 pub(crate) mod receive_attempts;
+pub(crate) mod replay;
 pub(crate) mod standard;
+pub(crate) mod timers;
 
-use crate::codec::{DecodeError, Reader, Writer};
 use crate::descriptor::{Descriptor, QueueKind};
 use crate::ids::{MoveTaskId, PackedName};
+use crate::messages::expiries::Expiries;
+use crate::messages::history::History;
 use crate::messages::live_run::LiveRun;
-use crate::messages::sizes::Sizes;
-use crate::messages::tracked::{TrackedMessage, TrackedMessages};
-use crate::messages::transferred::TransferredMessages;
-use counts::{Counts, QuietCounts};
-use dead_lettering::RemovedMessage;
-use fair::{FairGroups, NoisyCounts};
-use fifo::Fifo;
-use standard::Standard;
+use crate::messages::scheduled::{Scheduled, ScheduledMessages};
+use crate::messages::tracked::TrackedMessage;
+use crate::options::{Priority, QueueOptions};
+use crate::replay::{ReplayOrder, ReplayState};
+use counts::Counts;
+use dead_lettering::{CarriedOptions, RemovedMessage};
+pub(crate) use messages::Messages;
+use option_state::OptionState;
+use replay::Replay;
 
 /// How long an empty slice is kept after its last command.
 const IDLE_LIFE_MS: u64 = 10 * 60 * 1_000;
-
-/// A slice's messages, by the kind of its queue.
-#[derive(Debug)]
-pub(crate) enum Messages {
-    Standard(Box<Standard>),
-    Fifo(Box<Fifo>),
-}
 
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Slice {
     pub descriptor: Descriptor,
+    /// Those of the default priority, which on a queue without options are all.
     pub messages: Messages,
+    pub option_state: Option<Box<OptionState>>,
     /// Log time of the last command.
     pub used_at: u64,
     /// Progress of the move task that the descriptor orders.
@@ -58,13 +62,69 @@ pub(crate) struct TaskProgress {
 
 impl Slice {
     pub fn new(descriptor: Descriptor, now: u64) -> Self {
-        let messages = Messages::new(&descriptor);
-        Self {
+        let mut slice = Self {
+            messages: Messages::new(&descriptor),
             descriptor,
-            messages,
+            option_state: None,
             used_at: now,
             moving: None,
-        }
+        };
+        slice.apply_options();
+        slice
+    }
+
+    pub fn options(&self) -> QueueOptions {
+        let state = self.option_state.as_ref();
+        state.map(|it| it.options).unwrap_or_default()
+    }
+
+    /// The messages of each priority, the highest first.
+    pub fn by_priority(&self) -> impl Iterator<Item = &Messages> {
+        let others = self
+            .option_state
+            .as_ref()
+            .map_or(&[][..], |it| &it.prioritized);
+        let (higher, lower) = others.split_at(higher_priorities(others));
+        higher.iter().chain([&self.messages]).chain(lower)
+    }
+
+    pub fn by_priority_mut(&mut self) -> impl Iterator<Item = &mut Messages> {
+        let others = self
+            .option_state
+            .as_mut()
+            .map_or(&mut [][..], |it| &mut it.prioritized);
+        let (higher, lower) = others.split_at_mut(higher_priorities(others));
+        higher.iter_mut().chain([&mut self.messages]).chain(lower)
+    }
+
+    /// The messages that a tracked message is among; for any other name, those of the default priority.
+    pub fn with(&self, name: PackedName) -> &Messages {
+        let mut others = self.option_state.iter().flat_map(|it| &it.prioritized);
+        let found = others.find(|it| it.tracked().get(name).is_some());
+        found.unwrap_or(&self.messages)
+    }
+
+    pub fn with_mut(&mut self, name: PackedName) -> &mut Messages {
+        let mut others = self
+            .option_state
+            .iter_mut()
+            .flat_map(|it| &mut it.prioritized);
+        let found = others.find(|it| it.tracked().get(name).is_some());
+        found.unwrap_or(&mut self.messages)
+    }
+
+    /// The record of a tracked message.
+    pub fn tracked(&self, name: PackedName) -> Option<TrackedMessage> {
+        self.with(name).tracked().get(name)
+    }
+
+    fn scheduled(&self) -> Option<&ScheduledMessages> {
+        self.option_state.as_ref().map(|it| &it.scheduled)
+    }
+
+    pub fn history(&self) -> Option<&History> {
+        let history = self.option_state.as_ref().map(|it| &it.history);
+        history.filter(|it| !it.is_empty())
     }
 
     /// Starts the move task of the descriptor if it is a new one. `index` is that of the entry that
@@ -83,27 +143,27 @@ impl Slice {
     /// Up to `max` visible messages of entries before `before`, in an order in which they can be
     /// removed. The slice must have been advanced to `now`.
     pub fn movable(&self, before: u64, max: usize, now: u64) -> Vec<PackedName> {
-        match &self.messages {
-            Messages::Standard(standard) => standard.movable(before, max, now),
-            Messages::Fifo(fifo) => fifo.movable(before, max, now),
+        let names = self
+            .by_priority()
+            .flat_map(|it| it.movable(before, max, now));
+        let mut names: Vec<PackedName> = names.collect();
+        if let Messages::Standard(_) = self.messages {
+            names.sort_unstable();
+            names.truncate(max);
         }
+        names
     }
 
-    /// Whether there is any message, visible or not, of an entry before `before`.
+    /// Whether there is any message, visible or not, of an entry before `before`. Scheduled ones do not count.
     pub fn has_older(&self, before: u64) -> bool {
-        let oldest = match &self.messages {
-            Messages::Standard(standard) => standard.first_name(),
-            Messages::Fifo(fifo) => fifo.first_name(),
-        };
-        oldest.is_some_and(|name| name.index() < before)
+        let mut oldest = self.by_priority().filter_map(Messages::first_name);
+        oldest.any(|name| name.index() < before)
     }
 
     /// Removes the next message that [`Slice::movable`] returned.
     pub fn take_out(&mut self, name: PackedName, now: u64) -> RemovedMessage {
-        match &mut self.messages {
-            Messages::Standard(standard) => standard.take_out(name),
-            Messages::Fifo(fifo) => fifo.take_out(name, now),
-        }
+        let removed = self.by_priority_mut().find_map(|it| it.take_out(name, now));
+        removed.expect("a movable message is next among those of its priority")
     }
 
     /// Removes a message, whatever it waits for. `None` if it is not here, or was sent with another message
@@ -114,13 +174,32 @@ impl Slice {
         message_group: Option<&str>,
         now: u64,
     ) -> Option<RemovedMessage> {
-        match &mut self.messages {
-            Messages::Standard(standard) => match standard.remove(name, now) {
-                None => standard.remove_untouched(name, message_group),
-                removed => removed,
+        let removed = self
+            .by_priority_mut()
+            .find_map(|it| it.remove(name, message_group, now));
+        removed.or_else(|| self.remove_scheduled(name, now))
+    }
+
+    fn remove_scheduled(&mut self, name: PackedName, now: u64) -> Option<RemovedMessage> {
+        let (scheduled, message_group) = self.option_state.as_mut()?.scheduled.remove(name)?;
+        let Scheduled {
+            size_bytes,
+            ttl_seconds,
+            priority,
+            ..
+        } = scheduled;
+        Some(RemovedMessage {
+            name,
+            tracked: TrackedMessage::unread(now, now),
+            message_group,
+            bytes: size_bytes,
+            transferred: None,
+            options: CarriedOptions {
+                priority,
+                ttl_seconds: (ttl_seconds > 0).then_some(ttl_seconds),
+                is_expired: false,
             },
-            Messages::Fifo(fifo) => fifo.remove(name, message_group.unwrap_or_default(), now),
-        }
+        })
     }
 
     /// Replaces the descriptor by a newer one. The slice must have been advanced to `now`.
@@ -134,6 +213,12 @@ impl Slice {
         self.descriptor = Descriptor { kind, ..newer };
         if purged {
             self.messages = Messages::new(&self.descriptor);
+            if let Some(state) = &mut self.option_state {
+                **state = OptionState {
+                    replays: std::mem::take(&mut state.replays),
+                    ..OptionState::default()
+                };
+            }
             self.advance_to(now);
         } else if let Messages::Fifo(fifo) = &mut self.messages {
             let Descriptor {
@@ -144,9 +229,39 @@ impl Slice {
                 fifo.set_scope(dedup_scope);
             }
         }
+        self.apply_options();
     }
 
-    /// Lets time pass up to `now`: counts deadlines and drops expired messages. Each message is
+    /// Follows the options and the replay orders of the descriptor.
+    fn apply_options(&mut self) {
+        let options = QueueOptions::of(&self.descriptor.extensions);
+        if options.on_expiry.is_none() {
+            self.by_priority_mut()
+                .for_each(|it| *it.expiries_mut() = Expiries::default());
+        }
+        let state = self.option_state.get_or_insert_default();
+        state.options = options;
+        let mut before = std::mem::take(&mut state.replays);
+        for order in ReplayOrder::all_in(&self.descriptor.extensions) {
+            let known = before.remove(&order.id);
+            let known = known.filter(|it| it.order.started_ms == order.started_ms);
+            let mut replay = known.unwrap_or_else(|| Replay::start(order, &state.history));
+            if order.is_cancelled {
+                replay.stop(ReplayState::Cancelled);
+            } else if options.history_seconds.is_none() {
+                replay.stop(ReplayState::Failed);
+            }
+            state.replays.insert(order.id, replay);
+        }
+        if options.history_seconds.is_none() {
+            state.history = History::default();
+        }
+        if options == QueueOptions::default() && state.is_empty() {
+            self.option_state = None;
+        }
+    }
+
+    /// Lets time pass up to `now`: counts deadlines and drops messages past their retention. Each message is
     /// dropped once, so the cost per message is constant.
     pub fn advance_to(&mut self, now: u64) {
         let mut budget = usize::MAX;
@@ -156,251 +271,146 @@ impl Slice {
     /// The same, dropping at most `budget`.
     pub fn advance_within(&mut self, now: u64, budget: &mut usize) {
         let horizon = now.checked_sub(self.descriptor.retention_ms);
-        match &mut self.messages {
-            Messages::Standard(standard) => standard.advance_to(now, horizon, budget),
-            Messages::Fifo(fifo) => fifo.advance_to(now, horizon, budget),
+        let Some(state) = &mut self.option_state else {
+            return self.messages.advance_to(now, horizon, budget);
+        };
+        state.prioritized.retain(|it| it.len() > 0);
+        let timed_out: Vec<(u64, PackedName)> = match state.options.backoff {
+            Some(_) => self
+                .by_priority()
+                .flat_map(|it| it.tracked().released(now))
+                .collect(),
+            None => Vec::new(),
+        };
+        self.by_priority_mut()
+            .for_each(|it| it.advance_to(now, horizon, budget));
+        for (_, name) in timed_out {
+            self.back_off(name, now);
         }
     }
 
-    pub fn tracked(&self) -> &TrackedMessages {
-        match &self.messages {
-            Messages::Standard(standard) => standard.tracked(),
-            Messages::Fifo(fifo) => fifo.tracked(),
-        }
-    }
-
-    pub fn transferred(&self) -> &TransferredMessages {
-        match &self.messages {
-            Messages::Standard(standard) => standard.transferred(),
-            Messages::Fifo(fifo) => fifo.transferred(),
-        }
-    }
-
-    pub fn sizes(&self) -> &Sizes {
-        match &self.messages {
-            Messages::Standard(standard) => standard.sizes(),
-            Messages::Fifo(fifo) => fifo.sizes(),
-        }
-    }
-
-    /// Sets the sizes that were read from a checkpoint.
-    pub fn set_sizes(&mut self, sizes: Sizes) {
-        match &mut self.messages {
-            Messages::Standard(standard) => standard.set_sizes(sizes),
-            Messages::Fifo(fifo) => fifo.set_sizes(sizes),
-        }
-    }
-
-    /// Log time of a message's first receive, in this queue or an earlier one.
-    pub fn first_received_at(&self, name: PackedName, tracked: TrackedMessage) -> u64 {
-        match self.transferred().get(name) {
-            Some(transferred) if transferred.receive_count > 0 => transferred.first_received_at,
-            Some(_) | None => tracked.first_received_at(),
-        }
-    }
-
-    /// Sets the transferred messages that were read from a checkpoint.
-    pub fn set_transferred(&mut self, transferred: TransferredMessages) {
-        match &mut self.messages {
-            Messages::Standard(standard) => standard.set_transferred(transferred),
-            Messages::Fifo(fifo) => fifo.set_transferred(transferred),
-        }
-    }
-
-    /// The message groups of a standard queue, if there are any.
-    pub fn fair(&self) -> Option<&FairGroups> {
-        match &self.messages {
-            Messages::Standard(standard) => standard.fair(),
-            Messages::Fifo(_) => None,
-        }
-    }
-
-    /// Reads the message groups of a standard queue from a checkpoint.
-    pub fn read_fair(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
-        match &mut self.messages {
-            Messages::Standard(standard) => standard.read_fair(reader),
-            Messages::Fifo(_) => Err(DecodeError::Impossible("fair groups of a FIFO queue")),
+    /// Starts the backoff of a message whose visibility timeout has ended, from that end. A message that the next
+    /// receive makes a dead letter does not wait. The slice must have been advanced to `now`.
+    pub fn back_off(&mut self, name: PackedName, now: u64) {
+        let Some(backoff) = self.options().backoff else {
+            return;
+        };
+        let limit = self
+            .descriptor
+            .redrive
+            .as_ref()
+            .map(|it| it.max_receive_count);
+        let messages = self.with_mut(name);
+        let tracked = messages.tracked().get(name);
+        let Some(tracked) = tracked.filter(|it| !it.is_delayed() && it.visible_at <= now) else {
+            return;
+        };
+        let receives = tracked
+            .receive_count
+            .saturating_sub(messages.received_before(name));
+        if limit.is_none_or(|limit| receives < limit) {
+            let until = tracked.visible_at + backoff.wait_ms(name, receives);
+            messages.replace(name, tracked.backing_off_until(until), now);
         }
     }
 
     /// Whether a receive would find a message and may hand it out.
     pub fn has_candidate(&self, now: u64) -> bool {
-        if self.descriptor.paused.queue {
-            return false;
-        }
-        let visible = match &self.messages {
-            Messages::Standard(standard) => standard.has_visible(now),
-            Messages::Fifo(fifo) => fifo.has_visible(now),
-        };
-        visible && !self.is_full(now)
+        !self.descriptor.paused.queue
+            && self.by_priority().any(|it| it.has_visible(now))
+            && !self.is_full(now)
+    }
+
+    /// Messages in flight at `now`, which may be ahead of the last advance.
+    pub fn in_flight(&self, now: u64) -> u64 {
+        self.by_priority()
+            .map(|it| it.tracked().waiting_at(now).0)
+            .sum()
     }
 
     /// Whether the limit of messages in flight is reached.
     pub fn is_full(&self, now: u64) -> bool {
-        self.tracked().waiting_at(now).0 >= u64::from(self.descriptor.in_flight_limit)
+        self.in_flight(now) >= u64::from(self.descriptor.in_flight_limit)
     }
 
     pub fn next_deadline(&self, now: u64) -> Option<u64> {
-        match &self.messages {
-            Messages::Standard(standard) => standard.tracked().next_deadline(now),
-            Messages::Fifo(fifo) => fifo.next_deadline(now),
-        }
+        self.by_priority()
+            .filter_map(|it| it.next_deadline(now))
+            .min()
     }
 
     pub fn counts(&self, now: u64) -> Counts {
-        let (total, (in_flight, delayed), oldest) = match &self.messages {
-            Messages::Standard(standard) => (
-                standard.messages(),
-                standard.tracked().waiting_at(now),
-                standard.waiting_since(),
-            ),
-            Messages::Fifo(fifo) => (fifo.messages(), fifo.waiting_at(now), fifo.waiting_since()),
-        };
-        let (noisy, oldest_quiet) = match &self.messages {
-            Messages::Standard(standard) => (
-                standard.noisy_counts(now),
-                standard.quiet_waiting_since(now),
-            ),
-            Messages::Fifo(_) => (NoisyCounts::default(), oldest),
-        };
-        let visible = |total: u64, in_flight: u64, delayed: u64| total - in_flight - delayed;
-        let noisy_visible = visible(noisy.messages, noisy.in_flight, noisy.delayed);
-        let visible = visible(total, in_flight, delayed);
-        Counts {
-            visible,
-            in_flight,
-            delayed,
-            oldest_sent_at: oldest.map(|sent_at| sent_at.min(now)),
-            noisy_groups: noisy.groups,
-            quiet: QuietCounts {
-                visible: visible - noisy_visible,
-                in_flight: in_flight - noisy.in_flight,
-                delayed: delayed - noisy.delayed,
-                oldest_sent_at: oldest_quiet.map(|sent_at| sent_at.min(now)),
-            },
-        }
+        let mut counts = Counts::default();
+        counts.delayed = self.scheduled().map_or(0, ScheduledMessages::len);
+        counts.quiet.delayed = counts.delayed;
+        self.by_priority().for_each(|it| counts.add(it.counts(now)));
+        counts
     }
 
     /// Log time from which something can be dropped: a message, an id, or the empty slice itself.
     pub fn next_due(&self) -> u64 {
         let retention = self.descriptor.retention_ms;
-        let (oldest, others) = match &self.messages {
-            Messages::Standard(standard) => (standard.oldest(), [None, None]),
-            Messages::Fifo(fifo) => (
-                fifo.oldest(),
-                [fifo.deduplication.next_end(), fifo.attempts.next_end()],
-            ),
+        let others = match &self.messages {
+            Messages::Standard(_) => [None, None],
+            Messages::Fifo(fifo) => [fifo.deduplication.next_end(), fifo.attempts.next_end()],
         };
-        let expiry = oldest.map(|sent_at| sent_at.saturating_add(retention));
+        let expiry = self
+            .oldest()
+            .map(|sent_at| sent_at.saturating_add(retention));
         let first = others.into_iter().flatten().chain(expiry).min();
-        first.unwrap_or(match self.moving {
-            // The slice stays until a descriptor ends the task.
-            Some(_) => u64::MAX,
-            None => self.used_at.saturating_add(IDLE_LIFE_MS),
+        first.unwrap_or_else(|| match self.is_empty() {
+            true => self.used_at.saturating_add(IDLE_LIFE_MS),
+            // It stays until a descriptor ends its task, or its timers have run.
+            false => u64::MAX,
         })
     }
 
-    /// Log time at which its oldest message was sent, however often that was received.
+    /// Log time at which its oldest message was sent, however often that was received. Scheduled ones do not count.
     pub fn oldest(&self) -> Option<u64> {
-        match &self.messages {
-            Messages::Standard(standard) => standard.oldest(),
-            Messages::Fifo(fifo) => fifo.oldest(),
-        }
+        self.by_priority().filter_map(Messages::oldest).min()
     }
 
     /// How many messages it holds, in any state.
     pub fn len(&self) -> u64 {
-        match &self.messages {
-            Messages::Standard(standard) => standard.messages(),
-            Messages::Fifo(fifo) => fifo.messages(),
-        }
+        let scheduled = self.scheduled().map_or(0, ScheduledMessages::len);
+        self.by_priority().map(Messages::len).sum::<u64>() + scheduled
     }
 
     /// Whether the slice can be dropped without losing anything.
     pub fn is_empty(&self) -> bool {
-        self.moving.is_none() && self.holds_nothing()
+        let has_ids = match &self.messages {
+            Messages::Standard(_) => false,
+            Messages::Fifo(fifo) => !fifo.deduplication.is_empty() || !fifo.attempts.is_empty(),
+        };
+        self.len() == 0 && !has_ids && self.moving.is_none() && self.history().is_none()
     }
 
-    fn holds_nothing(&self) -> bool {
-        match &self.messages {
-            Messages::Standard(standard) => standard.messages() == 0,
-            Messages::Fifo(fifo) => {
-                fifo.messages() == 0 && fifo.deduplication.is_empty() && fifo.attempts.is_empty()
-            }
-        }
+    /// What it counts towards its owner's stored bytes.
+    pub fn stored_bytes(&self) -> u64 {
+        let state = self.option_state.as_ref();
+        let others = state.map_or(0, |it| {
+            it.scheduled.stored_bytes() + it.history.stored_bytes()
+        });
+        self.by_priority().map(|it| it.sizes().total()).sum::<u64>() + others
     }
 
     /// Estimated memory, in bytes.
     pub fn bytes(&self) -> usize {
         size_of::<Self>()
-            + match &self.messages {
-                Messages::Standard(standard) => standard.bytes(),
-                Messages::Fifo(fifo) => fifo.bytes(),
-            }
+            + self.by_priority().map(Messages::bytes).sum::<usize>()
+            + self.option_state.as_ref().map_or(0, |it| it.bytes())
     }
 
-    /// Adds the positions of all message bodies to `live`, in any order.
+    /// Adds the positions of its messages' bodies to `live`, in any order, but not those of its history.
     pub fn collect_live_runs(&self, live: &mut Vec<LiveRun>) {
-        let transferred = self.transferred();
-        match &self.messages {
-            Messages::Standard(standard) => {
-                let ranges = standard.untouched();
-                ranges.for_each(|range| transferred.collect_range(range, live));
-            }
-            Messages::Fifo(fifo) => fifo
-                .untouched()
-                .for_each(|range| transferred.collect_range(range, live)),
+        self.by_priority().for_each(|it| it.collect_live_runs(live));
+        if let Some(scheduled) = self.scheduled() {
+            scheduled.collect_live_runs(live);
         }
-        let tracked = self.tracked().names();
-        live.extend(tracked.map(|name| LiveRun::from(transferred.body(name))));
-    }
-
-    pub fn check(&self) -> Result<(), &'static str> {
-        match &self.messages {
-            Messages::Standard(standard) => standard.check(),
-            Messages::Fifo(fifo) => fifo.check(),
-        }
-    }
-
-    pub fn write(&self, writer: &mut Writer) {
-        writer.blob(&self.descriptor.encode());
-        writer.number(self.used_at);
-        match &self.messages {
-            Messages::Standard(standard) => standard.write(writer),
-            Messages::Fifo(fifo) => fifo.write(writer),
-        }
-    }
-
-    pub fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let descriptor = Descriptor::decode(reader.blob("descriptor")?)?;
-        let used_at = reader.number("used at")?;
-        let messages = match descriptor.kind {
-            QueueKind::Standard => Messages::Standard(Box::new(Standard::read(reader)?)),
-            QueueKind::Fifo { dedup_scope } => Messages::Fifo(Box::new(Fifo::read(
-                reader,
-                dedup_scope,
-                descriptor.delay_ms,
-                descriptor.paused.message_groups.clone(),
-            )?)),
-        };
-        Ok(Self {
-            descriptor,
-            messages,
-            used_at,
-            moving: None,
-        })
     }
 }
 
-impl Messages {
-    fn new(descriptor: &Descriptor) -> Self {
-        match descriptor.kind {
-            QueueKind::Standard => Self::Standard(Box::default()),
-            QueueKind::Fifo { dedup_scope } => {
-                let paused = descriptor.paused.message_groups.clone();
-                let fifo = Fifo::new(dedup_scope, descriptor.delay_ms, paused);
-                Self::Fifo(Box::new(fifo))
-            }
-        }
-    }
+/// How many of these, which are ordered, have a priority above the default.
+fn higher_priorities(prioritized: &[Messages]) -> usize {
+    prioritized.partition_point(|it| it.priority() > Priority::DEFAULT)
 }

@@ -1,6 +1,7 @@
 //! Messages as they wait, for operators: nothing is handed out, and nothing changes.
 
 use crate::ids::{Name, PackedName};
+use crate::messages::scheduled::Moment;
 use crate::reply::Origin;
 use crate::slice::{Messages, Slice};
 
@@ -20,6 +21,8 @@ pub enum WaitsFor {
     Group,
     /// An operator, who has paused the queue or the message group.
     Resume,
+    /// The end of its backoff.
+    Backoff,
 }
 
 /// What a message waits for, and the log time from which it is visible.
@@ -59,7 +62,7 @@ pub struct PeekPage {
     pub next: Option<Place>,
 }
 
-/// A message group of a FIFO queue that delivers nothing: it is paused, or its oldest message is in flight.
+/// A message group of a FIFO queue that delivers nothing: it is paused, or its oldest message is in flight or in backoff.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockedGroup {
     /// Its `MessageGroupId`.
@@ -73,7 +76,7 @@ pub struct BlockedGroup {
 }
 
 /// The place of a message in the order of looks: by name on a standard queue; on a FIFO queue by message group,
-/// that with the oldest message first.
+/// that with the oldest message first. Scheduled messages come last, with the highest name as their head.
 ///
 /// Messages come and go between two looks. One that stays is not passed over; one of a group whose oldest message
 /// went may come twice.
@@ -100,7 +103,9 @@ pub struct Peeked {
     pub receive_number: u32,
     /// Log time of its first receive.
     pub first_received_at: Option<u64>,
-    /// Set for messages that came from another queue.
+    /// Log time at which its time to live ends.
+    pub expires_at: Option<u64>,
+    /// Set for messages that came from another queue, or were scheduled.
     pub origin: Option<Box<Origin>>,
     /// Its message group, with [`PeekFilter::BlockedGroups`].
     pub group: Option<BlockedGroup>,
@@ -120,7 +125,8 @@ pub(crate) type Found = (PackedName, PackedName, Waiting);
 impl Slice {
     /// The messages of a look, as they are at `now`. Without a filter it visits no more messages than it returns, and
     /// on a standard queue every message group. With a filter it visits at most [`SCAN_MAX`].
-    pub fn peek(&self, look: &Look, now: u64) -> PeekPage {
+    pub fn peek(&self, look: &Look, moment: Moment) -> PeekPage {
+        let now = moment.now;
         let after = look.after.and_then(|place| {
             let head = PackedName::from_name(place.head)?;
             Some((head, PackedName::from_name(place.name)?))
@@ -128,9 +134,10 @@ impl Slice {
         // No entry has the index 0.
         let after_name = after.map_or(PackedName::new(0, 0), |(_, name)| name);
         match (look.filter, &self.messages) {
-            (PeekFilter::All, _) => self.peek_all(look, after, now),
+            (PeekFilter::All, _) => self.peek_all(look, after, moment),
             (PeekFilter::InFlight, _) => {
-                let tracked = self.tracked().after(after_name).map(|(name, tracked)| {
+                let tracked = merged(self.by_priority().map(|it| it.tracked().after(after_name)));
+                let tracked = tracked.map(|(name, tracked)| {
                     let found = (name, name, (WaitsFor::Deletion, tracked.visible_at));
                     let peeked = tracked.is_in_flight(now).then(|| self.peeked(found, now));
                     (name, peeked)
@@ -149,8 +156,17 @@ impl Slice {
         }
     }
 
-    fn peek_all(&self, look: &Look, after: Option<(PackedName, PackedName)>, now: u64) -> PeekPage {
-        let found = match &self.messages {
+    fn peek_all(
+        &self,
+        look: &Look,
+        after: Option<(PackedName, PackedName)>,
+        moment: Moment,
+    ) -> PeekPage {
+        if let Some((PackedName::LAST, name)) = after {
+            return self.peek_scheduled(look, name, look.max, moment);
+        }
+        let now = moment.now;
+        let found = self.by_priority().flat_map(|messages| match messages {
             Messages::Standard(standard) => {
                 let after = after.map(|(_, name)| name);
                 standard.waiting(after, look.max, now)
@@ -159,17 +175,58 @@ impl Slice {
                 Some(key) => fifo.waiting_in(key, after, look.max, now),
                 None => fifo.waiting(after, look.max, now),
             },
+        });
+        let mut found: Vec<Found> = found.collect();
+        found.sort_by_key(|(head, name, _)| (*head, *name));
+        let found = found.into_iter().take(look.max);
+        let mut messages: Vec<Peeked> = found.map(|it| self.peeked(it, now)).collect();
+        let next = match look.max - messages.len() {
+            0 => messages.last().map(|last| last.place),
+            room => {
+                let page = self.peek_scheduled(look, PackedName::BEFORE_ALL, room, moment);
+                messages.extend(page.messages);
+                page.next
+            }
         };
-        let messages: Vec<Peeked> = found.into_iter().map(|it| self.peeked(it, now)).collect();
-        let last = messages.last().map(|last| last.place);
-        PeekPage {
-            next: last.filter(|_| messages.len() >= look.max),
-            messages,
+        PeekPage { messages, next }
+    }
+
+    fn peek_scheduled(
+        &self,
+        look: &Look,
+        after: PackedName,
+        max: usize,
+        moment: Moment,
+    ) -> PeekPage {
+        let Some(scheduled) = self.scheduled() else {
+            return PeekPage::default();
+        };
+        let group = look.message_group.as_deref();
+        let group = group.filter(|_| matches!(self.messages, Messages::Fifo(_)));
+        let candidates = scheduled.after(after).map(|(name, message)| {
+            let left_ms = message.due.saturating_sub(moment.on(message.clock));
+            let due = moment.now.saturating_add(left_ms);
+            let ttl_ms = u64::from(message.ttl_seconds) * 1_000;
+            let peeked = || Peeked {
+                expires_at: (ttl_ms > 0 && self.options().on_expiry.is_some())
+                    .then(|| due.saturating_add(ttl_ms)),
+                ..self.peeked((PackedName::LAST, name, (WaitsFor::Delay, due)), moment.now)
+            };
+            (
+                name,
+                (group.is_none() || group == scheduled.group(name)).then(peeked),
+            )
+        });
+        let mut page = scan(candidates, max);
+        if let Some(next) = &mut page.next {
+            next.head = PackedName::LAST.name();
         }
+        page
     }
 
     fn peeked(&self, (head, name, (waits_for, visible_at)): Found, now: u64) -> Peeked {
-        let tracked = self.tracked().get(name);
+        let messages = self.with(name);
+        let tracked = messages.tracked().get(name);
         let receive_count = tracked.map_or(0, |tracked| tracked.receive_count);
         let received = tracked.filter(|_| receive_count > 0);
         Peeked {
@@ -183,24 +240,32 @@ impl Slice {
             },
             visible_at: Some(visible_at).filter(|at| *at > now),
             receive_number: tracked.map_or(0, |tracked| tracked.receive_number()),
-            receive_count: receive_count.max(self.received_before(name)),
-            first_received_at: received.map(|tracked| self.first_received_at(name, tracked)),
-            origin: self.transferred().origin(name),
+            receive_count: receive_count.max(messages.received_before(name)),
+            first_received_at: received.map(|tracked| messages.first_received_at(name, tracked)),
+            expires_at: messages.expiries().get(name),
+            origin: messages.transferred().origin(name),
             group: None,
         }
     }
 
     /// Whether the latest receive of a message has this number and its visibility timeout lasts.
     pub fn is_held(&self, name: PackedName, receive_number: u32, now: u64) -> bool {
-        let tracked = self.tracked().get(name);
-        tracked.is_some_and(|it| it.receive_number() == receive_number && it.visible_at > now)
+        let tracked = self.tracked(name);
+        tracked.is_some_and(|it| {
+            it.receive_number() == receive_number && it.visible_at > now && !it.is_backing_off()
+        })
     }
+}
 
-    /// Receives before the message came from another queue.
-    fn received_before(&self, name: PackedName) -> u32 {
-        let transferred = self.transferred().get(name);
-        transferred.map_or(0, |transferred| transferred.receive_count)
-    }
+/// Lists that are each ordered by name, as one.
+fn merged<T>(
+    lists: impl Iterator<Item = impl Iterator<Item = (PackedName, T)>>,
+) -> impl Iterator<Item = (PackedName, T)> {
+    let mut lists: Vec<_> = lists.map(Iterator::peekable).collect();
+    std::iter::from_fn(move || {
+        let heads = lists.iter_mut().filter_map(|it| Some((it.peek()?.0, it)));
+        heads.min_by_key(|(name, _)| *name)?.1.next()
+    })
 }
 
 /// Collects up to `max` matches from at most [`SCAN_MAX`] candidates, which are ordered by name.

@@ -66,6 +66,7 @@ fn operations() -> Vec<Operation> {
         delay_ms: Some(5_000),
         message_group: Some("g".to_owned()),
         deduplication_id: None,
+        options: Default::default(),
     };
     vec![
         Operation::Send {
@@ -254,6 +255,7 @@ fn deliveries_of_what_came_back_are_pinned() {
         sent_at: Some(5),
         source: None,
         redriven: Some(Name { index: 7, ordinal }),
+        is_expired: false,
     }));
     let reply = Reply::Received(deliveries);
     let bytes = reply.encode();
@@ -279,6 +281,7 @@ fn deliveries_of_dead_letters_are_pinned() {
         sent_at: Some(5),
         source: Some("q".into()),
         redriven: None,
+        is_expired: false,
     }));
     let reply = Reply::Received(deliveries);
     let bytes = reply.encode();

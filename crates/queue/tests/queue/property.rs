@@ -245,7 +245,9 @@ impl Run {
                 .next_if(|it| it.place == group[0].place)
                 .and_then(|it| it.group);
             match group[0].waits_for {
-                WaitsFor::Deletion | WaitsFor::Resume => assert_eq!(listed.is_some(), is_fifo),
+                WaitsFor::Deletion | WaitsFor::Resume | WaitsFor::Backoff => {
+                    assert_eq!(listed.is_some(), is_fifo)
+                }
                 WaitsFor::Receive => assert_eq!(listed, None),
                 WaitsFor::Delay | WaitsFor::Group => assert!(listed.iter().all(|it| it.paused)),
             }

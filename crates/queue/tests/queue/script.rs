@@ -525,6 +525,7 @@ impl Script {
             delay_ms: sending.delay,
             message_group: sending.group.map(|group| format!("group {group}")),
             deduplication_id: sending.deduplication.map(|id| format!("id {id}")),
+            options: Default::default(),
         }
     }
 }

@@ -46,6 +46,7 @@ pub fn message(text: &str) -> SendMessage {
         delay_ms: None,
         message_group: None,
         deduplication_id: None,
+        options: Default::default(),
     }
 }
 

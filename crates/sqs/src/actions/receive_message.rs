@@ -115,6 +115,8 @@ pub struct Delivery<'a> {
     pub sequence_number: Option<u64>,
     /// The queue from which it came as a dead letter.
     pub dead_letter_source: Option<&'a QueueArn>,
+    /// Whether it is a dead letter because its time to live had ended.
+    pub is_expired: bool,
 }
 
 /// A message as a receive returns it.
@@ -165,7 +167,12 @@ impl CheckedReceive<'_> {
             visibility_timeout: None,
             wait_time: None,
             attempt_id: None,
-            system_attributes: SystemAttributes::parse(std::iter::once("All")),
+            system_attributes: SystemAttributes::parse(
+                SystemAttribute::OWN
+                    .map(SystemAttribute::as_str)
+                    .into_iter()
+                    .chain(["All"]),
+            ),
             filter: AttributeFilter::All,
         }
     }
@@ -210,6 +217,15 @@ fn system_attribute<'m>(name: SystemAttribute, delivery: &Delivery<'m>) -> Optio
         SystemAttribute::DeadLetterQueueSourceArn => delivery
             .dead_letter_source
             .map(|arn| arn.to_string().into()),
+        SystemAttribute::DeadLetterReason => {
+            delivery
+                .dead_letter_source
+                .map(|_| match delivery.is_expired {
+                    true => "Expired".into(),
+                    false => "MaxReceiveCount".into(),
+                })
+        }
+        SystemAttribute::ReplayOf => stored.replay_of.map(|id| id.to_string().into()),
     }
 }
 

@@ -8,6 +8,7 @@ pub mod body;
 pub mod ids;
 pub mod md5;
 mod number;
+pub mod options;
 pub mod received;
 pub mod stored;
 pub mod trace;
@@ -16,6 +17,7 @@ pub(crate) mod wire;
 use attributes::MessageAttributes;
 use body::MessageBody;
 use hikyaku_aws::error::AwsError;
+use hikyaku_queue::{MessageOptions, QueueOptions};
 use ids::{DeduplicationId, MessageGroupId};
 use md5::{Md5Hex, md5_of_attributes, md5_of_body};
 use stored::{MessageId, StoredMessage};
@@ -36,13 +38,20 @@ pub struct QueueFacts {
     pub fifo: bool,
     /// Whether a message without a deduplication id gets the hash of its body.
     pub content_based_deduplication: bool,
+    /// Its `MessageRetentionPeriod`.
+    pub retention_seconds: u32,
+    /// Its options.
+    pub options: QueueOptions,
 }
 
 impl From<&QueueAttributes> for QueueFacts {
     fn from(attributes: &QueueAttributes) -> Self {
         let size = attributes.integer(QueueAttributeName::MaximumMessageSize);
         let by_content = attributes.boolean(QueueAttributeName::ContentBasedDeduplication);
+        let retention = attributes.integer(QueueAttributeName::MessageRetentionPeriod);
         Self {
+            retention_seconds: retention.expect("every queue has a retention period"),
+            options: attributes.options(),
             maximum_message_size: size.expect("every queue has a maximum message size"),
             fifo: attributes.is_fifo(),
             content_based_deduplication: by_content == Some(true),
@@ -65,6 +74,8 @@ pub struct CheckedMessage<'a> {
     pub message_group: Option<MessageGroupId<'a>>,
     /// The deduplication id, given or derived; there exactly on FIFO queues.
     pub deduplication_id: Option<DeduplicationId<'a>>,
+    /// Its priority and time to live.
+    pub options: MessageOptions,
     md5_of_system_attributes: Option<Md5Hex>,
 }
 
@@ -106,6 +117,7 @@ impl<'a> CheckedMessage<'a> {
     pub fn to_stored(&self, id: MessageId, sender_id: &'a str) -> StoredMessage<'a> {
         StoredMessage {
             id,
+            replay_of: None,
             sender_id: sender_id.into(),
             message_group: self.message_group.as_ref().map(|group| group.0.clone()),
             deduplication_id: self.deduplication_id.as_ref().map(|id| id.0.clone()),
@@ -174,6 +186,7 @@ pub(crate) fn check_message<'a>(
         .map(MessageGroupId::parse)
         .transpose()?;
     Ok(CheckedMessage {
+        options: options::check(&attributes, facts.options, facts.retention_seconds)?,
         body,
         attributes,
         trace_header: own_trace.or_else(|| trace_header.map(TraceHeader::of_request)),
@@ -184,12 +197,16 @@ pub(crate) fn check_message<'a>(
     })
 }
 
-/// A FIFO queue has one delay for all messages. Only zero may be given, and means the queue's delay.
+/// A FIFO queue without a maximum delay has one delay for all messages. Only zero may be given, and means the queue's delay.
 fn check_delay(
     message: &WireMessage<'_>,
     facts: QueueFacts,
 ) -> Result<Option<DelaySeconds>, SqsError> {
-    let Some(delay) = message.delay_seconds.map(DelaySeconds::parse).transpose()? else {
+    let maximum = facts.options.maximum_delay_seconds;
+    let delay = message
+        .delay_seconds
+        .map(|it| DelaySeconds::parse(it, maximum));
+    let Some(delay) = delay.transpose()? else {
         return Ok(None);
     };
     if !facts.fifo {
@@ -198,5 +215,7 @@ fn check_delay(
     if delay.seconds() == 0 {
         return Ok(None);
     }
-    Err(SqsError::delay_on_fifo(delay.seconds()))
+    maximum
+        .map(|_| Some(delay))
+        .ok_or_else(|| SqsError::delay_on_fifo(delay.seconds()))
 }

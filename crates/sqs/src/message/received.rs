@@ -4,7 +4,10 @@ use super::attributes::{MessageAttribute, MessageAttributes};
 
 /// What the queue tells about a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names are AWS's own and say what they are")]
+#[expect(
+    missing_docs,
+    reason = "the names are those of the API and say what they are"
+)]
 pub enum SystemAttribute {
     SenderId,
     SentTimestamp,
@@ -15,10 +18,15 @@ pub enum SystemAttribute {
     MessageGroupId,
     AwsTraceHeader,
     DeadLetterQueueSourceArn,
+    DeadLetterReason,
+    ReplayOf,
 }
 
 impl SystemAttribute {
-    /// All of them.
+    /// Our own, which are returned only when they are requested by name.
+    pub const OWN: [Self; 2] = [Self::DeadLetterReason, Self::ReplayOf];
+
+    /// Those of SQS, which `All` requests.
     pub const ALL: [Self; 9] = [
         Self::SenderId,
         Self::SentTimestamp,
@@ -44,6 +52,8 @@ impl SystemAttribute {
             Self::MessageGroupId => "MessageGroupId",
             Self::AwsTraceHeader => super::trace::TRACE_HEADER,
             Self::DeadLetterQueueSourceArn => "DeadLetterQueueSourceArn",
+            Self::DeadLetterReason => "Hikyaku.DeadLetterReason",
+            Self::ReplayOf => "Hikyaku.ReplayOf",
         }
     }
 }
@@ -55,25 +65,17 @@ pub(crate) struct SystemAttributes(Vec<SystemAttribute>);
 impl SystemAttributes {
     /// Parses the names of a request; unknown ones are ignored, as on AWS.
     pub(crate) fn parse<'n>(names: impl Iterator<Item = &'n str>) -> Self {
-        let mut asked = [false; SystemAttribute::ALL.len()];
+        let known = || SystemAttribute::ALL.into_iter().chain(SystemAttribute::OWN);
+        let mut asked = [false; SystemAttribute::ALL.len() + SystemAttribute::OWN.len()];
         for name in names {
             if name == "All" {
-                return Self(SystemAttribute::ALL.to_vec());
-            }
-            let known = SystemAttribute::ALL
-                .iter()
-                .position(|known| known.as_str() == name);
-            if let Some(position) = known {
+                asked[..SystemAttribute::ALL.len()].fill(true);
+            } else if let Some(position) = known().position(|it| it.as_str() == name) {
                 asked[position] = true;
             }
         }
-        let asked = SystemAttribute::ALL.into_iter().zip(asked);
-        Self(
-            asked
-                .filter(|(_, asked)| *asked)
-                .map(|(name, _)| name)
-                .collect(),
-        )
+        let asked = known().zip(asked).filter(|(_, asked)| *asked);
+        Self(asked.map(|(name, _)| name).collect())
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = SystemAttribute> {

@@ -7,7 +7,8 @@
 //! |---|---|
 //! | version | `u8` = 1 |
 //! | message id | 16 bytes |
-//! | which optional texts follow | `u8`: bit 0 message group, bit 1 deduplication id, bit 2 trace header |
+//! | which optional texts follow | `u8`: bit 0 message group, bit 1 deduplication id, bit 2 trace header; bit 3, from format level 9, the next row |
+//! | the id of the message that a replay copied | 16 bytes, optional |
 //! | sender id | text |
 //! | the optional texts | texts |
 //! | number of attributes | `u8` |
@@ -29,7 +30,8 @@ const VERSION: u8 = 1;
 const HAS_MESSAGE_GROUP: u8 = 1;
 const HAS_DEDUPLICATION_ID: u8 = 1 << 1;
 const HAS_TRACE_HEADER: u8 = 1 << 2;
-const KNOWN_FLAGS: u8 = HAS_MESSAGE_GROUP | HAS_DEDUPLICATION_ID | HAS_TRACE_HEADER;
+const IS_REPLAYED: u8 = 1 << 3;
+const KNOWN_FLAGS: u8 = IS_REPLAYED | HAS_MESSAGE_GROUP | HAS_DEDUPLICATION_ID | HAS_TRACE_HEADER;
 
 const TEXT_KIND: u8 = 1;
 const BINARY_KIND: u8 = 2;
@@ -55,6 +57,8 @@ impl Serialize for MessageId {
 pub struct StoredMessage<'a> {
     /// The message's id.
     pub id: MessageId,
+    /// The id of the message that it is a copy of, if a replay made it.
+    pub replay_of: Option<MessageId>,
     /// Who sent it.
     pub sender_id: Cow<'a, str>,
     /// Its message group.
@@ -100,6 +104,9 @@ impl<'a> StoredMessage<'a> {
         out.push(VERSION);
         out.extend_from_slice(&self.id.0);
         out.push(self.flags());
+        if let Some(id) = self.replay_of {
+            out.extend_from_slice(&id.0);
+        }
         put(&mut out, self.sender_id.as_bytes());
         for text in self.optional_texts().into_iter().flatten() {
             put(&mut out, text.as_bytes());
@@ -132,6 +139,7 @@ impl<'a> StoredMessage<'a> {
             + TEXT_OVERHEAD
             + self.sender_id.len()
             + optional
+            + self.replay_of.map_or(0, |id| id.0.len())
             + 1
             + self.attributes.len() * per_attribute
             + self.attributes.size_bytes()
@@ -151,6 +159,8 @@ impl<'a> StoredMessage<'a> {
         if flags & !KNOWN_FLAGS != 0 {
             return Err(DecodeError::UnknownTag(flags));
         }
+        let replay_of = (flags & IS_REPLAYED != 0).then(|| reader.array().map(MessageId));
+        let replay_of = replay_of.transpose()?;
         let sender_id = reader.text()?;
         let mut optional = |flag: u8| (flags & flag != 0).then(|| reader.text()).transpose();
         let message_group = optional(HAS_MESSAGE_GROUP)?;
@@ -166,6 +176,7 @@ impl<'a> StoredMessage<'a> {
         match reader.rest.len() {
             0 => Ok(Self {
                 id,
+                replay_of,
                 sender_id,
                 message_group,
                 deduplication_id,
@@ -188,9 +199,10 @@ impl<'a> StoredMessage<'a> {
     fn flags(&self) -> u8 {
         let bits = [HAS_MESSAGE_GROUP, HAS_DEDUPLICATION_ID, HAS_TRACE_HEADER];
         let texts = self.optional_texts().into_iter().zip(bits);
-        texts
-            .filter(|(text, _)| text.is_some())
-            .fold(0, |flags, (_, bit)| flags | bit)
+        texts.filter(|(text, _)| text.is_some()).fold(
+            self.replay_of.map_or(0, |_| IS_REPLAYED),
+            |flags, (_, bit)| flags | bit,
+        )
     }
 }
 

@@ -34,6 +34,8 @@ pub enum ValueType {
     RedrivePolicy,
     /// A redrive allow policy.
     RedriveAllowPolicy,
+    /// The bounds of a backoff, as JSON.
+    Backoff,
 }
 
 /// The queues that have an attribute.

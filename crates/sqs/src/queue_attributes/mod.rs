@@ -5,8 +5,10 @@
 //! involve several attributes.
 //!
 //! Invariants: a queue has FIFO attributes exactly if it is a FIFO queue; `perMessageGroupId` comes
-//! only with the deduplication scope `messageGroup`; a KMS key and SSE-SQS exclude each other.
+//! only with the deduplication scope `messageGroup`; a KMS key and SSE-SQS exclude each other; expired messages are
+//! dead letters only with a redrive policy.
 
+mod backoff;
 pub mod changes;
 pub mod definition;
 pub mod description;
@@ -15,6 +17,8 @@ pub mod table;
 pub mod values;
 
 use std::ops::Deref;
+
+use hikyaku_queue::{Extensions, QueueOptions};
 
 use crate::error::{ErrorCode, SqsError};
 use crate::queue_name::QueueName;
@@ -86,8 +90,28 @@ impl QueueAttributes {
         match mentioned.find(|name| !name.definition().is_settable(fifo)) {
             Some(name) if fifo => Err(SqsError::attribute_is_for_standard(name.as_str())),
             Some(name) => Err(SqsError::attribute_is_for_fifo(name.as_str())),
-            None => Ok(changed),
+            None => changed.check_expiry().map(|()| changed),
         }
+    }
+
+    fn check_expiry(&self) -> Result<(), SqsError> {
+        if self.string(Name::OnExpiry) == Some(table::DEAD_LETTER)
+            && self.redrive_policy().is_none()
+        {
+            let error = SqsError::invalid_attribute_value(Name::OnExpiry.as_str());
+            return Err(error.because("DeadLetter requires a RedrivePolicy"));
+        }
+        Ok(())
+    }
+
+    /// The options that they turn on.
+    #[must_use]
+    pub fn options(&self) -> QueueOptions {
+        let mut stored = Extensions::default();
+        for (name, tag) in Name::tagged() {
+            stored.set(tag, self.value(name).map(String::into_bytes));
+        }
+        QueueOptions::of(&stored)
     }
 
     /// Setting one kind removes the other: a key turns SSE-SQS off, and SSE-SQS removes the key and

@@ -1,7 +1,7 @@
 //! The table of queue attributes. Validation, defaults, responses, storage of new attributes, and the CLI follow
 //! from it.
 
-use hikyaku_queue::ExtensionTag;
+use hikyaku_queue::{ExtensionTag, QueueOptions};
 
 use super::definition::{Definition, ValueType};
 
@@ -10,6 +10,14 @@ pub const MAX_MESSAGE_BYTES: u32 = 1_048_576;
 
 /// The most partitions that the owner of a standard queue may ask for.
 pub const MAX_SPREAD: u32 = 32;
+
+/// The longest delay or history that a queue can have, in seconds: 366 days.
+pub const YEAR_SECONDS: u32 = 31_622_400;
+/// The longest retention period, in seconds: 14 days.
+pub const MAX_RETENTION_SECONDS: u32 = 1_209_600;
+
+/// `Hikyaku.OnExpiry`: an expired message moves to the dead-letter queue.
+pub const DEAD_LETTER: &str = "DeadLetter";
 
 /// `DeduplicationScope`: ids are unique in the whole queue.
 pub const SCOPE_QUEUE: &str = "queue";
@@ -63,7 +71,7 @@ attributes! {
     VisibilityTimeout: Definition::integer(0, 43_200).default("30"),
     DelaySeconds: Definition::integer(0, 900).default("0"),
     MaximumMessageSize: Definition::integer(1_024, MAX_MESSAGE_BYTES).default("1048576"),
-    MessageRetentionPeriod: Definition::integer(60, 1_209_600).default("345600"),
+    MessageRetentionPeriod: Definition::integer(60, MAX_RETENTION_SECONDS).default("345600"),
     ReceiveMessageWaitTimeSeconds: Definition::integer(0, 20).default("0"),
     Policy: Definition::of(ValueType::Policy),
     RedrivePolicy: Definition::of(ValueType::RedrivePolicy),
@@ -76,6 +84,11 @@ attributes! {
     DeduplicationScope: Definition::one_of(&[SCOPE_QUEUE, SCOPE_MESSAGE_GROUP]).default(SCOPE_QUEUE).fifo_only(),
     FifoThroughputLimit: Definition::one_of(&[PER_QUEUE, PER_MESSAGE_GROUP]).default(PER_QUEUE).fifo_only(),
     Spread as "Hikyaku.Spread": Definition::integer(1, MAX_SPREAD).standard_only(),
+    Priorities as "Hikyaku.Priorities": Definition::of(ValueType::Boolean).standard_only().stored_as(QueueOptions::PRIORITIES),
+    OnExpiry as "Hikyaku.OnExpiry": Definition::one_of(&["Drop", DEAD_LETTER]).stored_as(QueueOptions::ON_EXPIRY),
+    MaximumDelaySeconds as "Hikyaku.MaximumDelaySeconds": Definition::integer(1, YEAR_SECONDS).stored_as(QueueOptions::MAXIMUM_DELAY),
+    Backoff as "Hikyaku.Backoff": Definition::of(ValueType::Backoff).stored_as(QueueOptions::BACKOFF),
+    HistorySeconds as "Hikyaku.HistorySeconds": Definition::integer(1, YEAR_SECONDS).stored_as(QueueOptions::HISTORY),
     QueueArn: Definition::READ_ONLY,
     CreatedTimestamp: Definition::READ_ONLY,
     LastModifiedTimestamp: Definition::READ_ONLY,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::backoff;
 use super::definition::ValueType;
 use super::redrive::{RedriveAllowPolicy, RedrivePolicy, policy_text};
 use super::table::QueueAttributeName;
@@ -39,6 +40,11 @@ impl Value {
             return Ok(None);
         }
         let invalid = || SqsError::invalid_attribute_value(name.as_str());
+        // The errors for the attributes of SQS are worded as at AWS.
+        let not_one_of = |strings: &[&str]| match definition.tag {
+            Some(_) => invalid().because(format!("expected {}", strings.join(" or "))),
+            None => invalid(),
+        };
         Ok(Some(match value_type {
             ValueType::Integer(lowest, highest) => match text.parse() {
                 Ok(number) if (lowest..=highest).contains(&number) => Self::Integer(number),
@@ -49,9 +55,16 @@ impl Value {
             },
             // Clients in some languages send `True`.
             ValueType::Boolean => {
-                Self::Boolean(text.to_ascii_lowercase().parse().map_err(|_| invalid())?)
+                let flag = text.to_ascii_lowercase().parse();
+                Self::Boolean(flag.map_err(|_| not_one_of(&["true", "false"]))?)
             }
-            ValueType::OneOf(strings) if !strings.contains(&text) => return Err(invalid()),
+            ValueType::OneOf(strings) if !strings.contains(&text) => {
+                return Err(not_one_of(strings));
+            }
+            ValueType::Backoff => {
+                let backoff = backoff::parse(text).map_err(|reason| invalid().because(reason))?;
+                Self::String(backoff.to_string())
+            }
             ValueType::OneOf(_) | ValueType::String => Self::String(text.to_owned()),
             ValueType::Policy => Self::String(policy_text(text)?),
             ValueType::RedrivePolicy => Self::RedrivePolicy(RedrivePolicy::parse(text)?),

@@ -20,6 +20,8 @@ const STANDARD: QueueFacts = QueueFacts {
     maximum_message_size: 1_048_576,
     fifo: false,
     content_based_deduplication: false,
+    options: hikyaku_queue::QueueOptions::NONE,
+    retention_seconds: 345_600,
 };
 
 /// A FIFO queue that wants explicit deduplication ids.

@@ -48,6 +48,7 @@ fn stored() -> StoredMessage<'static> {
         trace_header: Some("Root=1".into()),
         body: "hello".into(),
         attributes: MessageAttributes::try_new(attributes).unwrap(),
+        replay_of: None,
     }
 }
 
@@ -60,6 +61,7 @@ fn delivery(stored: StoredMessage<'_>) -> Delivery<'_> {
         first_received_ms: 1_500,
         sequence_number: Some(9),
         dead_letter_source: None,
+        is_expired: false,
     }
 }
 

@@ -11,7 +11,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{Counts, MessageId, Name, Operation, PartitionId, Reply, SendError};
+use hikyaku_queue::{
+    Counts, MessageId, MessageOptions, Name, Operation, PartitionId, Reply, SendError,
+};
 
 use crate::consumer::Consumer;
 use crate::limits::body_memory::BodyPermit;
@@ -33,6 +35,8 @@ pub struct Outgoing {
     pub message_group: Option<String>,
     /// `MessageDeduplicationId`, or the content's hash.
     pub deduplication_id: Option<String>,
+    /// Its priority and time to live.
+    pub options: MessageOptions,
 }
 
 /// Why a message was not sent.
@@ -80,6 +84,8 @@ pub struct Received {
     pub sequence: Option<u64>,
     /// For a dead letter: the name of its source queue.
     pub dead_letter_source: Option<String>,
+    /// Whether it is a dead letter because its time to live had ended.
+    pub is_expired: bool,
     /// The latest redrive of the message. A redriven message has a new id.
     pub redriven: Option<Redriven>,
 }

@@ -73,6 +73,7 @@ impl Node {
                 first_received_at_ms: delivered.delivery.first_received_at,
                 sequence: delivered.delivery.sequence,
                 dead_letter_source: source.map(str::to_owned),
+                is_expired: delivered.delivery.is_expired(),
                 redriven: redriven.map(|name| Redriven { partition, name }),
             }
         });

@@ -174,6 +174,7 @@ impl Part {
             delay_ms: message.delay_ms,
             message_group: message.message_group,
             deduplication_id: message.deduplication_id,
+            options: message.options,
         });
         self.bodies.push(message.body);
     }

@@ -1,7 +1,7 @@
 //! Decides about each call that arrives: refused, proposed, parked or answered at once.
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Counts, Feature, Operation, QueueId, QueueKind, Reply};
+use hikyaku_queue::{Counts, FormatLevel, Operation, QueueId, QueueKind, Reply};
 use tokio::time::Instant;
 
 use super::LeaderTask;
@@ -38,10 +38,6 @@ impl LeaderTask {
         {
             return self.refuse_send(call, shortage);
         }
-        if call.command.operation.is_for_topics() {
-            // The command proves the level, which its entry may have to log.
-            self.catalogue.formats_raised(Feature::Topics.level().0);
-        }
         match call.command.operation {
             Operation::ReadStatistics { after } => {
                 let topic = call.command.queue;
@@ -50,6 +46,7 @@ impl LeaderTask {
                     .with_machine(|machine| machine.0.outboxes().statistics_page(topic, after));
                 call.answer(Reply::Statistics(page), self.now_ms());
             }
+            Operation::ReadReplays => self.admit_read_replays(call),
             _ if call.forced => self.enqueue(call),
             Operation::Send { .. } | Operation::Deliver(_) => self.admit_send(call),
             Operation::Receive { .. } if call.is_probe() => self.admit_probe(call),
@@ -90,9 +87,30 @@ impl LeaderTask {
 
     /// The same, in order with the calls of `queue`.
     pub(super) fn enqueue_with(&mut self, queue: QueueId, call: Call) {
+        // The command proves the level, which its entry may have to log.
+        let level = call.command.operation.required_level();
+        if level > FormatLevel::FIRST {
+            self.catalogue.formats_raised(level.0);
+        }
         let owner = self.owner_of(queue);
         let weight = || self.catalogue.limits_of(owner).weight();
         self.waiting.push(call, queue, owner, weight);
+    }
+
+    /// A queue without a slice has no history, so its replays are over. An older slice gets its descriptor through the log.
+    fn admit_read_replays(&mut self, call: Call) {
+        let (queue, version) = (call.command.queue, call.command.descriptor_version);
+        let replays = self.group.with_machine(|machine| {
+            let is_current = machine
+                .0
+                .descriptor(queue)
+                .is_none_or(|it| it.version >= version);
+            is_current.then(|| machine.0.replays(queue))
+        });
+        match replays {
+            Some(replays) => call.answer(Reply::Replays(replays), self.now_ms()),
+            None => self.enqueue(call),
+        }
     }
 
     /// Proposes a send, and right behind it the long polls that will get its messages: one entry brings the

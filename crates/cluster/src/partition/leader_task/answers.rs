@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use hikyaku_queue::{Delivery, Descriptor, Effects, Operation, QueueId, Reply, Sent};
+use tokio::time::Instant;
 
 use super::{LeaderTask, MetadataUnreachable};
 use crate::consumer::Consumer;
@@ -31,13 +32,17 @@ impl LeaderTask {
                 let deleted = results.iter().flatten().count();
                 self.message_rates.count_deleted(queue, deleted);
             }
+            Reply::TimersRun { has_more } => self.timers.applied(*has_more, Instant::now()),
             _ => {}
         }
         match call.command.operation {
             Operation::ReturnUnread { receive, .. } => {
                 self.pending_deliveries.returned(queue, receive)
             }
-            Operation::Publish(_) | Operation::Abandon { .. } => self.relay.notify_one(),
+            Operation::Publish(_) | Operation::Abandon { .. } | Operation::Replay(_) => {
+                self.relay.notify_one()
+            }
+            Operation::PutDescriptor(_) => self.wake_relay_if_needed(),
             _ => {}
         }
         match reply {

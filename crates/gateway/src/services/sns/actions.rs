@@ -83,7 +83,9 @@ pub(super) async fn run(request: Request<'_>, call: &Call<'_>) -> Result<Vec<u8>
             Ok(call.answer(&Subscribed { subscription_arn }))
         }
         Request::Unsubscribe(arn) => subscriptions::unsubscribe(call, &arn).await.map(no_output),
-        Request::GetSubscriptionAttributes(_) => Ok(call.answer(&subscriptions::attributes(call)?)),
+        Request::GetSubscriptionAttributes(_) => {
+            Ok(call.answer(&subscriptions::attributes(call).await?))
+        }
         Request::SetSubscriptionAttributes { name, value, .. } => {
             let changes = [(name.to_owned(), value.map(str::to_owned))].into();
             subscriptions::set_attributes(call, &changes)

@@ -156,10 +156,11 @@ async fn publish_to(
         if fan_out.has_unresolved_queue && !is_current {
             continue;
         }
+        let archived = usize::from(plan.topic.options().history_seconds.is_some());
         let stored = messages
             .iter()
             .enumerate()
-            .map(|(at, it)| (it.size_bytes * fan_out.copies_of(at)) as u64);
+            .map(|(at, it)| (it.size_bytes * (fan_out.copies_of(at) + archived)) as u64);
         for room in
             quotas::admit_messages(call, plan.topic.tenant, std::iter::once(stored.sum())).await
         {
@@ -213,7 +214,15 @@ async fn match_subscriptions(
             "Message too long for the topic's filter policies: {tests} comparisons may be needed, and the limit is {TESTS_MAX}"
         )));
     }
-    let matching = || FanOut::new(call.node, &call.topics.queues, plan, topic_arn, messages);
+    let matching = || {
+        FanOut::new(
+            call.node,
+            &call.topics.queues,
+            &plan.subscriptions,
+            topic_arn,
+            messages,
+        )
+    };
     let fan_out = if tests > QUICK_TESTS {
         let _slot = Box::pin(call.topics.filter_slots.take(call.tenant.id)).await;
         cpu_bound::run_long(matching)
@@ -266,6 +275,7 @@ async fn encode(
                 delay_ms: None,
                 message_group: message.message_group.filter(|_| is_fifo).map(str::to_owned),
                 deduplication_id: message.deduplication_id.clone(),
+                options: queue::MessageOptions::default(),
             };
             (head, Bytes::from(publication.encode()))
         });

@@ -12,6 +12,7 @@ use hikyaku_metadata::{
     SubscriptionState,
 };
 use hikyaku_queue::SubscriptionId;
+use hikyaku_sns::archive::REPLAY_POLICY;
 use hikyaku_sns::arn::{SubscriptionArn, parse_uuid};
 use hikyaku_sns::endpoint;
 use hikyaku_sns::error::{ErrorCode, SnsError};
@@ -24,6 +25,7 @@ use hikyaku_sqs::arn::QueueArn;
 use super::call::{ATTEMPTS, Call};
 use super::confirmations::{change, send_token};
 use super::errors::{is_conflict, of_change};
+use super::replays;
 use crate::auth::authorise::{Resource, evaluate};
 use crate::ids::draw_uuid;
 use crate::limits::quotas;
@@ -85,7 +87,7 @@ async fn new_record(
     let is_own_queue = queue
         .as_ref()
         .is_some_and(|it| it.account == call.tenant.account);
-    Ok(SubscriptionRecord {
+    let mut record = SubscriptionRecord {
         key: SubscriptionKey {
             topic: topic.descriptor.id,
             id: SubscriptionId(draw_uuid(call.node.entropy())),
@@ -96,7 +98,7 @@ async fn new_record(
             Some(_) => Endpoint::Queue(endpoint.to_owned()),
             None => Endpoint::Url(endpoint.to_owned()),
         },
-        attributes,
+        attributes: BTreeMap::new(),
         state: match is_own_queue {
             true => SubscriptionState::Confirmed,
             false => SubscriptionState::Pending { until: 0 },
@@ -104,7 +106,10 @@ async fn new_record(
         token: call.node.entropy().draw_u128(),
         is_authenticated: is_own_queue,
         revision: 0,
-    })
+    };
+    replays::order(call, &record, &mut attributes)?;
+    record.attributes = attributes;
+    Ok(record)
 }
 
 async fn find_or_add(
@@ -256,12 +261,15 @@ pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result
         if changes.contains_key(REDRIVE) {
             mark_dead_letter_queue(call, &mut attributes);
         }
+        if changes.contains_key(REPLAY_POLICY) {
+            replays::order(call, record, &mut attributes)?;
+        }
         Ok((attributes != record.attributes).then_some(SubscriptionChange::Attributes(attributes)))
     };
     change(call, call.subscription()?, decide).await
 }
 
-pub(super) fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
+pub(super) async fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
     let (record, topic) = (call.subscription()?, call.topic()?);
     let (own, arn) = (
         SubscriptionAttributes(&record.attributes),
@@ -286,6 +294,9 @@ pub(super) fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
     ];
     let mut all = own.describe();
     all.extend(always.map(|(name, value)| (name.to_owned(), value)));
+    if let Some(status) = replays::status(call).await? {
+        all.insert("ReplayStatus".to_owned(), status.to_owned());
+    }
     if let Endpoint::Url(_) = record.endpoint {
         let policy = delivery_policy_of(topic, record);
         all.insert("EffectiveDeliveryPolicy".to_owned(), policy.to_json());

@@ -8,8 +8,9 @@ use hikyaku_metadata::{
     CreateQueue, CreateTopic, DeleteQueueError, QueueRecord, SubscriptionState, TagQueue,
     TagQueueError, UntagQueue, UpdateTopic,
 };
+use hikyaku_sns::archive::timestamp;
 use hikyaku_sns::arn::{FIFO_SUFFIX, TopicArn};
-use hikyaku_sns::error::SnsError;
+use hikyaku_sns::error::{ErrorCode, SnsError};
 use hikyaku_sns::request::GivenAttributes;
 use hikyaku_sns::response::{AttributeMap, PAGE, Topic, Topics, end_page};
 use hikyaku_sns::tags::{self, Tags};
@@ -77,6 +78,10 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<(), SnsError> {
     let Ok(topic) = call.topic() else {
         return Ok(());
     };
+    if topic.options().history_seconds.is_some() {
+        let message = "Invalid state: Cannot delete a topic with an ArchivePolicy";
+        return Err(SnsError::new(ErrorCode::InvalidState, message));
+    }
     match call.node.delete_queue(topic.descriptor.id).await {
         Ok(()) | Err(ControlError::Refused(DeleteQueueError::NoSuchQueue(_))) => Ok(()),
         Err(ControlError::Unavailable(_)) => Err(unavailable()),
@@ -108,9 +113,15 @@ pub(super) fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
             SubscriptionState::Deleted { .. } => deleted += 1,
         }
     }
-    Ok(attributes_of(&topic)
-        .describe(&call.topic_arn(&topic), [confirmed, pending, deleted])
-        .into())
+    let mut all =
+        attributes_of(&topic).describe(&call.topic_arn(&topic), [confirmed, pending, deleted]);
+    if let Some(start_ms) = topic.history_start_ms(call.node.clock().wall_ms()) {
+        all.insert(
+            "BeginningArchiveTime".to_owned(),
+            timestamp(start_ms.max(topic.created_at_ms)),
+        );
+    }
+    Ok(all.into())
 }
 
 /// Sets attributes of the topic, all or none.

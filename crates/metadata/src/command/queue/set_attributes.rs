@@ -4,7 +4,7 @@ use crate::coded::{fields, variants};
 use crate::placement::spread::first_width;
 use crate::record::attributes::{AttributeError, Attributes};
 use crate::state::ClusterState;
-use hikyaku_queue::QueueId;
+use hikyaku_queue::{QueueId, QueueOptions};
 
 /// Sets some attributes of a queue, all or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +35,11 @@ impl SetAttributes {
         };
         self.attributes
             .check(record.is_fifo(), &record.settings, state.formats)?;
+        let now_ms = state.time_of_day();
+        let (history, history_start) = (
+            record.options().history_seconds,
+            record.history_start_ms(now_ms),
+        );
         let mut record = record.clone();
         self.attributes
             .apply(&mut record.settings, &mut record.descriptor);
@@ -42,7 +47,16 @@ impl SetAttributes {
             let width = first_width(record.descriptor.kind, asked);
             state.resize_spread(&mut record.descriptor, width);
         }
-        record.modified_at_ms = state.time_of_day();
+        let new_history = record.options().history_seconds;
+        if new_history != history {
+            let start =
+                new_history.map(|_| history_start.unwrap_or(now_ms).to_string().into_bytes());
+            record
+                .descriptor
+                .extensions
+                .set(QueueOptions::HISTORY_START, start);
+        }
+        record.modified_at_ms = now_ms;
         Ok(state.change(record))
     }
 }

@@ -7,7 +7,7 @@ use hikyaku_queue::{QueueId, QueueKind};
 
 /// Doubles the spread of a standard queue whose owner did not set a width, up to [`SPREAD_MAX`] and
 /// the number of partitions. Several partitions may report the same overload: only the first report
-/// for a version takes effect.
+/// for a version takes effect. A queue with priorities is left as it is: they order the messages of one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WidenSpread {
     /// The queue.
@@ -22,6 +22,7 @@ impl WidenSpread {
             record.descriptor.version == self.version
                 && record.descriptor.kind == QueueKind::Standard
                 && record.settings.spread_width == 0
+                && !record.options().priorities
         });
         if let Some(record) = record {
             let mut record = record.clone();

@@ -330,6 +330,7 @@ impl World {
             delay_ms: None,
             message_group: fifo.then(|| format!("group {group}")),
             deduplication_id: fifo.then(|| format!("{} {nth}", self.messages)),
+            options: Default::default(),
         });
         let messages = messages.collect();
         let spread = &descriptor.spread;

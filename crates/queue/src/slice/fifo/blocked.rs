@@ -6,7 +6,7 @@ use crate::slice::peek::{BlockedGroup, Found};
 
 impl Fifo {
     /// The message groups whose oldest message is after a name, by that message. Each comes with its oldest message
-    /// and its state if it is blocked at `now`: it is paused, or that message is in flight.
+    /// and its state if it is blocked at `now`: it is paused, or that message is in flight or in backoff.
     pub fn blocked(
         &self,
         after: PackedName,
@@ -30,7 +30,8 @@ impl Fifo {
             tracked.is_some_and(|it| it.is_in_flight(now))
         };
         let paused = is_queue_paused || self.is_paused(slot);
-        if !paused && !group.received.front().as_ref().is_some_and(is_in_flight) {
+        let head = group.received.front().and_then(|it| self.tracked.get(*it));
+        if !paused && head.is_none_or(|it| it.visible_at <= now) {
             return None;
         }
         let (head, waiting) = self.waiting_in_slot(slot, None, now).next()?;

@@ -152,16 +152,21 @@ impl Fifo {
         self.check_delayed()
     }
 
-    /// A transferred message is either received or in an untouched range.
+    /// A message that was transferred or has a time to live is either received or in an untouched range.
     fn check_transferred(&self) -> Result<(), &'static str> {
         self.transferred.check()?;
-        if self.transferred.len() == 0 {
+        if self.transferred.len() == 0 && self.expiries.is_empty() {
             return Ok(());
         }
         let untouched: BTreeSet<PackedName> = self.untouched().flat_map(NameRange::names).collect();
         let exists = |name| self.tracked.get(name).is_some() || untouched.contains(&name);
-        let all = self.transferred.names().all(exists);
-        all.then_some(()).ok_or("a transferred message exists")
+        let all = self
+            .transferred
+            .names()
+            .chain(self.expiries.names())
+            .all(exists);
+        all.then_some(())
+            .ok_or("a transferred or expiring message exists")
     }
 
     fn check_group(&self, slot: u32, group: &Group) -> Result<(), &'static str> {

@@ -99,6 +99,7 @@ impl Fifo {
         if indexed_head != head {
             self.oldest.remove(indexed_head);
             self.oldest.insert(head, slot);
+            self.expiries.resume(head);
         }
         let ready = self.is_ready(slot, now);
         let turn = self.group(slot).turn;

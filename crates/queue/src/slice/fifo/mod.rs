@@ -19,6 +19,7 @@ mod blocked;
 mod checkpoint;
 mod group;
 mod groups;
+mod receive;
 mod removal;
 mod waiting;
 
@@ -28,11 +29,12 @@ use std::sync::Arc;
 use crate::descriptor::DeduplicationScope;
 use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
+use crate::messages::expiries::Expiries;
 use crate::messages::sizes::Sizes;
 use crate::messages::tracked::{TRACKED_BYTES, TrackedMessage, TrackedMessages};
 use crate::messages::transferred::{Transferred, TransferredMessages};
 use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange};
-use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
+use crate::slice::dead_lettering::{CarriedOptions, RemovedMessage};
 use crate::slice::deduplication::Deduplication;
 use crate::slice::receive_attempts::Attempts;
 use group::{GROUP_BYTES, Group};
@@ -46,20 +48,13 @@ struct Delayed {
     messages: u32,
 }
 
-/// What one message group contributes to a receive.
-struct Pick {
-    slot: u32,
-    removed: Vec<PackedName>,
-    received: Vec<PackedName>,
-    untouched: usize,
-}
-
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Fifo {
     pub scope: DeduplicationScope,
     pub deduplication: Deduplication,
     pub attempts: Attempts,
+    pub expiries: Expiries,
     delay_ms: u64,
     /// The message groups of which nothing is handed out.
     paused: BTreeSet<String>,
@@ -88,6 +83,7 @@ impl Fifo {
             paused,
             deduplication: Deduplication::default(),
             attempts: Attempts::default(),
+            expiries: Expiries::default(),
             tracked: TrackedMessages::default(),
             transferred: TransferredMessages::default(),
             sizes: Sizes::default(),
@@ -190,91 +186,11 @@ impl Fifo {
             None => {
                 let popped = self.change_untouched(slot, |group| group.untouched.pop());
                 let (_, sent_at) = popped.expect("a message that is not tracked is untouched");
-                RemovedMessage {
-                    name,
-                    tracked: TrackedMessage::unread(sent_at, now),
-                    message_group: Some(Arc::clone(&self.group(slot).key)),
-                    bytes: self.sizes.take(name),
-                    transferred: self.transferred.remove(name),
-                }
+                self.forget(slot, name, TrackedMessage::unread(sent_at, now))
             }
         };
         self.reindex(slot, now, false);
         removed
-    }
-
-    /// Hands out up to `max` messages until `visible_at`: as many as possible from one message
-    /// group, then from the next. Messages that were received too often are removed.
-    pub fn receive(
-        &mut self,
-        max: usize,
-        now: u64,
-        visible_at: u64,
-        dead_lettering: &mut DeadLettering,
-    ) -> Vec<(PackedName, TrackedMessage)> {
-        let mut left = max;
-        let mut picks = Vec::new();
-        let mut removed = 0;
-        for (_, slot) in self.turns.iter() {
-            if left == 0 || !dead_lettering.has_room(removed) {
-                break;
-            }
-            let pick = self.pick(slot, left, now, dead_lettering, removed);
-            left -= pick.received.len() + pick.untouched;
-            removed += pick.removed.len();
-            picks.push(pick);
-        }
-        // After the loop: with a timeout of zero a group could be visited twice.
-        let mut taken = Vec::new();
-        for pick in picks {
-            for name in pick.removed {
-                dead_lettering
-                    .removed
-                    .push(self.take_out_received(pick.slot, name));
-            }
-            self.take_received(&pick.received, now, visible_at, &mut taken);
-            self.take_untouched(pick.slot, pick.untouched, now, visible_at, &mut taken);
-            self.reindex(pick.slot, now, true);
-        }
-        taken
-    }
-
-    /// What a group contributes: received messages that are visible again, then untouched ones. Dead
-    /// letters do not block the messages after them.
-    fn pick(
-        &self,
-        slot: u32,
-        max: usize,
-        now: u64,
-        dead_lettering: &DeadLettering,
-        picked: usize,
-    ) -> Pick {
-        let group = self.group(slot);
-        let mut pick = Pick {
-            slot,
-            removed: Vec::new(),
-            received: Vec::new(),
-            untouched: 0,
-        };
-        for name in &group.received {
-            let tracked = self
-                .tracked
-                .get(*name)
-                .expect("a received message is tracked");
-            let leaves = dead_lettering.takes(self.receives_here(*name, tracked));
-            let room = dead_lettering.has_room(picked + pick.removed.len());
-            if tracked.visible_at > now || pick.received.len() == max || (leaves && !room) {
-                return pick;
-            }
-            match leaves {
-                true => pick.removed.push(*name),
-                false => pick.received.push(*name),
-            }
-        }
-        let due = |sent_at: u64| sent_at.saturating_add(self.delay_ms) <= now;
-        let untouched = group.untouched.names().take(max - pick.received.len());
-        pick.untouched = untouched.take_while(|(_, sent_at)| due(*sent_at)).count();
-        pick
     }
 
     fn receives_here(&self, name: PackedName, tracked: TrackedMessage) -> u32 {
@@ -288,55 +204,20 @@ impl Fifo {
             .tracked
             .remove(name)
             .expect("a received message is tracked");
-        let transferred = self.transferred.remove(name);
-        let bytes = self.sizes.take(name);
-        let group = self.group_mut(slot);
-        group.received.retain(|other| *other != name);
+        self.group_mut(slot).received.retain(|other| *other != name);
+        self.forget(slot, name, tracked)
+    }
+
+    /// Forgets a message that its group no longer has.
+    fn forget(&mut self, slot: u32, name: PackedName, tracked: TrackedMessage) -> RemovedMessage {
+        self.expiries.remove(name);
         RemovedMessage {
             name,
             tracked,
-            message_group: Some(Arc::clone(&group.key)),
-            bytes,
-            transferred,
-        }
-    }
-
-    fn take_received(
-        &mut self,
-        names: &[PackedName],
-        now: u64,
-        visible_at: u64,
-        taken: &mut Vec<(PackedName, TrackedMessage)>,
-    ) {
-        for name in names {
-            let before = self
-                .tracked
-                .remove(*name)
-                .expect("a received message is tracked");
-            let tracked = before.received(now, visible_at);
-            self.tracked.insert(*name, tracked);
-            taken.push((*name, tracked));
-        }
-    }
-
-    fn take_untouched(
-        &mut self,
-        slot: u32,
-        count: usize,
-        now: u64,
-        visible_at: u64,
-        taken: &mut Vec<(PackedName, TrackedMessage)>,
-    ) {
-        for _ in 0..count {
-            let popped = self.change_untouched(slot, |group| group.untouched.pop());
-            let (name, sent_at) =
-                popped.expect("the group has as many untouched messages as were picked");
-            let before = self.transferred.get(name).map_or(0, |it| it.receive_count);
-            let unread = TrackedMessage::unread(sent_at, now).in_group(slot);
-            let tracked = unread.received_before(before).received(now, visible_at);
-            self.tracked.insert(name, tracked);
-            self.group_mut(slot).received.push_back(name);
-            taken.push((name, tracked));
+            message_group: Some(Arc::clone(&self.group(slot).key)),
+            bytes: self.sizes.take(name),
+            transferred: self.transferred.remove(name),
+            options: CarriedOptions::default(),
         }
     }
 
@@ -367,6 +248,7 @@ impl Fifo {
         if let Some(tracked) = self.tracked.remove(name) {
             self.transferred.remove(name);
             self.sizes.take(name);
+            self.expiries.remove(name);
             self.group_mut(tracked.group)
                 .received
                 .retain(|other| *other != name);
@@ -377,6 +259,7 @@ impl Fifo {
     /// Replaces the record of a received message; if that becomes visible, its group may be ready.
     pub fn replace(&mut self, name: PackedName, tracked: TrackedMessage, now: u64) {
         self.tracked.replace(name, tracked);
+        self.expiries.resume(name);
         self.reindex(tracked.group, now, false);
     }
 
@@ -456,11 +339,13 @@ impl Fifo {
                 self.tracked.remove(name);
                 self.transferred.remove(name);
                 self.sizes.take(name);
+                self.expiries.remove(name);
             }
             None => {
                 if let Some(range) = self.group(slot).untouched.front() {
                     self.transferred.remove_range(range);
                     self.sizes.take_range(range);
+                    self.expiries.remove_range(range);
                 }
                 self.change_untouched(slot, |group| group.untouched.drop_front());
             }
@@ -516,10 +401,8 @@ impl Fifo {
         let due = |delayed: &&Delayed| delayed.sent_at.saturating_add(self.delay_ms) <= now;
         let passed = self.delayed.iter().take_while(due);
         let passed: u64 = passed.map(|delayed| u64::from(delayed.messages)).sum();
-        (
-            self.tracked.waiting_at(now).0,
-            self.delayed_messages - passed,
-        )
+        let (in_flight, backing_off) = self.tracked.waiting_at(now);
+        (in_flight, self.delayed_messages - passed + backing_off)
     }
 
     /// Whether a group is ready at `now`, which may be ahead of the last advance.
@@ -574,6 +457,7 @@ impl Fifo {
             + self.key_bytes
             + self.transferred.bytes()
             + self.sizes.bytes()
+            + self.expiries.bytes()
             + self.delayed.len() * size_of::<Delayed>()
             + self.deduplication.bytes()
             + self.attempts.bytes()

@@ -50,7 +50,11 @@ impl Fifo {
         let after = after.map_or(PackedName::new(0, 0), |(_, name)| name);
         let received = group.received.iter().filter_map(|name| {
             let tracked = self.tracked.get(*name)?;
-            Some((*name, WaitsFor::Deletion, tracked.visible_at))
+            let waits_for = match tracked.is_backing_off() {
+                true => WaitsFor::Backoff,
+                false => WaitsFor::Deletion,
+            };
+            Some((*name, waits_for, tracked.visible_at))
         });
         let untouched = group.untouched.names_after(after);
         let untouched = untouched.map(|(name, sent_at)| {

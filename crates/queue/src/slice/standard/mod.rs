@@ -1,7 +1,7 @@
 //! The messages of a standard queue in one partition.
 //!
-//! A message is untouched until its first receive, then tracked until it is deleted; a delayed
-//! message is tracked from the start. When there are both messages that became visible again and
+//! A message is untouched until its first receive, then tracked until it is deleted; one with a delay or
+//! a time to live is tracked from the start. When there are both messages that became visible again and
 //! untouched ones, receives alternate between the two, beginning with the former, so that neither
 //! kind starves the other. Within each kind the oldest message comes first. Messages of message
 //! groups that take too much of the consumers come last: see `fair/`.
@@ -13,19 +13,22 @@
 //! `transferred_by_age` finds those whose retention has ended.
 
 mod ages;
+mod checkpoint;
+mod expiry;
 mod waiting;
 
 use std::sync::Arc;
 
-use crate::codec::{DecodeError, Reader, Writer};
 use crate::format::{Feature, FormatLevel};
 use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
+use crate::messages::expiries::Expiries;
 use crate::messages::sizes::Sizes;
 use crate::messages::tracked::{STAMP_MS, TRACKED_BYTES, TrackedMessage, TrackedMessages};
 use crate::messages::transferred::{Transferred, TransferredMessages};
 use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange, UntouchedMessages};
-use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
+use crate::options::Priority;
+use crate::slice::dead_lettering::{CarriedOptions, DeadLettering, RemovedMessage};
 use crate::slice::fair::{Candidates, FairGroups, NoisyCounts};
 
 /// Memory of a transferred message's entry in the order by age, which is 7/8 full.
@@ -34,6 +37,9 @@ const TRANSFERRED_AGE_BYTES: usize = 16 * 8 / 7;
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Standard {
+    /// The priority of all its messages; a slice has one `Standard` for each priority in use.
+    pub priority: Priority,
+    pub expiries: Expiries,
     untouched: UntouchedMessages,
     tracked: TrackedMessages,
     transferred: TransferredMessages,
@@ -47,6 +53,16 @@ pub(crate) struct Standard {
 }
 
 impl Standard {
+    /// No messages yet, at the log time `now`.
+    pub fn with_priority(priority: Priority, now: u64) -> Self {
+        let mut standard = Self {
+            priority,
+            ..Self::default()
+        };
+        standard.tracked.advance_to(now);
+        standard
+    }
+
     pub fn send(
         &mut self,
         name: PackedName,
@@ -54,12 +70,16 @@ impl Standard {
         delay_ms: u64,
         message_group: Option<&str>,
         bytes: u32,
+        expires_at: Option<u64>,
     ) {
         self.sizes.add(name, bytes);
+        if let Some(at) = expires_at {
+            self.expiries.insert(name, at);
+        }
         let sent_at = now.next_multiple_of(STAMP_MS);
         let slot = message_group.and_then(|key| self.slot(key, now));
         match (slot, &mut self.fair) {
-            _ if delay_ms > 0 => {
+            _ if delay_ms > 0 || expires_at.is_some() => {
                 let tracked = TrackedMessage::unread(sent_at, now.saturating_add(delay_ms));
                 self.add_tracked(name, in_group(tracked, slot), now);
             }
@@ -116,8 +136,8 @@ impl Standard {
         }
     }
 
-    /// Adds a message that comes back from a dead-letter queue at `now`, as if it had been sent.
-    pub fn accept_redriven(
+    /// Adds a message that comes back from a dead-letter queue, or is due, as if it had been sent at `now`.
+    pub fn accept_as_sent(
         &mut self,
         name: PackedName,
         now: u64,
@@ -149,6 +169,13 @@ impl Standard {
         let grouped = grouped.map(|(_, range)| range.first());
         let tracked = self.tracked.oldest().map(|(name, _)| name);
         [untouched, grouped, tracked].into_iter().flatten().min()
+    }
+
+    /// Whether [`Standard::take_out`] can remove a message.
+    pub fn can_take_out(&self, name: PackedName) -> bool {
+        self.tracked.get(name).is_some()
+            || self.untouched.front().is_some_and(|it| it.first() == name)
+            || self.fair().is_some_and(|it| it.with_oldest(name).is_some())
     }
 
     /// Removes a tracked message, or else the oldest untouched one of its message group, or of those
@@ -194,7 +221,9 @@ impl Standard {
             let Some((name, tracked)) = self.take_next(level, now) else {
                 break;
             };
-            if dead_lettering.takes(self.receives_here(name, tracked)) {
+            if self.expiries.has_expired(name, now) {
+                dead_lettering.expire(self.finish_removal(name, tracked));
+            } else if dead_lettering.takes(self.receives_here(name, tracked)) {
                 dead_lettering
                     .removed
                     .push(self.finish_removal(name, tracked));
@@ -224,13 +253,28 @@ impl Standard {
     /// Removes everything else that is known of a message that was taken out.
     fn finish_removal(&mut self, name: PackedName, tracked: TrackedMessage) -> RemovedMessage {
         let message_group = self.fair.as_mut().and_then(|fair| fair.leave(tracked));
+        self.forget(name, tracked, message_group)
+    }
+
+    /// Forgets a message that is no longer tracked, untouched or in a group.
+    fn forget(
+        &mut self,
+        name: PackedName,
+        tracked: TrackedMessage,
+        message_group: Option<Arc<str>>,
+    ) -> RemovedMessage {
         self.drop_empty_groups();
+        self.expiries.remove(name);
         RemovedMessage {
             name,
             tracked,
             message_group,
             bytes: self.sizes.take(name),
             transferred: self.forget_transfer(name),
+            options: CarriedOptions {
+                priority: self.priority,
+                ..CarriedOptions::default()
+            },
         }
     }
 
@@ -315,6 +359,7 @@ impl Standard {
             .expect("only tracked messages are replaced");
         let before = (before, self.tracked.wait(before));
         self.tracked.insert(name, tracked);
+        self.expiries.resume(name);
         if let Some(fair) = &mut self.fair {
             fair.replace(name, before, (tracked, self.tracked.wait(tracked)), now);
         }
@@ -328,14 +373,7 @@ impl Standard {
             message_group = tracked.fair_group().map(|slot| fair.key(slot));
             fair.remove(name, tracked, self.tracked.wait(tracked), now);
         }
-        self.drop_empty_groups();
-        Some(RemovedMessage {
-            name,
-            tracked,
-            message_group,
-            bytes: self.sizes.take(name),
-            transferred: self.forget_transfer(name),
-        })
+        Some(self.forget(name, tracked, message_group))
     }
 
     /// Removes an untouched message that was sent with this message group.
@@ -348,14 +386,8 @@ impl Standard {
         let grouped = grouped.and_then(|(key, fair)| fair.remove_untouched(key, name));
         // There may have been no room for its group.
         let sent_at = grouped.or_else(|| self.untouched.remove(name))?;
-        self.drop_empty_groups();
-        Some(RemovedMessage {
-            name,
-            tracked: TrackedMessage::unread(sent_at, 0),
-            message_group: message_group.filter(|_| grouped.is_some()).map(Arc::from),
-            bytes: self.sizes.take(name),
-            transferred: None,
-        })
+        let message_group = message_group.filter(|_| grouped.is_some()).map(Arc::from);
+        Some(self.forget(name, TrackedMessage::unread(sent_at, 0), message_group))
     }
 
     pub fn sizes(&self) -> &Sizes {
@@ -471,16 +503,6 @@ impl Standard {
         self.fair.as_deref()
     }
 
-    /// Reads the message groups from a checkpoint.
-    pub fn read_fair(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
-        let fair = FairGroups::read(reader, &mut self.tracked)?;
-        if fair.is_empty() || self.fair.is_some() {
-            return Err(DecodeError::Impossible("fair groups of a slice"));
-        }
-        self.fair = Some(Box::new(fair));
-        Ok(())
-    }
-
     pub fn bytes(&self) -> usize {
         size_of::<Self>()
             + self.untouched.len() * NAME_RANGE_BYTES
@@ -488,56 +510,8 @@ impl Standard {
             + self.transferred.bytes()
             + self.transferred_by_age.len() * TRANSFERRED_AGE_BYTES
             + self.sizes.bytes()
+            + self.expiries.bytes()
             + self.fair.as_ref().map_or(0, |fair| fair.bytes())
-    }
-
-    pub fn check(&self) -> Result<(), &'static str> {
-        self.untouched.check()?;
-        self.tracked.check()?;
-        self.transferred.check()?;
-        self.sizes.check(self.untouched(), self.tracked.names())?;
-        let stamped = |name: PackedName| {
-            let stamp = self.transferred.get(name).map(|it| it.stamp);
-            stamp.is_some_and(|stamp| {
-                self.tracked
-                    .get(name)
-                    .is_some_and(|tracked| tracked.sent_at == stamp)
-                    && self.transferred_by_age.get((stamp, name)).is_some()
-            })
-        };
-        if self.transferred_by_age.len() != self.transferred.len()
-            || !self.transferred.names().all(stamped)
-        {
-            return Err("a transferred message is tracked, and found by its stamp");
-        }
-        match &self.fair {
-            Some(fair) if fair.is_empty() => return Err("groups without messages are dropped"),
-            Some(fair) => fair.check(&self.tracked)?,
-            None if self.tracked.iter().any(|(_, it)| it.fair_group().is_some()) => {
-                return Err("a message's group is known");
-            }
-            None => (),
-        }
-        let mut untouched = self.untouched().flat_map(NameRange::names);
-        let twice = untouched.any(|name| self.tracked.get(name).is_some());
-        (!twice)
-            .then_some(())
-            .ok_or("a message is untouched or tracked, not both")
-    }
-
-    pub fn write(&self, writer: &mut Writer) {
-        writer.flag(self.swapped);
-        self.untouched.write(writer);
-        self.tracked.write(writer);
-    }
-
-    pub fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            swapped: reader.flag("turn")?,
-            untouched: UntouchedMessages::read(reader)?,
-            tracked: TrackedMessages::read(reader)?,
-            ..Self::default()
-        })
     }
 }
 

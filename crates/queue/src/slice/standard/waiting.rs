@@ -25,6 +25,7 @@ impl Standard {
             let waits_for = match tracked.receive_number() {
                 _ if tracked.visible_at <= now => WaitsFor::Receive,
                 0 => WaitsFor::Delay,
+                _ if tracked.is_backing_off() => WaitsFor::Backoff,
                 _ => WaitsFor::Deletion,
             };
             (name, (waits_for, tracked.visible_at))

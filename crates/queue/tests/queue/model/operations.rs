@@ -309,6 +309,7 @@ impl Queue {
                     sent_at: letter.sent_at,
                     source: letter.source.as_deref().map(Into::into),
                     redriven: letter.redriven,
+                    is_expired: false,
                 })
             }),
         }

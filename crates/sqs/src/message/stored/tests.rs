@@ -27,6 +27,7 @@ fn sample() -> StoredMessage<'static> {
         trace_header: Some("Root=1".into()),
         body: "héllo".into(),
         attributes: MessageAttributes::try_new(attributes).unwrap(),
+        replay_of: None,
     }
 }
 
@@ -127,6 +128,7 @@ fn any_message() -> impl Strategy<Value = StoredMessage<'static>> {
                         .collect(),
                 )
                 .unwrap(),
+                replay_of: None,
             },
         )
 }

@@ -71,6 +71,7 @@ fn received(protocol: Protocol) -> Vec<u8> {
         trace_header: None,
         body: "a\r\n\"b\" & c".into(),
         attributes: attributes.unwrap(),
+        replay_of: None,
     };
     let form = "QueueUrl=q&AttributeName.1=SenderId&MessageAttributeName.1=All";
     let form = Form::parse(form, b"").unwrap();
@@ -86,6 +87,7 @@ fn received(protocol: Protocol) -> Vec<u8> {
         first_received_ms: 1_000,
         sequence_number: None,
         dead_letter_source: None,
+        is_expired: false,
     });
     let messages = vec![message];
     protocol.answer(Action::ReceiveMessage, &ReceiveMessageResponse { messages })

@@ -3,8 +3,9 @@
 //! Attributes that predate the extension block have fields of their own, and are mapped here by name. All others are
 //! stored under the tag in their definition, as the string that the API returns, and need no code here.
 
+use hikyaku_cluster::ControlError;
 use hikyaku_metadata::{
-    AttributeError, Attributes, FifoThroughputLimit, QueueRecord, RedriveTarget,
+    AttributeError, Attributes, FifoThroughputLimit, QueueRecord, RedriveTarget, SetAttributesError,
 };
 use hikyaku_queue::{DeduplicationScope, Extensions};
 use hikyaku_sqs::error::{ErrorCode, SqsError};
@@ -15,6 +16,8 @@ use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Name;
 use hikyaku_sqs::queue_attributes::values::{
     PER_MESSAGE_GROUP, PER_QUEUE, SCOPE_MESSAGE_GROUP, SCOPE_QUEUE, Value,
 };
+
+use crate::services::sqs::errors;
 
 /// Each kind of encryption replaces the other, so a change of one of these sets all of them.
 const ENCRYPTION: [Name; 3] = [
@@ -133,6 +136,19 @@ pub(crate) fn facts_of(record: &QueueRecord) -> QueueFacts {
         maximum_message_size: record.settings.max_message_bytes,
         fifo: record.is_fifo(),
         content_based_deduplication: record.settings.content_based_deduplication,
+        retention_seconds: to_seconds(record.descriptor.retention_ms),
+        options: record.options(),
+    }
+}
+
+/// The SQS error for a change of attributes that failed.
+pub(crate) fn of_change(error: ControlError<SetAttributesError>) -> SqsError {
+    match error {
+        ControlError::Refused(SetAttributesError::NoSuchQueue(_)) => {
+            SqsError::queue_does_not_exist()
+        }
+        ControlError::Refused(SetAttributesError::Attributes(error)) => refusal(error),
+        ControlError::Unavailable(unavailable) => errors::of_control(unavailable),
     }
 }
 

@@ -137,5 +137,6 @@ fn present<'m>(
         first_received_ms: message.first_received_at_ms,
         sequence_number: message.sequence,
         dead_letter_source: source,
+        is_expired: message.is_expired,
     }))
 }

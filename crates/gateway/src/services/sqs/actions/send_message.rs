@@ -57,6 +57,7 @@ pub(super) fn outgoing(
         delay_ms: message.delay.map(|delay| to_ms(delay.seconds())),
         message_group: message_group.map(|group| group.as_str().to_owned()),
         deduplication_id: deduplication_id.map(|id| id.as_str().to_owned()),
+        options: message.options,
     }
 }
 

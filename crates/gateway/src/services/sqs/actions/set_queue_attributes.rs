@@ -1,13 +1,11 @@
 //! `SetQueueAttributes`: changes attributes of a queue, all or none.
 
-use hikyaku_cluster::ControlError;
-use hikyaku_metadata::{SetAttributes, SetAttributesError};
+use hikyaku_metadata::SetAttributes;
 use hikyaku_sqs::actions::set_queue_attributes::SetQueueAttributes;
 use hikyaku_sqs::error::SqsError;
 
 use crate::services::sqs::actions::{attributes, dead_letter_target, queue_policy};
 use crate::services::sqs::call::{Call, NO_OUTPUT};
-use crate::services::sqs::errors;
 
 pub(super) async fn run(
     request: SetQueueAttributes<'_>,
@@ -23,14 +21,6 @@ pub(super) async fn run(
         queue: queue.descriptor.id,
         attributes: attributes::to_metadata(&changes, &changed),
     };
-    match call.node.set_attributes(change).await {
-        Ok(()) => Ok(NO_OUTPUT),
-        Err(ControlError::Refused(SetAttributesError::NoSuchQueue(_))) => {
-            Err(SqsError::queue_does_not_exist())
-        }
-        Err(ControlError::Refused(SetAttributesError::Attributes(error))) => {
-            Err(attributes::refusal(error))
-        }
-        Err(ControlError::Unavailable(unavailable)) => Err(errors::of_control(unavailable)),
-    }
+    let changed = call.node.set_attributes(change).await;
+    changed.map(|()| NO_OUTPUT).map_err(attributes::of_change)
 }

@@ -150,6 +150,7 @@ fn samples(value_type: ValueType) -> Vec<String> {
         ValueType::Boolean => vec!["false".to_owned(), "true".to_owned()],
         ValueType::OneOf(strings) => strings.iter().map(ToString::to_string).collect(),
         ValueType::String => vec!["sample".to_owned()],
+        ValueType::Backoff => vec![r#"{"minSeconds":2,"maxSeconds":60}"#.to_owned()],
         ValueType::Policy | ValueType::RedrivePolicy | ValueType::RedriveAllowPolicy => Vec::new(),
     }
 }

@@ -1,0 +1,92 @@
+//! Replays of a queue's history. Times are in ms since the epoch.
+
+use std::num::NonZeroU32;
+
+use serde::{Deserialize, Serialize};
+
+/// Copies the messages that were sent to a queue in a period. A queue has one replay at a time.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct StartReplay {
+    /// The queue with the history.
+    pub queue_url: String,
+    /// The queue that gets the copies; by default the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub destination_queue_url: Option<String>,
+    /// The start of the period, inclusive; by default that of the history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from_ms: Option<u64>,
+    /// Its end, inclusive; by default now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<u64>,
+    /// The most messages per second; by default as many as the destination takes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rate: Option<NonZeroU32>,
+}
+
+/// Stops the running replay of a queue. The copies that it has made stay.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct CancelReplay {
+    /// The queue with the history.
+    pub queue_url: String,
+}
+
+/// Reads the start of a queue's history, and its latest replay.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct DescribeReplay {
+    /// The queue with the history.
+    pub queue_url: String,
+}
+
+/// The history of a queue, and its latest replay.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ReplayDescription {
+    /// Since when the history has every message; absent without a history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history_start_ms: Option<u64>,
+    /// Absent if there was none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay: Option<Replay>,
+}
+
+/// One replay.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Replay {
+    /// Its id, a UUID.
+    pub id: String,
+    /// Its state.
+    pub status: ReplayStatus,
+    /// The name of the queue that gets the copies; absent if that was deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
+    /// When it was started.
+    pub started_ms: u64,
+    /// The start of its period.
+    pub from_ms: u64,
+    /// The end of its period.
+    pub until_ms: u64,
+    /// The most messages per second, if there is a limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rate: Option<u32>,
+    /// The copies that have reached the destination.
+    pub copied: u64,
+    /// About how many messages are left, including some just outside the period.
+    pub remaining: u64,
+}
+
+/// The state of a replay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReplayStatus {
+    /// It is copying.
+    Running,
+    /// Every message of the period has reached the destination.
+    Completed,
+    /// It was cancelled first.
+    Cancelled,
+    /// Its destination was deleted, or the history turned off, first.
+    Failed,
+}

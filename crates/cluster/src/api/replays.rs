@@ -1,0 +1,138 @@
+//! Replays, for the gateway, which reads the bodies of a history and decides where each goes.
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::{
+    Name, Operation, PartitionId, QueueId, ReplayOrder, ReplayState, ReplayStep, Reply,
+    SubscriptionId,
+};
+
+use super::messages::unexpected;
+use crate::node::Node;
+use crate::router::{CallError, Request};
+
+/// About the most bytes of bodies in one page.
+const PAGE_BYTES: usize = 2 << 20;
+
+/// A replay that needs steps in one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RunningReplay {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The queue or topic whose history it reads.
+    pub source: QueueId,
+    /// See [`ReplayOrder::id`].
+    pub id: SubscriptionId,
+}
+
+/// The next messages of a replay.
+#[derive(Debug)]
+pub struct HistoryPage {
+    /// The replay.
+    pub order: ReplayOrder,
+    /// Each with its name, its time of day in ms since the epoch, and its body.
+    pub messages: Vec<(Name, u64, Bytes)>,
+    /// The step that passes them all, still without items.
+    pub step: ReplayStep,
+}
+
+/// The progress of a replay over all partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplayStatus {
+    /// Its state.
+    pub state: ReplayState,
+    /// Messages that have reached their queue; for a subscription, their outbox.
+    pub copied: u64,
+    /// About how many messages are still to be read or delivered.
+    pub remaining: u64,
+    /// The partitions in which it is running.
+    pub running_partitions: u32,
+}
+
+impl Node {
+    /// Waits until a partition that this node leads has a running replay, which it reports about once per second.
+    pub async fn wait_for_replays(&self) -> Vec<RunningReplay> {
+        self.relays().replays.notified().await;
+        let led = self
+            .partitions()
+            .into_iter()
+            .filter(|it| it.leadership().serving);
+        let running = led.flat_map(|handle| {
+            let (partition, group) = (handle.partition(), handle.group());
+            let replays = group.with_machine(|machine| machine.0.running_replays());
+            replays.into_iter().map(move |(source, id)| RunningReplay {
+                partition,
+                source,
+                id,
+            })
+        });
+        running.collect()
+    }
+
+    /// Reads up to `max` next messages; `None` once the replay has ended or another node leads its partition. The page is
+    /// empty and not the last if the next body cannot be read.
+    pub async fn read_history(&self, replay: RunningReplay, max: usize) -> Option<HistoryPage> {
+        let handle = self.router().partition(replay.partition);
+        let handle = handle.filter(|it| it.leadership().serving)?;
+        let group = handle.group();
+        let page =
+            group.with_machine(|machine| machine.0.replay_page(replay.source, replay.id, max))?;
+        let bodies = handle
+            .read_published(page.names.iter().copied(), PAGE_BYTES)
+            .await;
+        let messages = page.names.iter().zip(bodies);
+        let messages: Vec<_> = messages
+            .map(|(name, (at_ms, body))| (*name, at_ms, body))
+            .collect();
+        Some(HistoryPage {
+            order: page.order,
+            step: ReplayStep {
+                id: replay.id,
+                started_ms: page.order.started_ms,
+                after: page.after,
+                through: messages.last().map_or(page.after, |(name, ..)| *name),
+                items: Vec::new(),
+                is_last: page.is_last && messages.len() == page.names.len(),
+                has_failed: false,
+            },
+            messages,
+        })
+    }
+
+    /// Proposes a step. Returns whether it was taken; if not, the page has to be read again after a pause.
+    pub async fn step_replay(&self, replay: RunningReplay, step: ReplayStep) -> bool {
+        let request = Request::new(replay.partition, replay.source, Operation::Replay(step));
+        matches!(self.router().call(&request).await, Ok(it) if it.reply == Reply::Recorded)
+    }
+
+    /// Reads the progress of a replay that the record orders from the leaders of its partitions.
+    pub async fn replay_status(
+        &self,
+        source: &QueueRecord,
+        order: &ReplayOrder,
+    ) -> Result<ReplayStatus, CallError> {
+        let read = |partition| async move {
+            let request = self.request(source, partition, Operation::ReadReplays);
+            match self.router().call(&request).await?.reply {
+                Reply::Replays(replays) => Ok(replays),
+                reply => Err(unexpected(&reply)),
+            }
+        };
+        let all = try_join_all(source.descriptor.visited().map(read)).await?;
+        let mut status = ReplayStatus {
+            state: ReplayState::Completed,
+            copied: 0,
+            remaining: 0,
+            running_partitions: 0,
+        };
+        let all = all.into_iter().flatten();
+        for progress in all.filter(|it| (it.id, it.started_ms) == (order.id, order.started_ms)) {
+            status.state = status.state.max(progress.state);
+            status.copied += progress.copied.saturating_sub(progress.waiting);
+            status.remaining += progress.remaining + progress.waiting;
+            status.running_partitions += u32::from(progress.state == ReplayState::Running);
+        }
+        Ok(status)
+    }
+}

@@ -1,0 +1,184 @@
+//! `StartReplay`, `CancelReplay` and `DescribeReplay`.
+//!
+//! The order of a replay is a field of the queue's descriptor, so one change of the metadata starts or cancels it in every
+//! partition.
+
+use hikyaku_admin_api::replays::{
+    CancelReplay, DescribeReplay, Replay, ReplayDescription, ReplayStatus, StartReplay,
+};
+use hikyaku_metadata::{Attributes, QueueRecord, SetAttributes};
+use hikyaku_queue::{QueueOptions, ReplayOrder, ReplayState, SubscriptionId};
+use hikyaku_sns::archive::timestamp;
+use hikyaku_sqs::error::{ErrorCode, SqsError};
+
+use super::Handler;
+use super::call::Call;
+use crate::ids::draw_uuid;
+use crate::services::sqs::actions::attributes::of_change;
+use crate::services::sqs::errors;
+
+impl Handler for StartReplay {
+    async fn handle(self, call: &Call<'_>) -> Result<ReplayDescription, SqsError> {
+        let source = call.read_queue(&self.queue_url).await?;
+        let target = match &self.destination_queue_url {
+            Some(url) => call
+                .read_queue(url)
+                .await
+                .map_err(|error| match error.code {
+                    ErrorCode::QueueDoesNotExist => SqsError::invalid_value_for(
+                        "DestinationQueueUrl",
+                        "The queue does not exist.",
+                    ),
+                    _ => error,
+                })?,
+            None => source.clone(),
+        };
+        if target.is_fifo() && !source.is_fifo() {
+            let reason = "The messages of a standard queue cannot be copied to a FIFO queue.";
+            return Err(SqsError::invalid_value_for("DestinationQueueUrl", reason));
+        }
+        let now_ms = call.node.clock().wall_ms();
+        let order = ReplayOrder {
+            id: SubscriptionId(draw_uuid(call.node.entropy())),
+            started_ms: now_ms,
+            from_ms: start_of_period(&self, &source, now_ms)?,
+            until_ms: self.until_ms.filter(|it| *it < now_ms),
+            target: Some(target.descriptor.id),
+            rate: self.rate.map(Into::into),
+            is_cancelled: false,
+        };
+        if running(&source, call).await?.is_some() {
+            return Err(unsupported(
+                "A replay of this queue is running. Wait for it, or cancel it.",
+            ));
+        }
+        put_order(&source, order, call).await
+    }
+}
+
+fn start_of_period(
+    request: &StartReplay,
+    source: &QueueRecord,
+    now_ms: u64,
+) -> Result<u64, SqsError> {
+    let start_ms = source.history_start_ms(now_ms).ok_or_else(|| {
+        unsupported("The queue has no history. Set Hikyaku.HistorySeconds; only later messages can be replayed.")
+    })?;
+    let invalid = |name, reason: String| Err(SqsError::invalid_value_for(name, &reason));
+    match (request.from_ms, request.until_ms) {
+        (Some(from_ms), _) if from_ms > now_ms => invalid(
+            "FromMs",
+            format!("{} is in the future.", timestamp(from_ms)),
+        ),
+        (Some(from_ms), Some(until_ms)) if until_ms < from_ms => {
+            invalid("UntilMs", "The period ends before it starts.".to_owned())
+        }
+        // People give whole seconds.
+        (Some(from_ms), _) if from_ms / 1_000 < start_ms / 1_000 => invalid(
+            "FromMs",
+            format!("The history starts at {}.", timestamp(start_ms)),
+        ),
+        (None, Some(until_ms)) if until_ms < start_ms => invalid(
+            "UntilMs",
+            format!("The history starts at {}.", timestamp(start_ms)),
+        ),
+        // The clocks of nodes differ a little.
+        (from_ms, _) => Ok(from_ms.unwrap_or(start_ms.saturating_sub(1_000))),
+    }
+}
+
+impl Handler for CancelReplay {
+    async fn handle(self, call: &Call<'_>) -> Result<ReplayDescription, SqsError> {
+        let source = call.read_queue(&self.queue_url).await?;
+        let order = running(&source, call).await?;
+        let order = order.ok_or_else(|| unsupported("No replay of this queue is running."))?;
+        put_order(
+            &source,
+            ReplayOrder {
+                is_cancelled: true,
+                ..order
+            },
+            call,
+        )
+        .await
+    }
+}
+
+impl Handler for DescribeReplay {
+    async fn handle(self, call: &Call<'_>) -> Result<ReplayDescription, SqsError> {
+        describe(&*call.read_queue(&self.queue_url).await?, call).await
+    }
+}
+
+fn order_of(source: &QueueRecord) -> Option<ReplayOrder> {
+    ReplayOrder::all_in(&source.descriptor.extensions).pop()
+}
+
+async fn running(source: &QueueRecord, call: &Call<'_>) -> Result<Option<ReplayOrder>, SqsError> {
+    let Some(order) = order_of(source).filter(|it| !it.is_cancelled) else {
+        return Ok(None);
+    };
+    let status = call
+        .node
+        .replay_status(source, &order)
+        .await
+        .map_err(errors::of_call)?;
+    Ok((status.state == ReplayState::Running).then_some(order))
+}
+
+async fn put_order(
+    source: &QueueRecord,
+    order: ReplayOrder,
+    call: &Call<'_>,
+) -> Result<ReplayDescription, SqsError> {
+    let mut attributes = Attributes::default();
+    attributes
+        .tagged
+        .set(QueueOptions::REPLAYS, ReplayOrder::encode_all(vec![order]));
+    let queue = source.descriptor.id;
+    let changed = call
+        .node
+        .set_attributes(SetAttributes { queue, attributes })
+        .await;
+    changed.map_err(of_change)?;
+    describe(&*call.read_queue(&source.name).await?, call).await
+}
+
+async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescription, SqsError> {
+    let start_ms = source.history_start_ms(call.node.clock().wall_ms());
+    let mut description = ReplayDescription {
+        history_start_ms: start_ms.map(|it| it.max(source.created_at_ms)),
+        replay: None,
+    };
+    let Some(order) = order_of(source) else {
+        return Ok(description);
+    };
+    let status = call
+        .node
+        .replay_status(source, &order)
+        .await
+        .map_err(errors::of_call)?;
+    let target = order.target.and_then(|it| call.node.catalogue().get(it));
+    description.replay = Some(Replay {
+        id: order.id.to_string(),
+        status: match status.state {
+            _ if order.is_cancelled => ReplayStatus::Cancelled,
+            ReplayState::Running => ReplayStatus::Running,
+            ReplayState::Completed => ReplayStatus::Completed,
+            ReplayState::Cancelled => ReplayStatus::Cancelled,
+            ReplayState::Failed => ReplayStatus::Failed,
+        },
+        destination: target.map(|it| it.name.clone()),
+        started_ms: order.started_ms,
+        from_ms: order.from_ms.max(source.created_at_ms),
+        until_ms: order.until_ms.unwrap_or(order.started_ms),
+        rate: order.rate,
+        copied: status.copied,
+        remaining: status.remaining,
+    });
+    Ok(description)
+}
+
+fn unsupported(message: &'static str) -> SqsError {
+    SqsError::new(ErrorCode::UnsupportedOperation, message)
+}

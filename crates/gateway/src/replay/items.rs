@@ -1,0 +1,106 @@
+//! Decides which messages of a history are copied, and where to.
+
+use hikyaku_cluster::{HistoryPage, Node, RunningReplay};
+use hikyaku_queue::{Destination, QueueId, ReplayItem, ReplayOrder, ReplayStep, Target};
+use hikyaku_sns::publication::Publication;
+use hikyaku_sqs::message::stored::StoredMessage;
+
+use crate::cpu_bound;
+use crate::topics::Topics;
+use crate::topics::fan_out::FanOut;
+use crate::topics::render::{QUEUE_MESSAGE, size_bytes};
+
+/// The step for a page. It fails the replay if the destination is missing even in the current metadata; `None` if that
+/// cannot be read now.
+pub(super) async fn step(
+    node: &Node,
+    topics: &Topics,
+    replay: RunningReplay,
+    page: HistoryPage,
+) -> Option<ReplayStep> {
+    let find = |is_current| match page.order.target {
+        Some(target) => for_queue(node, target, &page),
+        None => for_subscription(node, topics, replay.source, &page, is_current),
+    };
+    let mut items = find(false);
+    if items.is_none() {
+        node.control().barrier().await.ok()?;
+        items = find(true);
+    }
+    Some(ReplayStep {
+        has_failed: items.is_none(),
+        items: items.unwrap_or_default(),
+        ..page.step
+    })
+}
+
+fn is_in_period(order: &ReplayOrder, at_ms: u64) -> bool {
+    (order.from_ms..=order.until_ms.unwrap_or(u64::MAX)).contains(&at_ms)
+}
+
+fn for_queue(node: &Node, queue: QueueId, page: &HistoryPage) -> Option<Vec<ReplayItem>> {
+    let record = node.catalogue().get(queue)?;
+    // As with a batch, a page goes to one partition of a standard queue.
+    let any = node.partition_for(&record, None);
+    let messages = page
+        .messages
+        .iter()
+        .filter(|(_, at_ms, _)| is_in_period(&page.order, *at_ms));
+    let items = messages.map(|(name, _, body)| {
+        let message = StoredMessage::decode(body).ok()?;
+        let partition = match record.is_fifo() {
+            true => node.partition_for(&record, message.message_group.as_deref()),
+            false => any,
+        };
+        Some(ReplayItem {
+            name: *name,
+            size_bytes: size_bytes(&message),
+            target: Ok(Target {
+                destination: Destination { queue, partition },
+                format: QUEUE_MESSAGE,
+                is_buffer: false,
+            }),
+            dead_letter: None,
+        })
+    });
+    items.collect()
+}
+
+/// Matches each message as a publish does. `is_current`: whether the catalogue was just read behind a barrier.
+fn for_subscription(
+    node: &Node,
+    topics: &Topics,
+    topic: QueueId,
+    page: &HistoryPage,
+    is_current: bool,
+) -> Option<Vec<ReplayItem>> {
+    let plan = topics.plans.of(node.catalogue(), topic)?;
+    let mut subscriptions = plan.subscriptions.iter();
+    let subscription =
+        subscriptions.find(|it| it.is_confirmed && it.record.replay() == Some(page.order))?;
+    let subscriptions = std::slice::from_ref(subscription);
+    let bytes = page.messages.iter().map(|(.., body)| body.len()).sum();
+    cpu_bound::run(bytes, || {
+        let mut items = Vec::new();
+        for (name, _, body) in &page.messages {
+            let publication = Publication::decode(body)?;
+            if !is_in_period(&page.order, publication.timestamp_ms()) {
+                continue;
+            }
+            let (arn, message) = (publication.topic_arn(), publication.message());
+            let fan_out = FanOut::new(node, &topics.queues, subscriptions, arn, &[&message]);
+            for route in fan_out.subscribers.into_iter().flat_map(|it| it.routes) {
+                if fan_out.has_unresolved_queue && (!is_current || route.dead_letter.is_none()) {
+                    return None;
+                }
+                items.push(ReplayItem {
+                    name: *name,
+                    size_bytes: u32::try_from(message.size_bytes).unwrap_or(u32::MAX),
+                    target: route.target,
+                    dead_letter: route.dead_letter,
+                });
+            }
+        }
+        Some(items)
+    })
+}

@@ -1,0 +1,174 @@
+//! The options of a queue beyond those of SQS, and the options of a message.
+//!
+//! A descriptor stores each option under its tag, as the text that the API returns. A value that cannot be read leaves
+//! the option off.
+
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::{Coded, fields};
+use crate::extensions::{ExtensionTag, Extensions};
+use crate::format::Feature;
+use crate::ids::{PackedName, mix};
+
+/// The longest delay that SQS allows, in ms. A message with a longer one is scheduled.
+pub const SHORT_DELAY_MAX_MS: u64 = 900_000;
+
+/// The options of a queue; by default all are off.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct QueueOptions {
+    /// Whether a standard queue delivers by [`Priority`].
+    pub priorities: bool,
+    /// What happens to a message at the end of its time to live. Without it, messages have none.
+    pub on_expiry: Option<OnExpiry>,
+    /// The longest delay of a message, in seconds. With it, messages of a FIFO queue can have their own.
+    pub maximum_delay_seconds: Option<u32>,
+    /// How long a message waits between two receives.
+    pub backoff: Option<Backoff>,
+    /// How long sent messages are kept for a replay, in seconds.
+    pub history_seconds: Option<u32>,
+}
+
+/// What happens to a message at the end of its time to live.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OnExpiry {
+    /// It is deleted.
+    Drop,
+    /// It moves to the dead-letter queue, and is deleted if there is none.
+    DeadLetter,
+}
+
+/// Exponential backoff with jitter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Backoff {
+    /// The longest wait after the first receive.
+    pub min_seconds: u32,
+    /// The longest wait after any receive.
+    pub max_seconds: u32,
+}
+
+/// What a sender chose for one message. A queue ignores what its options do not enable.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MessageOptions {
+    /// Its priority.
+    pub priority: Priority,
+    /// Its time to live from the end of its delay.
+    pub ttl_seconds: Option<u32>,
+    /// Whether it is the copy that a replay made, which does not enter the history again.
+    pub is_replayed: bool,
+}
+
+/// 0 to 3; higher ones are delivered first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Priority(u8);
+
+impl QueueOptions {
+    /// All off.
+    pub const NONE: Self = Self {
+        priorities: false,
+        on_expiry: None,
+        maximum_delay_seconds: None,
+        backoff: None,
+        history_seconds: None,
+    };
+
+    /// `true`.
+    pub const PRIORITIES: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 1);
+    /// `Drop` or `DeadLetter`.
+    pub const ON_EXPIRY: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 2);
+    /// A decimal number of seconds.
+    pub const MAXIMUM_DELAY: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 3);
+    /// What [`Backoff`] displays.
+    pub const BACKOFF: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 4);
+    /// A decimal number of seconds.
+    pub const HISTORY: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 5);
+    /// Where the history began when [`Self::HISTORY`] last changed: wall-clock ms since the epoch, in decimal.
+    pub const HISTORY_START: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 6);
+    /// See [`crate::ReplayOrder`].
+    pub const REPLAYS: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 7);
+    /// A topic's `ArchivePolicy` as it was written.
+    pub const ARCHIVE_POLICY: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 8);
+
+    /// The options in a descriptor's extension block.
+    pub fn of(extensions: &Extensions) -> Self {
+        let text = |tag| extensions.text(tag);
+        Self {
+            priorities: text(Self::PRIORITIES) == Some("true"),
+            on_expiry: match text(Self::ON_EXPIRY) {
+                Some("Drop") => Some(OnExpiry::Drop),
+                Some("DeadLetter") => Some(OnExpiry::DeadLetter),
+                _ => None,
+            },
+            maximum_delay_seconds: text(Self::MAXIMUM_DELAY).and_then(|it| it.parse().ok()),
+            backoff: text(Self::BACKOFF).and_then(Backoff::from_stored),
+            history_seconds: text(Self::HISTORY).and_then(|it| it.parse().ok()),
+        }
+    }
+}
+
+impl Backoff {
+    fn from_stored(text: &str) -> Option<Self> {
+        let numbers = text.strip_prefix(r#"{"minSeconds":"#)?.strip_suffix('}')?;
+        let (min, max) = numbers.split_once(r#","maxSeconds":"#)?;
+        Some(Self {
+            min_seconds: min.parse().ok()?,
+            max_seconds: max.parse().ok()?,
+        })
+    }
+
+    /// The longest wait after this many receives, in ms. The shortest is half of it.
+    pub fn longest_wait_ms(self, receives: u32) -> u64 {
+        let Some(doublings) = receives.checked_sub(1) else {
+            return 0;
+        };
+        let seconds = u64::from(self.min_seconds) << doublings.min(u32::BITS);
+        seconds.min(self.max_seconds.into()) * 1_000
+    }
+
+    /// The wait of one message. The jitter is a hash, so that every replica chooses the same.
+    pub(crate) fn wait_ms(self, name: PackedName, receives: u32) -> u64 {
+        let longest = self.longest_wait_ms(receives);
+        longest - mix(mix(name.bits()) ^ u64::from(receives)) % (longest / 2 + 1)
+    }
+}
+
+/// As JSON, which is also the stored form.
+impl std::fmt::Display for Backoff {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (min, max) = (self.min_seconds, self.max_seconds);
+        write!(formatter, r#"{{"minSeconds":{min},"maxSeconds":{max}}}"#)
+    }
+}
+
+impl Priority {
+    /// That of a message without one.
+    pub const DEFAULT: Self = Self(1);
+    /// The highest.
+    pub const MAX: Self = Self(3);
+
+    /// `None` above [`Priority::MAX`].
+    pub fn new(number: u8) -> Option<Self> {
+        (number <= Self::MAX.0).then_some(Self(number))
+    }
+
+    /// The number.
+    pub const fn get(self) -> u8 {
+        self.0
+    }
+}
+
+impl Default for Priority {
+    fn default() -> Self {
+        Self::DEFAULT
+    }
+}
+
+impl Coded for Priority {
+    fn write(&self, writer: &mut Writer) {
+        writer.byte(self.0);
+    }
+
+    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        Self::new(reader.byte(what)?).ok_or(DecodeError::Impossible(what))
+    }
+}
+
+fields! { MessageOptions { priority, ttl_seconds, is_replayed } }

@@ -1,0 +1,34 @@
+//! The queues that have work for the leader, by when it is due. A queue without options is never here.
+
+use std::collections::BTreeSet;
+
+use crate::ids::QueueId;
+use crate::slice::timers::NextWork;
+
+/// See the module.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Agenda {
+    /// One order for each clock.
+    pub timers: [BTreeSet<(u64, QueueId)>; 2],
+    pub replaying: BTreeSet<QueueId>,
+}
+
+impl Agenda {
+    /// Follows a change of a slice.
+    pub fn update(&mut self, queue: QueueId, before: NextWork, after: NextWork) {
+        if before == after {
+            return;
+        }
+        for ((order, before), after) in self.timers.iter_mut().zip(before.timers).zip(after.timers)
+        {
+            if let Some(at) = before {
+                order.remove(&(at, queue));
+            }
+            order.extend(after.map(|at| (at, queue)));
+        }
+        match after.is_replaying {
+            true => self.replaying.insert(queue),
+            false => self.replaying.remove(&queue),
+        };
+    }
+}

@@ -1,0 +1,141 @@
+//! What the leader and the storage read from a partition between entries.
+
+use super::{Hosted, Partition};
+use crate::descriptor::Descriptor;
+use crate::format::Feature;
+use crate::ids::{Name, PackedName, QueueId, RequestId};
+use crate::messages::live_run::{LiveRun, union};
+use crate::messages::scheduled::Moment;
+use crate::operation;
+use crate::slice::Slice;
+use crate::slice::counts::Counts;
+use crate::slice::peek::{Look, PeekPage};
+
+impl Partition {
+    /// Whether a receive at `now` may find a message. The leader proposes no receive that would find
+    /// nothing. In rare cases all messages found have expired; the receive then removes them.
+    pub fn has_candidate(&self, queue: QueueId, now: u64) -> bool {
+        self.slice(queue)
+            .is_some_and(|slice| slice.has_candidate(now))
+    }
+
+    /// Whether a receive at `now` with this `ReceiveRequestAttemptId` would repeat the attempt's
+    /// answer or be refused. The leader proposes such a receive even if there is no other message.
+    pub fn is_repeatable(&self, queue: QueueId, attempt_id: &str, now: u64) -> bool {
+        let slice = self
+            .slice(queue)
+            .filter(|slice| !slice.descriptor.paused.queue);
+        slice.is_some_and(|slice| {
+            operation::repeated_receive(slice, attempt_id, now).is_some()
+                || (self.format_level().supports(Feature::SqsDeliveryRules)
+                    && operation::is_refused(slice, attempt_id))
+        })
+    }
+
+    /// Whether the answer to this request is kept. The leader proposes such a retry even if there is
+    /// no message to receive.
+    pub fn has_answer(&self, request: RequestId) -> bool {
+        self.requests.contains(request)
+    }
+
+    /// Whether the slice has reached its limit of messages in flight. Then no receive finds a
+    /// message, and a short poll of a standard queue is answered [`Reply::OverInFlightLimit`]
+    /// without a proposal.
+    pub fn is_over_in_flight_limit(&self, queue: QueueId, now: u64) -> bool {
+        let slice = self
+            .slice(queue)
+            .filter(|slice| !slice.descriptor.paused.queue);
+        slice.is_some_and(|slice| slice.is_full(now))
+    }
+
+    /// The next log time after `now` at which a receive may find something that it would not find now.
+    pub fn next_deadline(&self, queue: QueueId, now: u64) -> Option<u64> {
+        self.slice(queue)?.next_deadline(now)
+    }
+
+    /// The version of the queue's configuration that the slice has.
+    pub fn descriptor(&self, queue: QueueId) -> Option<&Descriptor> {
+        self.slice(queue).map(|slice| &slice.descriptor)
+    }
+
+    /// Whether the queue was deleted, as far as the partition remembers.
+    pub fn is_gone(&self, queue: QueueId) -> bool {
+        self.tombstones.contains_key(&queue)
+    }
+
+    /// The descriptor of the first queue after an id that has a slice or a tombstone here.
+    pub fn descriptor_after(&self, after: QueueId) -> Option<Descriptor> {
+        let from = QueueId(after.0.checked_add(1)?);
+        let live = self.slices.range(from..).next();
+        let live = live.map(|(_, hosted)| hosted.slice.descriptor.clone());
+        let deleted = self.tombstones.range(from..).next();
+        let deleted = deleted.map(|(queue, tombstone)| Descriptor {
+            version: tombstone.version,
+            ..Descriptor::of_a_gone_queue(*queue)
+        });
+        live.into_iter().chain(deleted).min_by_key(|it| it.id)
+    }
+
+    /// The queues that have a slice here, by id.
+    pub fn queues(&self) -> impl Iterator<Item = QueueId> {
+        self.slices.keys().copied()
+    }
+
+    /// The messages of a slice at `now`, which may be ahead of the last entry.
+    pub fn counts(&self, queue: QueueId, now: u64) -> Option<Counts> {
+        self.slice(queue).map(|slice| slice.counts(now))
+    }
+
+    /// The messages of a look at `now`. Nothing is handed out.
+    pub fn peek(&self, queue: QueueId, look: &Look, now: u64) -> PeekPage {
+        let slice = self.slice(queue);
+        let day_ms = now.saturating_add_signed(self.day_offset_ms(now));
+        slice.map_or_else(PeekPage::default, |it| {
+            it.peek(look, Moment { now, day_ms })
+        })
+    }
+
+    /// Whether a message is in flight since the receive with this number.
+    pub fn is_held(&self, queue: QueueId, name: Name, receive_number: u32, now: u64) -> bool {
+        let name = PackedName::from_name(name);
+        let slice = self.slice(queue).zip(name);
+        slice.is_some_and(|(slice, name)| slice.is_held(name, receive_number, now))
+    }
+
+    /// What the messages of a slice count towards their owner's stored bytes, including delayed ones,
+    /// those in flight and the history, but not those of releases that did not count sizes. An estimate when
+    /// messages of different sizes were partly deleted: see `sizes.rs`.
+    pub fn stored_bytes(&self, queue: QueueId) -> u64 {
+        self.slice(queue).map_or(0, Slice::stored_bytes)
+    }
+
+    /// The bytes of memory the partition holds, estimated.
+    pub fn state_bytes(&self) -> usize {
+        self.slice_bytes + self.requests.bytes() + self.outboxes.bytes()
+    }
+
+    /// The part of [`Partition::state_bytes`] that each queue holds. A topic may appear twice.
+    pub fn state_bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
+        let slices = self.slices.iter().map(|(queue, it)| (*queue, it.bytes));
+        slices.chain(self.outboxes.bytes_by_topic())
+    }
+
+    /// Where the bodies of all existing messages and histories are, each once, ordered by first index and ordinal. Runs of
+    /// several entries may interleave. Storage may drop all other bodies.
+    pub fn live_runs(&self) -> Vec<LiveRun> {
+        let mut live = Vec::new();
+        for Hosted { slice, .. } in self.slices.values() {
+            slice.collect_live_runs(&mut live);
+        }
+        let of_messages = live.len();
+        self.outboxes.collect_live_runs(&mut live);
+        let histories = self.slices.values().filter_map(|it| it.slice.history());
+        histories.for_each(|it| it.collect_live_runs(&mut live));
+        live.sort_unstable_by_key(|run| (run.first_index, run.ordinal));
+        // Histories and the outbox items of replays share bodies with messages.
+        match live.len() > of_messages && self.format_level().supports(Feature::QueueOptions) {
+            true => union(live),
+            false => live,
+        }
+    }
+}

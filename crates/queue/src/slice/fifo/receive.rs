@@ -1,0 +1,145 @@
+//! Chooses and takes the messages of a receive.
+
+use super::Fifo;
+use crate::ids::PackedName;
+use crate::messages::tracked::TrackedMessage;
+use crate::slice::dead_lettering::DeadLettering;
+
+/// What one message group contributes to a receive.
+struct Pick {
+    slot: u32,
+    /// Those that have expired or were received too often.
+    removed: Vec<PackedName>,
+    received: Vec<PackedName>,
+    untouched: usize,
+}
+
+impl Fifo {
+    /// Hands out up to `max` messages until `visible_at`: as many as possible from one message
+    /// group, then from the next. Messages that have expired or were received too often are removed.
+    pub fn receive(
+        &mut self,
+        max: usize,
+        now: u64,
+        visible_at: u64,
+        dead_lettering: &mut DeadLettering,
+    ) -> Vec<(PackedName, TrackedMessage)> {
+        let mut left = max;
+        let mut picks = Vec::new();
+        let mut removed = 0;
+        for (_, slot) in self.turns.iter() {
+            if left == 0 || !dead_lettering.has_room(removed) {
+                break;
+            }
+            let pick = self.pick(slot, left, now, dead_lettering, removed);
+            left -= pick.received.len() + pick.untouched;
+            removed += pick.removed.len();
+            picks.push(pick);
+        }
+        // After the loop: with a timeout of zero a group could be visited twice.
+        let mut taken = Vec::new();
+        for pick in picks {
+            for name in pick.removed {
+                let has_expired = self.expiries.has_expired(name, now);
+                let message = self.take_out_of(pick.slot, name, now);
+                let message = message.expect("a picked message is in its group");
+                match has_expired {
+                    true => dead_lettering.expire(message),
+                    false => dead_lettering.removed.push(message),
+                }
+            }
+            self.take_received(&pick.received, now, visible_at, &mut taken);
+            self.take_untouched(pick.slot, pick.untouched, now, visible_at, &mut taken);
+            self.reindex(pick.slot, now, true);
+        }
+        taken
+    }
+
+    /// What a group contributes: received messages that are visible again, then untouched ones. Dead
+    /// letters do not block the messages after them.
+    fn pick(
+        &self,
+        slot: u32,
+        max: usize,
+        now: u64,
+        dead_lettering: &DeadLettering,
+        picked: usize,
+    ) -> Pick {
+        let group = self.group(slot);
+        let mut pick = Pick {
+            slot,
+            removed: Vec::new(),
+            received: Vec::new(),
+            untouched: 0,
+        };
+        for name in &group.received {
+            let tracked = self
+                .tracked
+                .get(*name)
+                .expect("a received message is tracked");
+            let leaves = self.expiries.has_expired(*name, now)
+                || dead_lettering.takes(self.receives_here(*name, tracked));
+            let room = dead_lettering.has_room(picked + pick.removed.len());
+            if tracked.visible_at > now || pick.received.len() == max || (leaves && !room) {
+                return pick;
+            }
+            match leaves {
+                true => pick.removed.push(*name),
+                false => pick.received.push(*name),
+            }
+        }
+        let due = |sent_at: u64| sent_at.saturating_add(self.delay_ms) <= now;
+        for (name, _) in group.untouched.names().take_while(|(_, at)| due(*at)) {
+            if pick.received.len() + pick.untouched == max {
+                break;
+            }
+            if !self.expiries.has_expired(name, now) {
+                pick.untouched += 1;
+            } else if dead_lettering.has_room(picked + pick.removed.len()) {
+                pick.removed.push(name);
+            } else {
+                break;
+            }
+        }
+        pick
+    }
+
+    fn take_received(
+        &mut self,
+        names: &[PackedName],
+        now: u64,
+        visible_at: u64,
+        taken: &mut Vec<(PackedName, TrackedMessage)>,
+    ) {
+        for name in names {
+            let before = self
+                .tracked
+                .remove(*name)
+                .expect("a received message is tracked");
+            let tracked = before.received(now, visible_at);
+            self.tracked.insert(*name, tracked);
+            taken.push((*name, tracked));
+        }
+    }
+
+    fn take_untouched(
+        &mut self,
+        slot: u32,
+        count: usize,
+        now: u64,
+        visible_at: u64,
+        taken: &mut Vec<(PackedName, TrackedMessage)>,
+    ) {
+        for _ in 0..count {
+            let popped = self.change_untouched(slot, |group| group.untouched.pop());
+            let (name, sent_at) =
+                popped.expect("the group has as many untouched messages as were picked");
+            let before = self.transferred.get(name).map_or(0, |it| it.receive_count);
+            let unread = TrackedMessage::unread(sent_at, now).in_group(slot);
+            let tracked = unread.received_before(before).received(now, visible_at);
+            self.tracked.insert(name, tracked);
+            self.group_mut(slot).received.push_back(name);
+            taken.push((name, tracked));
+        }
+    }
+}

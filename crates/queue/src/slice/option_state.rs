@@ -1,0 +1,99 @@
+//! The state that a slice has only because of its queue's options. A queue without options has none.
+//!
+//! It outlives an option: when one is turned off, its messages are still delivered.
+
+use std::collections::BTreeMap;
+
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::Coded;
+use crate::ids::SubscriptionId;
+use crate::messages::history::History;
+use crate::messages::scheduled::ScheduledMessages;
+use crate::options::{Priority, QueueOptions};
+use crate::slice::messages::Messages;
+use crate::slice::replay::Replay;
+use crate::slice::standard::Standard;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct OptionState {
+    /// Those of the descriptor.
+    pub options: QueueOptions,
+    /// The messages of priorities other than the default, the highest first.
+    pub prioritized: Vec<Messages>,
+    pub scheduled: ScheduledMessages,
+    pub history: History,
+    /// One for each order in the descriptor.
+    pub replays: BTreeMap<SubscriptionId, Replay>,
+}
+
+impl OptionState {
+    /// Whether it has nothing that a checkpoint needs.
+    pub fn is_empty(&self) -> bool {
+        self.prioritized.is_empty()
+            && self.scheduled.len() == 0
+            && self.history.is_empty()
+            && self.replays.is_empty()
+    }
+
+    pub fn is_replaying(&self) -> bool {
+        self.replays.values().any(Replay::is_running)
+    }
+
+    /// The messages of a priority other than the default, made if there are none.
+    pub fn of_priority(&mut self, priority: Priority, now: u64) -> &mut Messages {
+        let at = self
+            .prioritized
+            .partition_point(|it| it.priority() > priority);
+        if self
+            .prioritized
+            .get(at)
+            .is_none_or(|it| it.priority() != priority)
+        {
+            let standard = Box::new(Standard::with_priority(priority, now));
+            self.prioritized.insert(at, Messages::Standard(standard));
+        }
+        &mut self.prioritized[at]
+    }
+
+    /// Estimated memory besides that of `prioritized`, in bytes.
+    pub fn bytes(&self) -> usize {
+        let replays: usize = self.replays.values().map(Replay::bytes).sum();
+        self.scheduled.bytes() + self.history.bytes() + replays
+    }
+
+    pub fn check(&self) -> Result<(), &'static str> {
+        let priorities = || self.prioritized.iter().map(Messages::priority);
+        if !priorities().is_sorted_by(|one, next| one > next)
+            || priorities().any(|it| it == Priority::DEFAULT)
+        {
+            return Err("each priority has its messages in one place");
+        }
+        self.replays.values().try_for_each(Replay::check)?;
+        self.history.check()
+    }
+
+    pub fn write(&self, writer: &mut Writer) {
+        writer.length(self.prioritized.len());
+        for messages in &self.prioritized {
+            if let Messages::Standard(standard) = messages {
+                standard.write_whole(writer);
+            }
+        }
+        self.scheduled.write(writer);
+        self.history.write(writer);
+        self.replays.write(writer);
+    }
+
+    pub fn read(reader: &mut Reader<'_>, options: QueueOptions) -> Result<Self, DecodeError> {
+        Ok(Self {
+            options,
+            prioritized: reader.list("priorities", |reader| {
+                Ok(Messages::Standard(Box::new(Standard::read_whole(reader)?)))
+            })?,
+            scheduled: ScheduledMessages::read(reader)?,
+            history: History::read(reader)?,
+            replays: Coded::read(reader, "replays")?,
+        })
+    }
+}

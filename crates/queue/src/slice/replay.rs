@@ -1,0 +1,114 @@
+//! One replay in one slice: a cursor in its history.
+//!
+//! New messages follow a subscription's replay, in order and each once. While the replay is far behind, publishes skip the
+//! subscription, and the replay finds them in the history. Once it has caught up with what its leader saw, it fixes its end.
+//! Later publishes are held, and are appended after its last step. So it ends however fast messages are published.
+
+use crate::coded::fields;
+use crate::ids::PackedName;
+use crate::messages::history::History;
+use crate::replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayState};
+
+/// The most publishes that are held. With more, the replay has to catch up again.
+const HELD_MAX: usize = 2_000;
+/// An upper bound for counts, far from an overflow.
+const COUNT_LIMIT: u64 = 1 << 62;
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Replay {
+    pub order: ReplayOrder,
+    pub state: ReplayState,
+    /// The last name that it has passed.
+    pub cursor: PackedName,
+    /// The last name that it is to pass; `None` while it follows the end of the history.
+    pub end: Option<PackedName>,
+    /// Messages with higher names came after the order.
+    pub last_before_order: PackedName,
+    /// Publishes after `end`.
+    pub held: Vec<ReplayItem>,
+    pub copied: u64,
+    pub remaining: u64,
+}
+
+impl Replay {
+    pub fn start(order: ReplayOrder, history: &History) -> Self {
+        let span = history.span(order.from_ms, order.until_ms.unwrap_or(u64::MAX));
+        let is_empty = span.after >= span.through;
+        Self {
+            order,
+            state: match is_empty {
+                true => ReplayState::Completed,
+                false => ReplayState::Running,
+            },
+            cursor: span.after,
+            end: (order.target.is_some() || order.until_ms.is_some()).then_some(span.through),
+            last_before_order: history.last(),
+            held: Vec::new(),
+            copied: 0,
+            remaining: history.count(span),
+        }
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.state == ReplayState::Running
+    }
+
+    /// Ends it, if it is running.
+    pub fn stop(&mut self, state: ReplayState) {
+        if self.is_running() {
+            self.state = state;
+            self.held = Vec::new();
+        }
+    }
+
+    /// Whether its subscription gets published messages at once.
+    pub fn is_live(&self) -> bool {
+        !self.is_running() && self.order.until_ms.is_none()
+    }
+
+    /// Takes a published message for a subscription that is not live.
+    pub fn defer(&mut self, item: ReplayItem) {
+        if !self.is_running() || self.order.until_ms.is_some() {
+            return;
+        }
+        match self.end {
+            None => self.remaining += 1,
+            Some(_) if self.held.len() < HELD_MAX => self.held.push(item),
+            Some(_) => {
+                self.remaining += std::mem::take(&mut self.held).len() as u64 + 1;
+                self.end = None;
+            }
+        }
+    }
+
+    /// The names that it has yet to pass.
+    pub fn ahead(&self, history: &History) -> impl Iterator<Item = PackedName> {
+        let end = self.end.unwrap_or(PackedName::LAST);
+        history.after(self.cursor).take_while(move |it| *it <= end)
+    }
+
+    pub fn page(&self, history: &History, max: usize) -> ReplayPage {
+        let mut ahead = self.ahead(history);
+        ReplayPage {
+            order: self.order,
+            after: self.cursor.name(),
+            names: ahead.by_ref().take(max).map(PackedName::name).collect(),
+            is_last: ahead.next().is_none(),
+        }
+    }
+
+    /// Estimated memory, in bytes.
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>() + self.held.len() * size_of::<ReplayItem>()
+    }
+
+    pub fn check(&self) -> Result<(), &'static str> {
+        let is_possible = self.copied.max(self.remaining) < COUNT_LIMIT;
+        is_possible
+            .then_some(())
+            .ok_or("replayed messages are counted one by one")
+    }
+}
+
+fields! { Replay { order, state, cursor, end, last_before_order, held, copied, remaining } }
