@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_queue::{Descriptor, Feature, QueueId, QueueKind, QueueState};
+use hikyaku_queue::{Descriptor, Extensions, Feature, QueueId, QueueKind, QueueState};
 
 use crate::command::Command;
 use crate::command::queue::accept_transfers::AcceptTransfers;
@@ -66,7 +66,7 @@ impl ClusterState {
     }
 
     /// Moves a live queue towards a version above `held`, since partitions ignore all others. No message is lost:
-    /// the queue keeps the longer retention and all partitions. Empty when there is nothing to do.
+    /// the queue keeps the longer retention, the options and all partitions. Empty when there is nothing to do.
     pub fn plan_catch_up(&self, held: &Descriptor) -> Vec<Command> {
         let queue = held.id;
         let Some(record) = self.queue(queue).filter(|_| self.is_behind(held)) else {
@@ -81,6 +81,13 @@ impl ClusterState {
             .filter(|_| self.formats.supports(Feature::MessageOperations))
             .filter(|partition| known.visited().all(|it| it != *partition))
             .map(|partition| Command::AcceptTransfers(AcceptTransfers { queue, partition }));
+        // Without them a partition would drop its history, or start an earlier replay again.
+        let mut options = Extensions::default();
+        for (tag, value) in held.extensions.iter() {
+            if tag.level() == Feature::QueueOptions.level() && tag.level() <= self.formats {
+                options.set(tag, Some(value.to_vec()));
+            }
+        }
         // Only a change raises the version, so the timeout alternates and ends at the held value.
         let changes = (held.version - known.version + 2).min(SKIPS_PER_ENTRY);
         let versions = (0..changes).rev().map(|remaining| {
@@ -88,6 +95,7 @@ impl ClusterState {
                 visibility_timeout_ms: Some(held.visibility_timeout_ms + remaining % 2),
                 delay_ms: Some(held.delay_ms),
                 retention_ms: Some(held.retention_ms.max(known.retention_ms)),
+                tagged: options.clone(),
                 ..Attributes::default()
             };
             Command::SetAttributes(SetAttributes { queue, attributes })
