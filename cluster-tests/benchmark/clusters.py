@@ -77,7 +77,7 @@ class Hikyaku(Cluster):
 
     def start(self) -> str:
         self.router_port, admin_port, *ports = free_ports(2 + 2 * NODES)
-        admin = f"127.0.0.1:{admin_port}"
+        self.admin = admin = f"127.0.0.1:{admin_port}"
         peers = [f"127.0.0.1:{port}" for port in ports[NODES:]]
         common: Command = [self.tools.hikyaku, "server", "--cluster-peers", ",".join(peers)]
         common = [*common, "--auth-accept-any-credentials", "true"]
