@@ -269,6 +269,10 @@ refusals! {
     invalid_attribute_value(name: &str) => InvalidAttributeValue
         "Invalid value for the parameter {name}.";
 
+    /// The same for a queue option, whose rules clients cannot look up at AWS.
+    invalid_option_value(name: &str, reason: &str) => InvalidAttributeValue
+        "Invalid value for the parameter {name}. Reason: {reason}.";
+
     /// An unsigned request sends to or receives from a queue with a KMS key. The odd wording is AWS's.
     kms_queue_needs_signature() => AccessDenied
         "Access to the resource The specified queue does not exist or you do not have access to it. is denied.";

@@ -98,8 +98,11 @@ impl QueueAttributes {
         if self.string(Name::OnExpiry) == Some(table::DEAD_LETTER)
             && self.redrive_policy().is_none()
         {
-            let error = SqsError::invalid_attribute_value(Name::OnExpiry.as_str());
-            return Err(error.because("DeadLetter requires a RedrivePolicy"));
+            let (name, reason) = (
+                Name::OnExpiry.as_str(),
+                "DeadLetter requires a RedrivePolicy",
+            );
+            return Err(SqsError::invalid_option_value(name, reason));
         }
         Ok(())
     }

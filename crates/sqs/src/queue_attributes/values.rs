@@ -39,18 +39,21 @@ impl Value {
         if text.is_empty() && definition.default.is_none() {
             return Ok(None);
         }
-        let invalid = || SqsError::invalid_attribute_value(name.as_str());
-        // The errors for the attributes of SQS are worded as at AWS.
+        // The errors for the attributes of SQS are worded as at AWS, which gives no reason.
+        let invalid = |reason: String| match definition.tag {
+            Some(_) => SqsError::invalid_option_value(name.as_str(), &reason),
+            None => SqsError::invalid_attribute_value(name.as_str()).because(reason),
+        };
         let not_one_of = |strings: &[&str]| match definition.tag {
-            Some(_) => invalid().because(format!("expected {}", strings.join(" or "))),
-            None => invalid(),
+            Some(_) => invalid(format!("expected {}", strings.join(" or "))),
+            None => SqsError::invalid_attribute_value(name.as_str()),
         };
         Ok(Some(match value_type {
             ValueType::Integer(lowest, highest) => match text.parse() {
                 Ok(number) if (lowest..=highest).contains(&number) => Self::Integer(number),
                 Ok(_) | Err(_) => {
                     let reason = format!("expected an integer from {lowest} to {highest}");
-                    return Err(invalid().because(reason));
+                    return Err(invalid(reason));
                 }
             },
             // Clients in some languages send `True`.
@@ -61,10 +64,7 @@ impl Value {
             ValueType::OneOf(strings) if !strings.contains(&text) => {
                 return Err(not_one_of(strings));
             }
-            ValueType::Backoff => {
-                let backoff = backoff::parse(text).map_err(|reason| invalid().because(reason))?;
-                Self::String(backoff.to_string())
-            }
+            ValueType::Backoff => Self::String(backoff::parse(text).map_err(invalid)?.to_string()),
             ValueType::OneOf(_) | ValueType::String => Self::String(text.to_owned()),
             ValueType::Policy => Self::String(policy_text(text)?),
             ValueType::RedrivePolicy => Self::RedrivePolicy(RedrivePolicy::parse(text)?),

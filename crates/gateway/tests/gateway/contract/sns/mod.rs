@@ -53,6 +53,16 @@ async fn permissions() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn archive() {
+    hold(6, "archive.txt", GatewayConfig::default()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn queue_options() {
+    hold(9, "queue_options.txt", GatewayConfig::default()).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn settings() {
     let mut config = GatewayConfig {
         public_url: Some("https://public.example".to_owned()),

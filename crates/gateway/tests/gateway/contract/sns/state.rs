@@ -22,7 +22,7 @@ pub async fn drain(server: &TestServer, owner: Signer, url: &str) -> Vec<Value> 
     let receive = json!({
         "QueueUrl": url,
         "MaxNumberOfMessages": 10,
-        "MessageSystemAttributeNames": ["All"],
+        "MessageSystemAttributeNames": ["All", "Hikyaku.ReplayOf", "Hikyaku.DeadLetterReason"],
         "MessageAttributeNames": ["All"],
     });
     let mut drained = Vec::new();
@@ -64,6 +64,10 @@ pub async fn snapshot(server: &TestServer) -> Value {
 pub async fn clear(server: &TestServer) {
     for owner in [ALICE, BOB] {
         for name in topics(server, owner).await {
+            if name.as_str().is_some_and(|it| it.ends_with(".fifo")) {
+                let members = json!({ "Name": name, "Attributes": { "ArchivePolicy": "" } });
+                operate(server, owner, "UpdateTopic", members).await;
+            }
             operate(server, owner, "DeleteTopic", json!({ "Name": name })).await;
         }
         for url in queues(server, owner).await {
