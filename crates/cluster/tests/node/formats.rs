@@ -6,13 +6,15 @@ use std::time::Duration;
 use hikyaku_cluster::{ControlError, JournalError, Node, UsageQuery};
 use hikyaku_metadata::{self as metadata, Envelope, JoinNode, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Command, ExtensionTag, Feature, FormatLevel, Operation, QueueId, RequestId};
+use hikyaku_queue::{
+    Command, ExtensionTag, Feature, FormatLevel, Operation, QueueId, QueueOptions, RequestId,
+};
 use hikyaku_raft::{Identity, Peers};
 use tokio::time::sleep;
 
 use super::network::Wires;
 use super::three_nodes::{Start, address, cluster, disks};
-use super::{message, queue, send};
+use super::{message, queue, queue_with, send};
 
 const SETTLE: Duration = Duration::from_secs(10);
 
@@ -194,4 +196,64 @@ async fn an_older_router_is_rejected_only_for_queues_with_newer_fields() {
         Refused(_)
     ));
     assert!(matches!(submit(4, Operation::AskEmpty, 5).await, Answer(_)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_router_gets_expired_dead_letters_in_a_form_that_it_can_decode() {
+    /// The first tag of a reply that level 8 does not know.
+    const FIRST_NEWER_TAG: u8 = 31;
+    let (nodes, outsider) = cluster_and_outsider().await;
+    let dead = queue(&nodes[0], "dead", false).await;
+    let mut attributes = metadata::Attributes {
+        redrive_target: Some(Some(metadata::RedriveTarget {
+            queue: "dead".to_owned(),
+            max_receive_count: 1,
+        })),
+        ..Default::default()
+    };
+    let on_expiry = Some("DeadLetter".into());
+    attributes.tagged.set(QueueOptions::ON_EXPIRY, on_expiry);
+    let jobs = queue_with(&nodes[0], "jobs", false, attributes).await;
+    let mut expiring = message(1);
+    expiring.options.ttl_seconds = Some(1);
+    send(&nodes[0], &jobs, vec![expiring]).await;
+    sleep(SETTLE).await;
+
+    let partition = dead.descriptor.spread[0];
+    let handle = nodes[0].router().partition(partition).expect("hosted");
+    for (known_formats, is_expired) in [(8, false), (9, true)] {
+        let command = Command {
+            request_id: RequestId(known_formats.into()),
+            not_after: u64::MAX,
+            queue: dead.descriptor.id,
+            descriptor_version: dead.descriptor.version,
+            operation: Operation::Receive {
+                max: 1,
+                visibility_timeout_ms: Some(1_000),
+                attempt_id: None,
+            },
+        };
+        let request = wire::SubmitRequest {
+            partition: partition.0,
+            command: command.encode().into(),
+            budget_ms: 5_000,
+            known_formats,
+            ..Default::default()
+        };
+        let leader = handle.leadership().leader_node.expect("elected");
+        let response = outsider.submit(leader, request, SETTLE).await;
+        let result = response.expect("responds").result;
+        let Some(wire::submit_response::Result::Answer(answer)) = result else {
+            panic!("{result:?}");
+        };
+        assert_eq!(answer.reply[1] >= FIRST_NEWER_TAG, is_expired);
+        let reply = hikyaku_queue::Reply::decode(&answer.reply);
+        let Ok(hikyaku_queue::Reply::Received(deliveries)) = reply else {
+            panic!("{reply:?}");
+        };
+        let origin = deliveries[0].origin.as_ref().expect("a dead letter");
+        let found = (origin.source.as_deref(), origin.is_expired);
+        assert_eq!(found, (Some("jobs"), is_expired));
+        sleep(SETTLE).await;
+    }
 }

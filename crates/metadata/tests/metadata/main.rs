@@ -15,6 +15,7 @@ mod move_tasks;
 mod moves;
 mod nodes;
 mod nodes_model;
+mod options;
 mod pausing;
 mod pinned;
 mod planner_property;
