@@ -21,6 +21,7 @@ import software.amazon.awssdk.services.sqs.model.MessageAttributeValue;
 import software.amazon.awssdk.services.sqs.model.QueueAttributeName;
 import software.amazon.awssdk.services.sqs.model.QueueDoesNotExistException;
 import software.amazon.awssdk.services.sqs.model.SendMessageBatchRequestEntry;
+import software.amazon.awssdk.services.sqs.model.SqsException;
 
 class Current {
     static final SqsClient SQS = SqsClient.builder()
@@ -145,12 +146,72 @@ class Current {
         is(sent, bodies(url));
     }
 
+    static Map<String, MessageAttributeValue> number(String name, String value) {
+        return Map.of(name, MessageAttributeValue.builder().dataType("Number").stringValue(value).build());
+    }
+
+    static void rejected(String name, Runnable request) {
+        try {
+            request.run();
+            throw new AssertionError("a bad " + name + " was accepted");
+        } catch (SqsException error) {
+            is(true, error.awsErrorDetails().errorMessage().contains(name));
+        }
+    }
+
+    static void options() {
+        String dead = queue("expired", Map.of());
+        var options = Map.of(
+                "Hikyaku.Priorities", "true",
+                "Hikyaku.OnExpiry", "DeadLetter",
+                "Hikyaku.MaximumDelaySeconds", "31622400",
+                "Hikyaku.Backoff", "{\"minSeconds\":600,\"maxSeconds\":900}",
+                "Hikyaku.HistorySeconds", "3600",
+                "RedrivePolicy",
+                "{\"deadLetterTargetArn\":\"arn:aws:sqs:us-east-1:000000000000:expired\",\"maxReceiveCount\":3}");
+        String url = SQS.createQueue(it -> it.queueName("options").attributesWithStrings(options)).queueUrl();
+        is(options, SQS.getQueueAttributes(it -> it.queueUrl(url).attributeNamesWithStrings(options.keySet()))
+                .attributesAsStrings());
+
+        var ttl = number("Hikyaku.TtlSeconds", "1");
+        SQS.sendMessage(it -> it.queueUrl(url).messageBody("expires").messageAttributes(ttl));
+        var letter = SQS.receiveMessage(it -> it.queueUrl(dead).waitTimeSeconds(20).messageAttributeNames("All")
+                .messageSystemAttributeNamesWithStrings("Hikyaku.DeadLetterReason")).messages().get(0);
+        is(ttl, letter.messageAttributes());
+        is(Map.of("Hikyaku.DeadLetterReason", "Expired"), letter.attributesAsStrings());
+
+        var priority = number("Hikyaku.Priority", "3");
+        SQS.sendMessage(it -> it.queueUrl(url).messageBody("in a year").delaySeconds(31_622_400));
+        SQS.sendMessage(it -> it.queueUrl(url).messageBody("routine"));
+        SQS.sendMessage(it -> it.queueUrl(url).messageBody("urgent").messageAttributes(priority));
+        var urgent = SQS.receiveMessage(it -> it.queueUrl(url).visibilityTimeout(0).messageAttributeNames("All"));
+        is(priority, urgent.messages().get(0).messageAttributes());
+        // The urgent one waits out its backoff.
+        is(List.of("routine"), bodies(url));
+
+        rejected("Hikyaku.Priority", () -> SQS.sendMessage(
+                it -> it.queueUrl(url).messageBody("m").messageAttributes(number("Hikyaku.Priority", "4"))));
+        rejected("Hikyaku.Backoff", () -> SQS.setQueueAttributes(
+                it -> it.queueUrl(url).attributesWithStrings(Map.of("Hikyaku.Backoff", "900"))));
+    }
+
+    static void fifoOptions() {
+        var options = Map.of(
+                "FifoQueue", "true", "ContentBasedDeduplication", "true", "Hikyaku.MaximumDelaySeconds", "60");
+        String url = SQS.createQueue(it -> it.queueName("options.fifo").attributesWithStrings(options)).queueUrl();
+        SQS.sendMessage(it -> it.queueUrl(url).messageBody("later").messageGroupId("g").delaySeconds(60));
+        SQS.sendMessage(it -> it.queueUrl(url).messageBody("now").messageGroupId("g"));
+        is(List.of("now"), bodies(url));
+    }
+
     public static void main(String[] arguments) throws Exception {
         messages();
         groups();
         jms();
         topics();
         fifoTopics();
+        options();
+        fifoOptions();
         System.out.println(checks + " checks");
     }
 }
