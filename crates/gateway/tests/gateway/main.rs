@@ -18,6 +18,7 @@ mod query;
 mod queues;
 mod quotas;
 mod regions;
+mod replays;
 mod robustness;
 mod serving;
 mod signers;

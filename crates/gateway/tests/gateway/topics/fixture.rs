@@ -7,7 +7,7 @@ use hikyaku_metadata::{CreateTenant, Limit, SettingsPatch, TenantId, UpdateTenan
 use serde_json::{Value, json};
 
 use crate::contract::outcome::Outcome;
-use crate::contract::runner::PausedClock;
+use crate::contract::runner::{PausedClock, room_for_large_messages};
 use crate::contract::sns::{state, wire};
 use crate::harness::{Setup, TestServer, bodies};
 use crate::signers::{ALICE, BOB, FixedClock, Signer, form_request, now, send};
@@ -35,6 +35,7 @@ impl Fixture {
         let server = TestServer::start_as(Setup {
             access: access.with_sealing_keys(sealing(1)),
             clock: PausedClock::start(),
+            log: room_for_large_messages(),
             config,
             ..Setup::default()
         });

@@ -1,7 +1,8 @@
 //! Topics among the other features of the gateway. The rules of the SNS API are in `contract::sns`.
 
 mod access;
+mod archive;
 mod backlog;
-mod fixture;
+pub mod fixture;
 mod limits;
 mod observability;

@@ -1,0 +1,173 @@
+//! Replays of a FIFO topic's archive that depend on times or on concurrent publishes. The other rules are in
+//! `contract/sns/archive.txt`.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use hikyaku_metadata::Limit;
+use hikyaku_sns::archive::timestamp;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::fixture::Fixture;
+use crate::signers::{ALICE, BOB};
+use crate::tenant_isolation::arn_of;
+
+const QUEUE: &str = "q.fifo";
+const GROUPS: usize = 7;
+
+/// Alice's topic with an archive, and Bob's FIFO queue.
+struct Archive {
+    fixture: Fixture,
+    topic: String,
+}
+
+impl Archive {
+    async fn start() -> Self {
+        let fixture = Fixture::start().await;
+        let attributes = json!({
+            "FifoTopic": "true",
+            "ContentBasedDeduplication": "true",
+            "ArchivePolicy": r#"{"MessageRetentionPeriod":"1"}"#,
+        });
+        let members = json!({ "Name": "t.fifo", "Attributes": attributes });
+        let created = fixture.sns(ALICE, "CreateTopic", members).await;
+        let topic = created["TopicArn"].as_str().unwrap().to_owned();
+        fixture.allow_bob(&topic, &["Subscribe"]).await;
+        let open =
+            json!({ "Statement": { "Effect": "Allow", "Principal": "*", "Action": "sqs:*" } });
+        let attributes = json!({ "FifoQueue": "true", "Policy": open.to_string() });
+        let members = json!({ "QueueName": QUEUE, "Attributes": attributes });
+        fixture.operate(BOB, "CreateQueue", members).await;
+        Self { fixture, topic }
+    }
+
+    /// Publishes numbers in batches, each of one of the groups.
+    async fn publish(&self, numbers: Range<usize>) {
+        for batch in numbers.collect::<Vec<_>>().chunks(10) {
+            let entry =
+                |it: &usize| json!({ "Id": it, "Message": it, "MessageGroupId": it / 10 % GROUPS });
+            let entries: Vec<Value> = batch.iter().map(entry).collect();
+            let members = json!({ "TopicArn": self.topic, "PublishBatchRequestEntries": entries });
+            let output = self.fixture.sns(ALICE, "PublishBatch", members).await;
+            assert_eq!(output["Failed"], json!([]));
+        }
+    }
+
+    /// A time between two publishes.
+    async fn pause(&self) -> String {
+        sleep(Duration::from_millis(10)).await;
+        let time = timestamp(self.fixture.0.node.clock().wall_ms());
+        sleep(Duration::from_millis(10)).await;
+        time
+    }
+
+    async fn subscribe(&self) -> String {
+        let queue = arn_of(BOB, QUEUE);
+        self.fixture.subscribe(BOB, &self.topic, &queue).await
+    }
+
+    async fn replay(&self, subscription: &str, mut policy: Value) {
+        policy["PointType"] = json!("Timestamp");
+        let set = self.fixture.set(BOB, subscription, "ReplayPolicy", policy);
+        set.await;
+    }
+
+    async fn status(&self, subscription: &str) -> Value {
+        let members = json!({ "SubscriptionArn": subscription });
+        let found = self.fixture.sns(BOB, "GetSubscriptionAttributes", members);
+        found.await["Attributes"]["ReplayStatus"].take()
+    }
+
+    /// The sorted bodies in the queue, once a replay has had time to end.
+    async fn arrived(&self) -> String {
+        sleep(Duration::from_secs(3)).await;
+        self.fixture.drain(BOB, QUEUE).await.concat()
+    }
+
+    /// Receives and deletes a batch: the numbers, each with whether it was replayed.
+    async fn take(&self) -> Vec<(usize, bool)> {
+        let members = json!({
+            "QueueUrl": QUEUE,
+            "MaxNumberOfMessages": 10,
+            "WaitTimeSeconds": 20,
+            "MessageSystemAttributeNames": ["Hikyaku.ReplayOf"],
+        });
+        let output = self.fixture.operate(BOB, "ReceiveMessage", members).await;
+        let Some(messages) = output["Messages"].as_array() else {
+            let members = json!({ "Name": "t.fifo" });
+            let topic = self.fixture.operate(ALICE, "DescribeTopic", members).await;
+            panic!("no more messages: {topic}");
+        };
+        let entry = |it: &Value| json!({ "Id": it["Body"], "ReceiptHandle": it["ReceiptHandle"] });
+        let entries: Vec<Value> = messages.iter().map(entry).collect();
+        let members = json!({ "QueueUrl": QUEUE, "Entries": entries });
+        let deleted = self.fixture.operate(BOB, "DeleteMessageBatch", members);
+        deleted.await;
+        let number = |it: &Value| it["Body"].as_str().unwrap().parse().unwrap();
+        let numbers = messages.iter();
+        numbers
+            .map(|it| (number(it), it["Attributes"]["Hikyaku.ReplayOf"].is_string()))
+            .collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_an_ending_point_nothing_follows_until_a_replay_without_one() {
+    let archive = Archive::start().await;
+    archive.publish(0..1).await;
+    let start = archive.pause().await;
+    archive.publish(1..3).await;
+    let end = archive.pause().await;
+    archive.publish(3..4).await;
+    let subscription = archive.subscribe().await;
+    let period = json!({ "StartingPoint": start, "EndingPoint": end });
+    archive.replay(&subscription, period).await;
+    archive.publish(4..5).await;
+    assert_eq!(archive.arrived().await, "12");
+    assert_eq!(archive.status(&subscription).await, "Completed");
+    archive.publish(5..6).await;
+    assert_eq!(archive.arrived().await, "");
+
+    let rest = json!({ "StartingPoint": end });
+    archive.replay(&subscription, rest).await;
+    assert_eq!(archive.arrived().await, "345");
+    archive.publish(6..7).await;
+    assert_eq!(archive.arrived().await, "6");
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_messages_follow_in_order_and_each_once_while_publishing_continues() {
+    /// More than a replay takes from the archive while its queue has no room.
+    const ARCHIVED: usize = 4_700;
+    const ALL: usize = 5_500;
+    let archive = Archive::start().await;
+    let (fixture, start) = (&archive.fixture, archive.pause().await);
+    archive.publish(0..ARCHIVED).await;
+    let subscription = archive.subscribe().await;
+    let members = json!({ "QueueName": "ballast" });
+    fixture.operate(BOB, "CreateQueue", members).await;
+    let members = json!({ "QueueUrl": "ballast", "MessageBody": "full" });
+    fixture.operate(BOB, "SendMessage", members).await;
+    fixture.set_limit(BOB, Limit::StoredBytes, Some(1)).await;
+    sleep(Duration::from_secs(3)).await;
+
+    let period = json!({ "StartingPoint": start });
+    archive.replay(&subscription, period).await;
+    archive.publish(ARCHIVED..ARCHIVED + 100).await;
+    assert_eq!(archive.status(&subscription).await, "In progress");
+    fixture.set_limit(BOB, Limit::StoredBytes, None).await;
+    archive.publish(ARCHIVED + 100..ALL).await;
+
+    let mut found = Vec::new();
+    while found.len() < ALL {
+        found.extend(archive.take().await);
+    }
+    assert_eq!(archive.status(&subscription).await, "Completed");
+    assert_eq!(archive.arrived().await, "");
+    let mut expected: Vec<_> = (0..ALL).map(|it| (it, it < ARCHIVED)).collect();
+    for numbers in [&mut found, &mut expected] {
+        numbers.sort_by_key(|(number, _)| number / 10 % GROUPS);
+    }
+    assert_eq!(found.iter().zip(&expected).find(|it| it.0 != it.1), None);
+}
