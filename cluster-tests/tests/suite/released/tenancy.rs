@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// Before any fixture was written.
 const SINCE: &str = "2026-01-01";
 
-/// Usage is listed for 90 days by the wall clock, so an older fixture has none to show.
+/// Usage is listed for 90 days by the wall clock, so an older fixture shows only that of the test's own requests.
 const USAGE_LISTED_FOR: Duration = Duration::from_hours(89 * 24);
 
 pub async fn run(server: &Server, command: &str) -> anyhow::Result<Value> {
@@ -69,7 +69,7 @@ pub async fn check(server: &Server) -> anyhow::Result<()> {
     let mut records = usage.as_array().into_iter().flatten();
     let fair = records.find(|it| it["queue"] == "old-fair");
     ensure!(
-        fair.map_or(!is_listed, |it| it["messages_sent"] == 60),
+        !is_listed || fair.is_some_and(|it| it["messages_sent"] == 60),
         "{usage}"
     );
     Ok(())
