@@ -15,6 +15,7 @@ use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use sha2::{Digest, Sha256};
 
+mod options;
 mod tenancy;
 mod topics;
 mod upgrade;
@@ -257,7 +258,18 @@ async fn a_cluster_of_format_level_8_opens_whole() -> anyhow::Result<()> {
     waiting::healthy_at(&servers[0], 8).await?;
     topics::check(&servers[2]).await?;
     tenancy::check(&servers[1]).await?;
+    options::check_rejected(&servers[0]).await?;
     check_paused(&servers).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_9_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-9-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 9).await?;
+    topics::check(&servers[2]).await?;
+    tenancy::check(&servers[1]).await?;
+    check_paused(&servers).await?;
+    options::check(&servers[1]).await
 }
 
 /// A key's state and its restrictions are two commands. Before finalization the second one fails, as it may at any time.

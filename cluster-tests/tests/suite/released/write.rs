@@ -179,7 +179,9 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
     let pause = ["queue", "pause", "old-paused"];
     operate(&admin, &pause).await?.well()?;
     super::tenancy::fill(&servers[0]).await?;
+    super::options::fill(&servers[0]).await?;
     super::topics::fill(&servers[0]).await?;
+    super::options::start_replay(&servers[0])?;
 
     for server in &mut servers {
         ensure!(server.terminate().await?.success(), "it did not end well");
