@@ -12,6 +12,8 @@ const FIFO: u8 = 1;
 const CONTENT_BASED: u8 = 3;
 /// Posted to the queue's path, with a trace header.
 const ON_QUEUE: u8 = 8 | 16;
+/// About a queue with options.
+const OPTIONS: u8 = 32;
 
 /// Members, texts and pieces of syntax that requests are made of.
 #[rustfmt::skip] // a table
@@ -25,6 +27,7 @@ pub const WORDS: &[&str] = &[
     "true", "{}", "[]", "{", "}", "[", "]", ",", ":", "\"", "\\u0000", "\\ud800", "\\udc00", "\\\"",
     "AWSTraceHeader", "String", "Number", "Binary", "Number.int", "AWS.", "aws.", "..", "All", "a.*",
     "VisibilityTimeout", "RedrivePolicy", "FifoQueue", "Policy", "KmsMasterKeyId", "SqsManagedSseEnabled",
+    "Hikyaku.Backoff", "Hikyaku.OnExpiry", "DeadLetter", "Hikyaku.Priority", "Hikyaku.TtlSeconds", "minSeconds", "1e99",
     "http://h/000000000000/orders", "orders.fifo", "AA==", "\u{1}", "\u{e9}", "\u{fffe}", "\r", "<", "&",
     "Action=", "&Attribute.1.Name=", "&Attribute.1.Value=", "&Attribute.Name=", "&AttributeName.1=",
     "&AttributeName=", "&Tag.1.Key=", "&Tag.1.Value=", "&TagKey.1=", "&MessageAttribute.1.Name=",
@@ -48,7 +51,7 @@ pub fn json() -> Vec<Vec<u8>> {
         |id: usize| format!(r#"{{"Id":"e{id}","ReceiptHandle":"AQEB","VisibilityTimeout":{id}}}"#);
     let entries = [1, 2, 3].map(entry).join(",");
     #[rustfmt::skip] // a table
-    let requests: [(Action, u8, String); 33] = [
+    let requests: [(Action, u8, String); 37] = [
         (Action::AddPermission, STANDARD, about(r#""Label":"l","AWSAccountIds":["111111111111"],"Actions":["SendMessage","*"]"#)),
         (Action::ChangeMessageVisibility, STANDARD, about(r#""ReceiptHandle":"AQEB","VisibilityTimeout":0"#)),
         (Action::ChangeMessageVisibilityBatch, STANDARD, about(&format!(r#""Entries":[{entries}]"#))),
@@ -80,6 +83,10 @@ pub fn json() -> Vec<Vec<u8>> {
         (Action::SendMessageBatch, CONTENT_BASED, about(r#""Entries":[{"Id":"a","MessageBody":"1","MessageGroupId":"g"},{"Id":"b","MessageBody":"2","MessageGroupId":"g"}]"#)),
         (Action::SetQueueAttributes, STANDARD, about(r#""Attributes":{"VisibilityTimeout":"0","Policy":"","SqsManagedSseEnabled":"false"}"#)),
         (Action::SetQueueAttributes, FIFO, about(r#""Attributes":{"ContentBasedDeduplication":"true"}"#)),
+        (Action::SetQueueAttributes, STANDARD, about(r#""Attributes":{"Hikyaku.Backoff":"{\"maxSeconds\": 900,\"minSeconds\":\"2\"}"}"#)),
+        (Action::CreateQueue, STANDARD, r#"{"QueueName":"o","Attributes":{"Hikyaku.Priorities":"True","Hikyaku.OnExpiry":"Drop","Hikyaku.MaximumDelaySeconds":"31622400","Hikyaku.HistorySeconds":"60"}}"#.to_owned()),
+        (Action::SendMessage, OPTIONS, about(r#""MessageBody":"m","DelaySeconds":86400,"MessageAttributes":{"Hikyaku.Priority":{"DataType":"Number","StringValue":"3"},"Hikyaku.TtlSeconds":{"DataType":"Number.int","StringValue":"6e1"}}"#)),
+        (Action::ReceiveMessage, OPTIONS, about(r#""MessageSystemAttributeNames":["Hikyaku.ReplayOf","All","Hikyaku.DeadLetterReason"]"#)),
         (Action::TagQueue, STANDARD, about(r#""Tags":{"a":"1","b":""}"#)),
         (Action::UntagQueue, STANDARD, about(r#""TagKeys":["a","b","a"]"#)),
     ];
@@ -168,7 +175,7 @@ pub fn stored_message() -> Vec<u8> {
         trace_header: Some("Root=1".into()),
         body: "h\u{e9}llo\r<&>".into(),
         attributes: MessageAttributes::try_new(attributes).expect("names are distinct"),
-        replay_of: None,
+        replay_of: Some(MessageId([8; 16])),
     };
     stored.encode()
 }

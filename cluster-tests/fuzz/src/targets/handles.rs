@@ -129,6 +129,7 @@ fn stored_messages() -> Vec<Vec<u8>> {
         ..plain.clone()
     };
     let attributed = StoredMessage {
+        replay_of: Some(MessageId([8; 16])),
         body: "".into(),
         attributes: attributes(&[binary]),
         ..plain.clone()

@@ -112,7 +112,7 @@ fn recipient(format: Format) -> Recipient {
         subscription: [3; 16],
         format,
         sequence: u64::MAX,
-        is_replayed: false,
+        is_replayed: format.protocol == Protocol::Sqs,
     }
 }
 

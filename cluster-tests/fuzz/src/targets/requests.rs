@@ -7,6 +7,7 @@
 
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::{Answer, Protocol, Reply};
+use hikyaku_queue::{OnExpiry, QueueOptions};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::actions::create_queue::CreateQueueResponse;
 use hikyaku_sqs::actions::list_dead_letter_source_queues::ListDeadLetterSourceQueuesResponse;
@@ -24,6 +25,7 @@ use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::message::{CheckedMessage, QueueFacts};
 use hikyaku_sqs::move_task::{MoveRate, TaskHandle};
 use hikyaku_sqs::queue_attributes::QueueAttributes;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName;
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::request::{Envelope, Request};
 
@@ -104,7 +106,12 @@ impl Place {
             maximum_message_size: if byte & 4 == 0 { 1_048_576 } else { 1_024 },
             fifo: byte & 1 != 0,
             content_based_deduplication: byte & 3 == 3,
-            options: hikyaku_queue::QueueOptions::NONE,
+            options: QueueOptions {
+                priorities: byte & 33 == 32,
+                on_expiry: (byte & 32 != 0).then_some(OnExpiry::Drop),
+                maximum_delay_seconds: (byte & 32 != 0).then_some(86_400),
+                ..QueueOptions::NONE
+            },
             retention_seconds: 345_600,
         };
         let envelope = Envelope {
@@ -283,6 +290,8 @@ fn sent(message: &CheckedMessage<'_>, facts: QueueFacts) -> SendMessageResponse 
         "a message is within its queue's limit"
     );
     assert_eq!(message.deduplication_id.is_some(), facts.fifo);
+    let ttl_seconds = message.options.ttl_seconds;
+    assert!(ttl_seconds.is_none_or(|it| (1..=facts.retention_seconds).contains(&it)));
     let stored = message.to_stored(ID, "000000000000");
     let bytes = stored.encode();
     assert_eq!(StoredMessage::decode(&bytes).as_ref(), Ok(&stored));
@@ -291,6 +300,8 @@ fn sent(message: &CheckedMessage<'_>, facts: QueueFacts) -> SendMessageResponse 
 
 /// Attributes of a queue come back as they were stored.
 fn created(name: &QueueName, attributes: &QueueAttributes) {
+    let backoff = attributes.options().backoff.map(|it| it.to_string());
+    assert_eq!(backoff, attributes.value(QueueAttributeName::Backoff));
     let pairs = attributes.to_pairs();
     let pairs = pairs
         .iter()

@@ -12,6 +12,7 @@ pub const WORDS: &[&str] = &[
     "RawMessageDelivery", "FifoTopic", "true", "null", "{}", "\"", "\\u0000", "\\ud800", "1e99", "-", ":", "=",
     "&", "<", "%", "%00", "%0D", "%ff", "%EF%BF%BF", "\u{e9}", "\u{1f600}",
     "\"sicklyRetryPolicy\":null,", "\"numMinDelayRetries\":1,", "arithmetic", "geometric", "linear", "3600",
+    "ArchivePolicy", "ReplayPolicy", "365", "+09:00", ".999999999", "-262143-01-01", "23:59:60",
 ];
 
 pub const TOPIC: &str = "arn:aws:sns:local:000000000000:events";
@@ -90,6 +91,8 @@ pub fn requests() -> Vec<Vec<u8>> {
         format!("RemovePermission&TopicArn={TOPIC}&Label=l"),
         format!("SetSubscriptionAttributes&{subscription}&AttributeName=DeliveryPolicy&AttributeValue={of_subscription}"),
         format!("SetSubscriptionAttributes&{subscription}&AttributeName=RedrivePolicy&AttributeValue={redrive}"),
+        format!(r#"SetSubscriptionAttributes&{subscription}&AttributeName=ReplayPolicy&AttributeValue={{"PointType":"Timestamp","StartingPoint":"2026-01-31T12:00:00.5Z","EndingPoint":"2026-02-01T00:00:00"}}"#),
+        format!(r#"SetTopicAttributes&TopicArn={TOPIC}.fifo&AttributeName=ArchivePolicy&AttributeValue={{"MessageRetentionPeriod":"30"}}"#),
         format!("SetTopicAttributes&TopicArn={TOPIC}&AttributeName=DeliveryPolicy&AttributeValue={of_topic}"),
         format!("Subscribe&TopicArn={TOPIC}&Protocol=sqs&Endpoint=arn:aws:sqs:local:000000000000:q{}", attributes(&[["RawMessageDelivery", "TRUE"], ["FilterPolicyScope", "MessageBody"], ["FilterPolicy", r#"{"a": {"b":[1]}}"#]])),
         format!("Subscribe&TopicArn={TOPIC}&Protocol=https&Endpoint=https://u:p@127.0.0.1/a&ReturnSubscriptionArn=true"),

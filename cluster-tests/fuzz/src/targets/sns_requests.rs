@@ -8,6 +8,7 @@ use std::time::Duration;
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::{Input, Protocol, Reply};
 use hikyaku_sns::action::Action;
+use hikyaku_sns::archive::{ARCHIVE_POLICY, retention_seconds};
 use hikyaku_sns::arn::{FIFO_SUFFIX, TopicArn};
 use hikyaku_sns::delivery_policy::{self, DeliveryPolicy};
 use hikyaku_sns::error::SnsError;
@@ -101,6 +102,11 @@ fn publish(message: &Message<'_>) -> usize {
 fn check_topic(attributes: &TopicAttributes) -> usize {
     let again = TopicAttributes::default().change(attributes.0.clone(), true);
     assert_eq!(again.as_ref(), Ok(attributes));
+    let archive = retention_seconds(attributes.get(ARCHIVE_POLICY).unwrap_or_default());
+    let days = archive
+        .expect("a stored archive policy is valid")
+        .map(|it| it / 86_400);
+    assert!(days.is_none_or(|it| (1..=365).contains(&it)));
     check_delivery_policy(attributes.get("DeliveryPolicy"), None)
 }
 
@@ -111,6 +117,9 @@ fn check_subscription(stored: &BTreeMap<String, String>) -> usize {
     attributes
         .filter()
         .expect("a stored filter policy is valid");
+    if let Some((from_ms, Some(until_ms))) = attributes.replay_period() {
+        assert!(from_ms <= until_ms);
+    }
     check_delivery_policy(None, attributes.delivery_policy())
 }
 
