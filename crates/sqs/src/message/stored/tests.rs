@@ -49,6 +49,28 @@ fn version_1_is_these_bytes() {
     assert_eq!(StoredMessage::decode(SAMPLE_V1).unwrap(), sample());
 }
 
+/// What format level 9 wrote for the copy that a replay makes, for ever.
+const COPY_V1: &[u8] = b"\x01\
+    \x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f\x10\
+    \x09\
+    the first id, 16\
+    \x04\x00\x00\x00AKIA\
+    \x01\x00\x00\x00g\
+    \x00\
+    \x06\x00\x00\x00h\xc3\xa9llo";
+
+#[test]
+fn the_copy_of_a_replay_is_these_bytes() {
+    let copy = StoredMessage {
+        replay_of: Some(MessageId(*b"the first id, 16")),
+        trace_header: None,
+        attributes: MessageAttributes::try_new(Vec::new()).unwrap(),
+        ..sample()
+    };
+    assert_eq!(copy.encode(), COPY_V1);
+    assert_eq!(StoredMessage::decode(COPY_V1).unwrap(), copy);
+}
+
 #[test]
 fn decoding_borrows_the_body() {
     let message = StoredMessage::decode(SAMPLE_V1).unwrap();
@@ -57,9 +79,11 @@ fn decoding_borrows_the_body() {
 
 #[test]
 fn every_shorter_text_is_truncated() {
-    for length in 0..SAMPLE_V1.len() {
-        let error = StoredMessage::decode(&SAMPLE_V1[..length]).unwrap_err();
-        assert_eq!(error, DecodeError::Truncated, "{length}");
+    for bytes in [SAMPLE_V1, COPY_V1] {
+        for length in 0..bytes.len() {
+            let error = StoredMessage::decode(&bytes[..length]).unwrap_err();
+            assert_eq!(error, DecodeError::Truncated, "{length}");
+        }
     }
 }
 
@@ -103,32 +127,34 @@ fn any_value() -> impl Strategy<Value = AttributeValue<'static>> {
 fn any_message() -> impl Strategy<Value = StoredMessage<'static>> {
     let optional = || option::of(".{0,20}");
     (
-        any::<[u8; 16]>(),
+        any::<([u8; 16], Option<[u8; 16]>)>(),
         ".{0,20}",
         (optional(), optional(), optional()),
         ".{0,200}",
         btree_map(".{0,10}", (".{0,10}", any_value()), 0..=10),
     )
         .prop_map(
-            |(id, sender, (group, deduplication, trace), body, attributes)| StoredMessage {
-                id: MessageId(id),
-                sender_id: sender.into(),
-                message_group: group.map(Into::into),
-                deduplication_id: deduplication.map(Into::into),
-                trace_header: trace.map(Into::into),
-                body: body.into(),
-                attributes: MessageAttributes::try_new(
-                    attributes
-                        .into_iter()
-                        .map(|(name, (data_type, value))| MessageAttribute {
-                            name: name.into(),
-                            data_type: data_type.into(),
-                            value,
-                        })
-                        .collect(),
-                )
-                .unwrap(),
-                replay_of: None,
+            |((id, first), sender, (group, deduplication, trace), body, attributes)| {
+                StoredMessage {
+                    id: MessageId(id),
+                    sender_id: sender.into(),
+                    message_group: group.map(Into::into),
+                    deduplication_id: deduplication.map(Into::into),
+                    trace_header: trace.map(Into::into),
+                    body: body.into(),
+                    attributes: MessageAttributes::try_new(
+                        attributes
+                            .into_iter()
+                            .map(|(name, (data_type, value))| MessageAttribute {
+                                name: name.into(),
+                                data_type: data_type.into(),
+                                value,
+                            })
+                            .collect(),
+                    )
+                    .unwrap(),
+                    replay_of: first.map(MessageId),
+                }
             },
         )
 }
