@@ -104,14 +104,14 @@ impl ScheduledMessages {
         self.by_due[clock as usize].first().map(|((at, _), ())| at)
     }
 
-    /// The message that has been due for longest.
-    pub fn due(&self, moment: Moment) -> Option<PackedName> {
+    /// The message that has been due for longest, and for how many ms.
+    pub fn due(&self, moment: Moment) -> Option<(PackedName, u64)> {
         let overdue = |clock: Clock| {
             let ((due, name), ()) = self.by_due[clock as usize].first()?;
             Some((std::cmp::Reverse(moment.on(clock).checked_sub(due)?), name))
         };
         let both = [Clock::Log, Clock::Day].into_iter().filter_map(overdue);
-        both.min().map(|(_, name)| name)
+        both.min().map(|(overdue, name)| (name, overdue.0))
     }
 
     /// The messages after a name, by name.

@@ -73,7 +73,9 @@ impl Slice {
             Messages::Fifo(_) => (self.descriptor.delay_ms, now),
         };
         let transferred = Transferred::new(message.body(), stamp, 0, 0, 0);
-        let expires_at = self.expires_at(now.saturating_add(delay_ms), message.options.ttl_seconds);
+        // An outage does not extend the time to live.
+        let delay_end = message.tracked.visible_at.saturating_add(delay_ms);
+        let expires_at = self.expires_at(delay_end, message.options.ttl_seconds);
         let messages = self.accept_as_sent(name, now, delay_ms, message, transferred);
         if let Some(at) = expires_at {
             messages.expiries_mut().insert(name, at);

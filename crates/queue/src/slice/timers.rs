@@ -60,10 +60,11 @@ impl Slice {
         }
     }
 
-    /// Removes the scheduled message that has been due for longest, for the caller to add it under a new name.
+    /// Removes the scheduled message that has been due for longest, for the caller to add it under a new name. It is
+    /// visible from the log time at which it was due.
     pub fn take_due(&mut self, moment: Moment) -> Option<RemovedMessage> {
-        let name = self.scheduled()?.due(moment)?;
-        self.remove_scheduled(name, moment.now)
+        let (name, overdue_ms) = self.scheduled()?.due(moment)?;
+        self.remove_scheduled(name, moment.now.saturating_sub(overdue_ms))
     }
 }
 
