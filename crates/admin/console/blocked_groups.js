@@ -153,8 +153,8 @@ function groupRow() {
     const client = oldest?.Consumer;
     const isInFlight = oldest ? oldest.InFlight : !Paused;
     const visibleIn = oldest ? `, ${duration(oldest.VisibleInSeconds)}` : "";
-    badge.className = `badge ${Paused ? "blocked" : "flight"}`;
-    setText(badge, Paused ? "paused" : `in flight${visibleIn}`);
+    badge.className = `badge ${Paused ? "blocked" : isInFlight ? "flight" : "delayed"}`;
+    setText(badge, Paused ? "paused" : `${isInFlight ? "in flight" : "backoff"}${visibleIn}`);
     setText(id, MessageGroupId);
     const known =
       client && [client.Address, client.AccessKeyId, client.UserAgent].filter(Boolean).join(" ");

@@ -7,6 +7,9 @@ import { readable } from "./json_text.js";
 
 /** @typedef {import("./types.js").Message} Message */
 
+/** The most characters of a priority in a row. On a queue without the option it can be any text. */
+const PRIORITY_LENGTH = 20;
+
 /** @param {Message} message */
 export function stateOf({ WaitsFor: waitsFor, VisibleInSeconds: seconds }) {
   const left = duration(seconds);
@@ -25,6 +28,12 @@ export function stateOf({ WaitsFor: waitsFor, VisibleInSeconds: seconds }) {
         short: `delayed, ${left}`,
         long: `The message becomes visible in ${left}.`,
       };
+    case "Backoff":
+      return {
+        name: "delayed",
+        short: `backoff, ${left}`,
+        long: `It was received and not deleted. Its backoff ends in ${left}.`,
+      };
     case "Resume":
       return {
         name: "blocked",
@@ -35,12 +44,29 @@ export function stateOf({ WaitsFor: waitsFor, VisibleInSeconds: seconds }) {
       return {
         name: "blocked",
         short: "blocked by group",
-        long: "An earlier message in its group is in flight or delayed.",
+        long: "An earlier message in its group is in flight, in backoff or delayed.",
       };
     // The node may have been upgraded since the page was opened.
     default:
       return { name: "blocked", short: "not delivered", long: `Unknown state: ${waitsFor}.` };
   }
+}
+
+/**
+ * Its priority, time to live, dead-letter reason and origin in a replay; empty if it has none.
+ *
+ * @param {Message} message
+ */
+export function optionsOf({ Attributes: system, MessageAttributes: own, ExpiresInSeconds: left }) {
+  const priority = own?.["Hikyaku.Priority"]?.StringValue;
+  const reason = system["Hikyaku.DeadLetterReason"];
+  const parts = [
+    priority && `priority ${priority.slice(0, PRIORITY_LENGTH)}`,
+    left !== undefined && `expires in ${duration(left)}`,
+    reason && `reason ${reason}`,
+    system["Hikyaku.ReplayOf"] && "replayed",
+  ];
+  return parts.filter(Boolean).join(", ");
 }
 
 /**
@@ -68,6 +94,7 @@ export function messageDetail(message, actions, close) {
       button("×", close, { class: "quiet", "aria-label": "Close" }),
     ),
     element("p", {}, element("span", { class: `badge ${name}` }, short), ` ${long}`),
+    element("p", { class: "message-options", hidden: !optionsOf(message) }, optionsOf(message)),
     element("div", { class: "detail-tools" }, ...actions),
     ...section("Consumer", {
       Address: consumer?.Address,

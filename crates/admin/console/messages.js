@@ -12,7 +12,7 @@ import {
   moveMessages,
   removeMessages,
 } from "./message_actions.js";
-import { messageDetail, stateOf } from "./message_detail.js";
+import { messageDetail, optionsOf, stateOf } from "./message_detail.js";
 import { peek } from "./paging.js";
 import { messageMatches } from "./text_search.js";
 
@@ -230,12 +230,15 @@ function messageRow() {
   const badge = element("span", { class: "badge" });
   state.append(badge);
   const [body, group, receives, sent] = [0, 1, 2, 3].map(() => element("span"));
+  const [options, preview] = [element("span", { class: "message-options" }), element("span")];
+  body.append(options, preview);
   /** @param {Message} message */
   const show = (message) => {
     const { name, short } = stateOf(message);
     badge.className = `badge ${name}`;
     setText(badge, short);
-    setText(body, message.Body.slice(0, PREVIEW_LENGTH));
+    setText(options, optionsOf(message));
+    setText(preview, message.Body.slice(0, PREVIEW_LENGTH));
     setText(group, originOf(message));
     setText(receives, count(Number(message.Attributes.ApproximateReceiveCount ?? 0)));
     setText(sent, age(Number(message.Attributes.SentTimestamp)));

@@ -15,7 +15,8 @@ import { poll } from "./polling.js";
 import { deleteQueue, purgeQueue, redrive, sendMessage } from "./queue_actions.js";
 import { messagesIn } from "./queues.js";
 import { moveProgress } from "./redrive.js";
-import { settingsList } from "./settings.js";
+import { replayStatus } from "./replay.js";
+import { optionsInWords, settingsList } from "./settings.js";
 
 /** @typedef {import("./types.js").QueueNumbers} QueueNumbers */
 /** @typedef {import("./types.js").Route} Route */
@@ -55,7 +56,14 @@ export function queueView({ tenant, queue, options }) {
   const lineage = element("p", { class: "lineage" });
   const messages = may("ReadMessages") ? messageList(tenant, queue) : null;
   const blocked = messages && queue.endsWith(".fifo") ? blockedGroupList(tenant, queue) : null;
-  const settings = settingsList(tenant, queue);
+  const replay = replayStatus(tenant, queue);
+  const enabled = element("p", { class: "queue-options", hidden: true });
+  const settings = settingsList(tenant, queue, (attributes) => {
+    const words = optionsInWords(attributes);
+    enabled.hidden = words.length === 0;
+    setText(enabled, `Options: ${words.join("; ")}.`);
+    replay.enable("Hikyaku.HistorySeconds" in attributes);
+  });
   const moving = moveProgress(tenant, queue);
   const missing = element(
     "p",
@@ -208,6 +216,8 @@ export function queueView({ tenant, queue, options }) {
         figures.element,
         element("div", { class: "history" }, line.picture),
       ),
+      enabled,
+      replay.element,
       moving.element,
       element(
         "div",
@@ -219,7 +229,7 @@ export function queueView({ tenant, queue, options }) {
       ...Object.values(parts),
     ),
     close: () => {
-      for (const part of [messages, blocked, moving]) part?.close();
+      for (const part of [messages, blocked, moving, replay]) part?.close();
       for (const it of [polling, reading]) it.stop();
     },
   };

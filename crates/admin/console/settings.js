@@ -7,6 +7,19 @@ import { button, element } from "./dom.js";
 import { duration, moment } from "./format.js";
 import { readable } from "./json_text.js";
 
+/** The queue options, each with its value in words. @type {Record<string, (value: string) => string>} */
+const OPTIONS = {
+  "Hikyaku.Priorities": () => "priorities",
+  "Hikyaku.OnExpiry": (value) =>
+    `expired messages are ${value === "Drop" ? "dropped" : "dead-lettered"}`,
+  "Hikyaku.MaximumDelaySeconds": (value) => `delays of up to ${duration(Number(value))}`,
+  "Hikyaku.Backoff": (value) => {
+    const { minSeconds, maxSeconds } = JSON.parse(value);
+    return `backoff of ${duration(minSeconds)} to ${duration(maxSeconds)}`;
+  },
+  "Hikyaku.HistorySeconds": (value) => `history of ${duration(Number(value))}`,
+};
+
 /** Attributes that can be changed, as SQS names them. */
 const CHANGEABLE = [
   "VisibilityTimeout",
@@ -20,6 +33,7 @@ const CHANGEABLE = [
   "ContentBasedDeduplication",
   "DeduplicationScope",
   "FifoThroughputLimit",
+  ...Object.keys(OPTIONS),
 ];
 
 const IN_SECONDS = [
@@ -27,13 +41,26 @@ const IN_SECONDS = [
   "MessageRetentionPeriod",
   "DelaySeconds",
   "ReceiveMessageWaitTimeSeconds",
+  "Hikyaku.MaximumDelaySeconds",
+  "Hikyaku.HistorySeconds",
 ];
+
+/**
+ * The options that the attributes of a queue turn on.
+ *
+ * @param {Record<string, string>} attributes
+ */
+export const optionsInWords = (attributes) =>
+  Object.entries(OPTIONS)
+    .filter(([name]) => attributes[name] && attributes[name] !== "false")
+    .map(([name, inWords]) => inWords(attributes[name]));
 
 /**
  * @param {string} tenant
  * @param {string} queue
+ * @param {(attributes: Record<string, string>) => void} onChange gets the first attributes, and each change
  */
-export function settingsList(tenant, queue) {
+export function settingsList(tenant, queue, onChange) {
   const list = element("dl", { class: "settings" });
   /** What is shown: the list is left alone while it stays, so that nothing is lost that is selected. */
   let shown = "";
@@ -51,6 +78,7 @@ export function settingsList(tenant, queue) {
     const all = JSON.stringify([settings, tags]);
     if (all === shown) return;
     shown = all;
+    onChange(attributes);
     const rows = settings.map(([name, value]) => row(name, String(value)));
     const tagRows = Object.entries(tags ?? {}).map(([name, value]) => [
       element("dt", {}, name, element("small", {}, " tag")),
@@ -87,7 +115,9 @@ export function settingsList(tenant, queue) {
     input.value = value;
     const isDone = await ask({
       title: `Edit ${name}`,
-      content: [field(`${name} of ${queue}`, input, "An empty value removes a policy.")],
+      content: [
+        field(`${name} of ${queue}`, input, "An empty value removes a policy or an option."),
+      ],
       action: "Save",
       act: () =>
         run(tenant, "SetQueueAttributes", { QueueUrl: queue, Attributes: { [name]: input.value } }),

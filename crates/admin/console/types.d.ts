@@ -35,8 +35,10 @@ export interface Message {
   Body: string;
   Attributes: Record<string, string>;
   MessageAttributes?: Record<string, MessageAttribute>;
-  WaitsFor: "Receive" | "Deletion" | "Delay" | "Group" | "Resume";
+  WaitsFor: "Receive" | "Deletion" | "Delay" | "Group" | "Resume" | "Backoff";
   VisibleInSeconds: number;
+  /** Absent without a time to live. */
+  ExpiresInSeconds?: number;
   /** Identifies its delivery, if it is in flight. */
   ReceiveNumber?: number;
   Consumer?: Consumer;
@@ -75,6 +77,16 @@ export interface MoveTask {
   ApproximateNumberOfMessagesToMove?: number;
   FailureReason?: string;
   StartedTimestamp?: number;
+}
+
+/** The latest replay in the response of `DescribeReplay`. */
+export interface Replay {
+  Status: "Running" | "Completed" | "Cancelled" | "Failed";
+  /** Absent if the queue was deleted. */
+  Destination?: string;
+  StartedMs: number;
+  Copied: number;
+  Remaining: number;
 }
 
 /** A topic in the response of `ListTopics`. */

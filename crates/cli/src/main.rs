@@ -53,7 +53,7 @@ enum Command {
     Partition(operator::partition::Partition),
     /// Show cluster health, set the replication factor, finalize upgrades and recover from quorum loss.
     Cluster(operator::cluster::Cluster),
-    /// List, create, configure, pause, purge, redrive and delete queues.
+    /// List, create, configure, pause, purge, redrive, replay and delete queues.
     Queue(operator::queue::Queue),
     /// List, create, configure and delete topics, and manage their subscriptions.
     Topic(operator::topic::Topic),

@@ -122,6 +122,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         DEV,
         "hikyaku queue redrive failed --rate 100",
     ),
+    (
+        "queue replay",
+        DEV,
+        "hikyaku queue create payments Hikyaku.HistorySeconds=86400\nhikyaku queue replay payments --from start --to failed\nhikyaku queue replay payments --status",
+    ),
     ("topic list", DEV, "hikyaku topic list"),
     (
         "topic create",

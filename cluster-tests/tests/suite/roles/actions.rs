@@ -64,6 +64,11 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
         ("RemoveMessages", "tenant", "", json!({ "QueueUrl": url, "MessageIds": [id] })),
         ("MoveMessages", "tenant", "", json!({ "QueueUrl": url, "DestinationQueueUrl": own.url("failed") })),
         ("MoveMessages", "tenant", "", json!({ "QueueUrl": own.url("orders"), "DestinationQueueUrl": target.url("failed") })),
+        ("SetQueueAttributes", "tenant", "", json!({ "QueueUrl": url, "Attributes": { "Hikyaku.HistorySeconds": "60" } })),
+        ("StartReplay", "tenant", "", json!({ "QueueUrl": own.url("orders"), "DestinationQueueUrl": target.url("failed") })),
+        ("StartReplay", "tenant", "", json!({ "QueueUrl": url, "DestinationQueueUrl": own.url("failed") })),
+        ("DescribeReplay", VIEWERS, "", queue.clone()),
+        ("CancelReplay", "tenant", "", queue.clone()),
         ("ResumeQueue", "tenant", "", queue.clone()),
         ("PauseQueue", "tenant", "", queue.clone()),
         ("PurgeQueue", "tenant", "", queue.clone()),
@@ -71,12 +76,14 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
     ]
 }
 
-/// Whether a permitted action may still fail: it depends on the state of a move task, or needs a FIFO queue.
+/// Whether a permitted action may still fail: it depends on the state of a move task or a replay, or needs a FIFO queue.
 fn may_fail(action: &str) -> bool {
     [
         "CancelMessageMoveTask",
         "StartMessageMoveTask",
         "ListBlockedGroups",
+        "StartReplay",
+        "CancelReplay",
     ]
     .contains(&action)
 }

@@ -60,6 +60,7 @@ const ASSETS: &[Asset] = &[
     asset!("queue_source.js", SCRIPT),
     asset!("queues.js", SCRIPT),
     asset!("redrive.js", SCRIPT),
+    asset!("replay.js", SCRIPT),
     asset!("settings.js", SCRIPT),
     asset!("subscription.js", SCRIPT),
     asset!("subscription_problem.js", SCRIPT),

@@ -93,6 +93,7 @@ fn rule(action: &str) -> AuditRule {
 fn parameters(input: &[u8]) -> Vec<(&'static str, String)> {
     let input: Value = serde_json::from_slice(input).unwrap_or_default();
     let text = |value: &Value| value.as_str().map(str::to_owned);
+    let number = |value: &Value| Some(value.as_u64()?.to_string());
     let queue = |value: &Value| Some(value.as_str()?.rsplit(['/', ':']).next()?.to_owned());
     let names = |value: &Value| {
         let keys = value
@@ -117,6 +118,8 @@ fn parameters(input: &[u8]) -> Vec<(&'static str, String)> {
         ("destination", queue(&input["DestinationArn"])),
         ("messages", ids.map(|ids| ids.len().to_string())),
         ("message_group", text(&input["MessageGroupId"])),
+        ("from_ms", number(&input["FromMs"])),
+        ("until_ms", number(&input["UntilMs"])),
         ("label", text(&input["Label"])),
         ("accounts", names(&input["AWSAccountIds"])),
         ("actions", names(&input["Actions"])),

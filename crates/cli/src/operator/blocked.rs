@@ -78,14 +78,17 @@ fn table(groups: &[BlockedGroup]) -> Table {
 fn row(group: &BlockedGroup) -> [Cell; 9] {
     let oldest = group.oldest_message.as_ref();
     let in_flight = oldest.filter(|it| it.in_flight);
+    let in_backoff = oldest.filter(|it| !it.in_flight && !group.paused);
     let cause = match (group.paused, in_flight) {
         (true, Some(_)) => "paused, in flight",
         (true, None) => "paused",
+        (false, _) if in_backoff.is_some() => "backoff",
         (false, _) => "in flight",
     };
     let sent_at = oldest.map(|it| UNIX_EPOCH + Duration::from_millis(it.sent_timestamp));
     let age = sent_at.map(|it| it.elapsed().unwrap_or_default());
-    let visible_in = in_flight.map(|it| Duration::from_secs(it.visible_in_seconds));
+    let hidden = in_flight.or(in_backoff);
+    let visible_in = hidden.map(|it| Duration::from_secs(it.visible_in_seconds));
     let consumer = in_flight.and_then(|it| it.consumer.as_ref());
     let client = match consumer {
         Some(it) => format!("{} {}", it.address, it.access_key_id),

@@ -69,7 +69,20 @@ pub fn text(value: Value) -> anyhow::Result<String> {
         Value::String(text) => Ok(text),
         Value::Integer(number) => Ok(number.to_string()),
         Value::Boolean(flag) => Ok(flag.to_string()),
-        Value::Table(_) | Value::Array(_) => Ok(serde_json::to_string(&value)?),
+        Value::Table(_) | Value::Array(_) => Ok(serde_json::to_string(&quote_times(value))?),
         Value::Float(_) | Value::Datetime(_) => bail!("expected a string or an integer"),
+    }
+}
+
+/// Replaces the times in a value by strings, because JSON has no such type.
+fn quote_times(value: Value) -> Value {
+    match value {
+        Value::Datetime(time) => Value::String(time.to_string()),
+        Value::Array(items) => Value::Array(items.into_iter().map(quote_times).collect()),
+        Value::Table(table) => {
+            let members = table.into_iter().map(|(key, it)| (key, quote_times(it)));
+            Value::Table(members.collect())
+        }
+        Value::String(_) | Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => value,
     }
 }

@@ -1,12 +1,16 @@
 //! `hikyaku send` and `peek`.
 
+use super::connection::RefusedAction;
 use super::message_view::BodyArgs;
 use super::search::Filter;
 use super::sqs::TenantQueues;
 use super::table::Table;
+use super::times::seconds;
 use super::{TenantArgs, block_on};
-use anyhow::{Context, ensure};
+use anyhow::{Context, Error, ensure};
 use clap::Args;
+use hikyaku_sqs::message::options::{PRIORITY, TTL_SECONDS};
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use serde_json::{Value, json};
 use std::io::{read_to_string, stdin};
 
@@ -29,9 +33,18 @@ pub struct Send {
     #[arg(long, visible_alias = "deduplication", value_name = "ID")]
     deduplication_id: Option<String>,
 
-    /// Delay delivery by this many seconds. Defaults to the queue's `DelaySeconds`.
-    #[arg(long, value_name = "SECONDS")]
+    /// Delay delivery by this many seconds, or by a duration such as `30d`. Defaults to the queue's `DelaySeconds`. More
+    /// than 900 seconds, or any delay on a FIFO queue, requires `Hikyaku.MaximumDelaySeconds`.
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
     delay: Option<u32>,
+
+    /// The priority, from 0 to 3, which is delivered first. Defaults to 1. Requires `Hikyaku.Priorities`.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(0..=3))]
+    priority: Option<u32>,
+
+    /// The time to live, in seconds or as a duration such as `15m`. Requires `Hikyaku.OnExpiry`.
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    ttl: Option<u32>,
 
     /// A message attribute; repeatable. TYPE is `String` (the default), `Number`, or `Binary` with a base64 value.
     #[arg(short, long, value_name = "NAME[:TYPE]=VALUE", value_parser = attribute)]
@@ -62,7 +75,19 @@ pub struct Peek {
 }
 
 impl Send {
-    pub fn run(self) -> anyhow::Result<()> {
+    pub fn run(mut self) -> anyhow::Result<()> {
+        let options = [
+            ("--priority", self.priority, PRIORITY, Attribute::Priorities),
+            ("--ttl", self.ttl, TTL_SECONDS, Attribute::OnExpiry),
+        ];
+        let mut required = Vec::new();
+        for (flag, value, name, option) in options {
+            if let Some(value) = value {
+                let number = json!({ "DataType": "Number", "StringValue": value.to_string() });
+                self.attribute.push((name.to_owned(), number));
+                required.push((flag, option));
+            }
+        }
         let body = body_or_input(self.body)?;
         let mut input = json!({ "QueueUrl": self.queue, "MessageBody": body });
         let given = [
@@ -84,11 +109,54 @@ impl Send {
         let args = &self.args;
         block_on(async {
             let mut queues = TenantQueues::open(args).await?;
-            let sent = queues.run("SendMessage", &input).await?;
+            check_options(&mut queues, &self.queue, &required).await?;
+            let sent = queues.run("SendMessage", &input).await;
+            let sent = sent.map_err(explain_delay)?;
             let id = sent["MessageId"].as_str().unwrap_or_default();
             let output = &args.connection.output;
             output.print(&Table::value("MESSAGE", id), || sent.clone())
         })
+    }
+}
+
+/// Fails if the queue lacks the option of a flag, because the server would store the flag's attribute as ordinary data.
+async fn check_options(
+    queues: &mut TenantQueues,
+    queue: &str,
+    required: &[(&str, Attribute)],
+) -> anyhow::Result<()> {
+    if required.is_empty() {
+        return Ok(());
+    }
+    let input = json!({ "QueueUrl": queue, "AttributeNames": ["All"] });
+    let output = match queues.run("GetQueueAttributes", &input).await {
+        // A key may be permitted to send and nothing else.
+        Err(error) if rejection(&error).is_some_and(|it| it.code.starts_with("AccessDenied")) => {
+            return Ok(());
+        }
+        output => output?,
+    };
+    for (flag, option) in required {
+        let option = option.as_str();
+        let value = output["Attributes"][option].as_str();
+        ensure!(
+            value.is_some_and(|it| it != "false"),
+            "{flag} requires the attribute {option} on queue {queue}; nothing was sent"
+        );
+    }
+    Ok(())
+}
+
+fn rejection(error: &Error) -> Option<&RefusedAction> {
+    error.downcast_ref()
+}
+
+fn explain_delay(error: Error) -> Error {
+    match rejection(&error).is_some_and(|it| it.message.contains("DelaySeconds")) {
+        true => {
+            error.context("--delay exceeds what the queue's Hikyaku.MaximumDelaySeconds allows")
+        }
+        false => error,
     }
 }
 

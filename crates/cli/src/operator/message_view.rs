@@ -2,16 +2,42 @@
 
 use super::escape;
 use super::output::{OutputArgs, write};
-use super::table::{Cell, Table};
+use super::table::{Cell, Table, duration};
 use anyhow::ensure;
 use clap::Args;
 use hikyaku_admin_api::{Consumer, Message, WaitsFor};
+use hikyaku_sqs::message::options::PRIORITY;
+use hikyaku_sqs::message::received::SystemAttribute;
 use serde_json::Value;
 use std::io::{IsTerminal, stdout};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The longest text of a message in a table, in characters.
 const SHOWN_TEXT: usize = 60;
+
+/// The longest wait that is shown in seconds: the longest delay of SQS.
+const SHOWN_SECONDS: u64 = 900;
+
+/// A column about queue options: its heading, and its cell if a message has a value.
+type OptionColumn = (&'static str, fn(&Message) -> Option<Cell>);
+
+const OPTION_COLUMNS: [OptionColumn; 4] = [
+    ("PRIORITY", |message| {
+        let priority = message.message_attributes.get(PRIORITY)?;
+        priority.string_value.as_deref().map(Cell::from)
+    }),
+    ("EXPIRES IN", |message| {
+        Some(Cell::Seconds(message.expires_in_seconds? as f64))
+    }),
+    ("REASON", |message| {
+        let reason = message.attribute(SystemAttribute::DeadLetterReason.as_str());
+        reason.map(Cell::from)
+    }),
+    ("REPLAY OF", |message| {
+        let id = message.attribute(SystemAttribute::ReplayOf.as_str());
+        id.map(Cell::from)
+    }),
+];
 
 #[derive(Debug, Args)]
 pub struct BodyArgs {
@@ -27,7 +53,8 @@ impl BodyArgs {
             !self.raw || output.is_text(),
             "--raw cannot be combined with --output"
         );
-        output.render(&full_table(&[]), Value::default).map(drop)
+        let table = full_table(output, &[], false);
+        output.render(&table, Value::default).map(drop)
     }
 
     /// Prints messages, or `json` for them. A table shows only the start of long bodies.
@@ -40,7 +67,8 @@ impl BodyArgs {
         if self.raw {
             return messages.iter().try_for_each(|it| write(&raw(it)));
         }
-        output.print(&full_table(messages).cut("BODY", SHOWN_TEXT), json)
+        let table = full_table(output, messages, false);
+        output.print(&table.cut("BODY", SHOWN_TEXT), json)
     }
 }
 
@@ -54,45 +82,70 @@ pub fn raw(message: &Message) -> String {
     }
 }
 
-/// A table with complete bodies.
-pub fn full_table(messages: &[Message]) -> Table {
+/// A table with complete bodies. Unless `--columns` selects it, a column about options appears only in text, and only if it
+/// has a value. Scripts and the batches of a stream rely on fixed columns.
+pub fn full_table(output: &OutputArgs, messages: &[Message], is_stream: bool) -> Table {
+    let may_vary = output.is_text() && !is_stream;
+    let is_shown = |(_, cell): &OptionColumn| {
+        output.selects_columns() || (may_vary && messages.iter().any(|it| cell(it).is_some()))
+    };
+    let options: Vec<_> = OPTION_COLUMNS.into_iter().filter(is_shown).collect();
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    table(messages, now.map_or(0, |now| now.as_millis()))
+    table(messages, &options, now.map_or(0, |now| now.as_millis()))
 }
 
-fn table(messages: &[Message], now_ms: u128) -> Table {
-    let columns = ["MESSAGE", "AGE", "RECEIVES", "GROUP", "STATE", "BODY"];
+fn table(messages: &[Message], options: &[OptionColumn], now_ms: u128) -> Table {
+    let mut columns = vec!["MESSAGE", "AGE", "RECEIVES", "GROUP", "STATE"];
+    columns.extend(options.iter().map(|(heading, _)| *heading).chain(["BODY"]));
     let mut table = Table::new(&columns).csv_name("RECEIVES", "received");
     for message in messages {
         let attribute = |name: &str| message.attribute(name).unwrap_or_default();
         let sent_ms = attribute("SentTimestamp").parse().unwrap_or(now_ms);
         let age = now_ms.saturating_sub(sent_ms) as f64 / 1_000.0;
-        table.row([
+        let cells = [
             message.message_id.as_str().into(),
             Cell::Seconds(age),
             attribute("ApproximateReceiveCount").into(),
             attribute("MessageGroupId").into(),
             state(message).into(),
-            message.body.as_str().into(),
-        ]);
+        ];
+        let options = options.iter().map(|(_, cell)| cell(message));
+        let options = options.map(|cell| cell.unwrap_or_else(|| "".into()));
+        let body = message.body.as_str().into();
+        table.row(cells.into_iter().chain(options).chain([body]));
     }
     table
 }
 
 /// Why a message is not visible, or that it is.
 pub fn state(message: &Message) -> String {
-    let seconds = message.visible_in_seconds;
+    let wait = wait(message.visible_in_seconds);
     match message.waits_for {
         Some(WaitsFor::Receive) => "visible".to_owned(),
         Some(WaitsFor::Deletion) => match message.consumer.as_ref().map(consumer) {
-            Some(consumer) => format!("in flight at {consumer}, visible in {seconds}s"),
-            None => format!("in flight, visible in {seconds}s"),
+            Some(consumer) => format!("in flight at {consumer}, visible in {wait}"),
+            None => format!("in flight, visible in {wait}"),
         },
         Some(WaitsFor::Resume) => "paused".to_owned(),
-        Some(WaitsFor::Backoff) => "backoff".to_owned(),
-        Some(WaitsFor::Delay) => format!("delayed, visible in {seconds}s"),
+        Some(WaitsFor::Backoff) => format!("in backoff, visible in {wait}"),
+        Some(WaitsFor::Delay) => format!("delayed, visible in {wait}"),
         Some(WaitsFor::Group) => "blocked by its group".to_owned(),
         None => "received".to_owned(),
+    }
+}
+
+/// A short wait in seconds, and a longer one in up to two units.
+fn wait(seconds: u64) -> String {
+    let (unit, next_unit) = match seconds {
+        ..=SHOWN_SECONDS => return format!("{seconds}s"),
+        86_400.. => (86_400, 3_600),
+        3_600.. => (3_600, 60),
+        _ => (60, 1),
+    };
+    let (whole, rest) = (duration(seconds as f64), seconds % unit);
+    match rest < next_unit {
+        true => whole,
+        false => format!("{whole} {}", duration(rest as f64)),
     }
 }
 
@@ -104,7 +157,7 @@ pub fn consumer(consumer: &Consumer) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::table;
+    use super::{table, wait};
     use clap::builder::styling::Style;
     use serde_json::json;
 
@@ -122,6 +175,18 @@ mod tests {
 MESSAGE  AGE  RECEIVES  GROUP  STATE                     BODY
 id       1m   2                in flight, visible in 7s  one\\ntwo \\u{1b}[31mred
 ";
-        assert_eq!(table(&[message], 62_000).text(true, Style::new()), lines);
+        assert_eq!(
+            table(&[message], &[], 62_000).text(true, Style::new()),
+            lines
+        );
+    }
+
+    #[test]
+    fn a_long_wait_has_up_to_two_units() {
+        let waits = [0, 900, 901, 3_659, 5_400, 2_591_999, 2_592_000].map(wait);
+        assert_eq!(
+            waits,
+            ["0s", "900s", "15m 1s", "1h", "1h 30m", "29d 23h", "30d"]
+        );
     }
 }

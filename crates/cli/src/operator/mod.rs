@@ -49,6 +49,7 @@ pub mod queue_file;
 pub mod receive;
 mod records;
 mod recover;
+mod replay;
 mod retry;
 #[cfg(test)]
 mod sample;

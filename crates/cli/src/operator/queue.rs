@@ -4,12 +4,15 @@ use super::blocked::Blocked;
 use super::overview::{ListedQueue, Overview};
 use super::pause::{Pause, paused};
 use super::progress::Progress;
+use super::replay::{self, ReplayArgs};
 use super::sqs::TenantQueues;
 use super::table::{Cell, Table};
 use super::{TenantArgs, block_on, note};
 use anyhow::bail;
 use clap::{Args, Subcommand, ValueEnum};
 use hikyaku_admin_api::operations::{PauseQueue, ResumeQueue};
+use hikyaku_admin_api::replays::ReplayDescription;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
@@ -41,7 +44,7 @@ enum Command {
         #[arg(long)]
         all_tenants: bool,
     },
-    /// Show the attributes and tags of a queue.
+    /// Show the attributes and tags of a queue, the start of its history, and its latest replay.
     Show(One),
     /// Create a queue and show it. Also succeeds if the queue already exists with the same attributes.
     Create {
@@ -57,7 +60,7 @@ enum Command {
         #[command(flatten)]
         one: One,
 
-        /// SQS queue attributes, such as `VisibilityTimeout=60`. To remove a policy, use an empty value.
+        /// SQS queue attributes, such as `VisibilityTimeout=60`. To remove a policy or an option, use an empty value.
         #[arg(value_name = "NAME=VALUE", value_parser = pair, required = true)]
         attributes: Vec<(String, String)>,
     },
@@ -65,7 +68,7 @@ enum Command {
     Pause(Pause),
     /// Resume delivery from a paused queue.
     Resume(Pause),
-    /// List FIFO message groups that are paused or blocked by an in-flight message, and their consumers.
+    /// List FIFO message groups that are paused or blocked by a message in flight or in backoff, and their consumers.
     Blocked(Blocked),
     /// Delete all messages in a queue.
     Purge(Sure),
@@ -84,6 +87,8 @@ enum Command {
         #[arg(long, value_name = "MESSAGES")]
         rate: Option<u32>,
     },
+    /// Send the messages of a period again from the queue's history, and show progress.
+    Replay(ReplayArgs),
 }
 
 #[derive(Debug, Args)]
@@ -137,6 +142,7 @@ impl Queue {
             Command::Purge(sure) => block_on(end(args, sure, "PurgeQueue")),
             Command::Delete(sure) => block_on(end(args, sure, "DeleteQueue")),
             Command::Redrive { one, to, rate } => block_on(redrive(args, &one.queue, to, rate)),
+            Command::Replay(replay) => block_on(replay.run(args)),
         }
     }
 }
@@ -229,15 +235,39 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
     for group in stats.paused_message_groups.iter().flatten() {
         table.row(["paused group", group.as_str()]);
     }
+    let history = read_history(&mut queues, queue, &attributes).await;
+    if let Some(history) = &history {
+        replay::add_rows(&mut table, history);
+    }
     let json = || {
-        json!({
+        let mut all = json!({
             "Attributes": attributes,
             "Tags": tags,
             "Paused": stats.paused,
             "PausedMessageGroups": stats.paused_message_groups,
-        })
+        });
+        if let Some(history) = &history {
+            all["HistoryStartMs"] = json!(history.history_start_ms);
+            all["Replay"] = json!(history.replay);
+        }
+        all
     };
     args.connection.output.print(&table, json)
+}
+
+/// The history of a queue that has one. Only the admin port reports it, and only while the queue's partitions are available.
+async fn read_history(
+    queues: &mut TenantQueues,
+    queue: &str,
+    attributes: &Value,
+) -> Option<ReplayDescription> {
+    attributes.get(Attribute::HistorySeconds.as_str())?;
+    if matches!(queues, TenantQueues::Endpoint(_)) {
+        return None;
+    }
+    let described = replay::describe(queues, queue).await;
+    let warn = |error: &_| note(&format!("warning: cannot read the history: {error}"));
+    described.inspect_err(warn).ok()
 }
 
 async fn create(

@@ -244,9 +244,13 @@ fn parse_queue(name: &str, table: Table, problems: &mut Vec<Problem>) -> WantedQ
             _ if is_misplaced_topic(&name, &key, &value) => Err(anyhow!(
                 "unknown attribute; to declare a topic, write [\"{TOPIC_PREFIX}{key}\"]"
             )),
-            "Hikyaku" => Err(anyhow!(
-                "quote a key that contains a dot: \"Hikyaku.Spread\""
-            )),
+            "Hikyaku" => {
+                let first = value.as_table().and_then(|it| it.keys().next());
+                let name = first.map_or("Spread", String::as_str);
+                Err(anyhow!(
+                    "quote a key that contains a dot: \"Hikyaku.{name}\""
+                ))
+            }
             _ => parse_attribute(&key, value).map(|it| {
                 wanted.attributes.insert(key.clone(), it);
             }),

@@ -7,6 +7,7 @@ use super::{TenantArgs, block_on, escape, note};
 use anyhow::{Context, Error};
 use clap::Args;
 use hikyaku_admin_api::Message;
+use hikyaku_sqs::message::received::SystemAttribute;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
@@ -109,11 +110,13 @@ impl Receive {
             0 if self.follow => FOLLOW_WAIT_SECONDS,
             wait => wait,
         };
+        let own = SystemAttribute::OWN.map(SystemAttribute::as_str);
+        let system_attributes = [&["All"], &own[..]].concat();
         let input = json!({
             "QueueUrl": self.queue,
             "MaxNumberOfMessages": self.max,
             "WaitTimeSeconds": wait,
-            "MessageSystemAttributeNames": ["All"],
+            "MessageSystemAttributeNames": system_attributes,
             "MessageAttributeNames": ["All"],
         });
         let response = queues.run("ReceiveMessage", &input).await?;
@@ -132,9 +135,8 @@ impl Receive {
             let line = |message| (escape::json(&format!("{message}\n")), 1);
             return Ok(messages.iter().map(line).collect());
         }
-        let text = output.render(&message_view::full_table(&parse(messages)?), || {
-            messages.into()
-        })?;
+        let table = message_view::full_table(output, &parse(messages)?, self.follow);
+        let text = output.render(&table, || messages.into())?;
         if output.is_json() {
             // A truncated array cannot be parsed, so it delivers no message.
             return Ok(vec![(text, messages.len())]);

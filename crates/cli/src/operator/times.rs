@@ -1,4 +1,4 @@
-//! Times in flags: RFC 3339, a date, or a duration from now. All are sent to the node as RFC 3339.
+//! Times in flags: RFC 3339, a date, or a duration from now. The admin API takes RFC 3339.
 
 use chrono::{Months, NaiveDate};
 use hikyaku_admin_api::v1::time;
@@ -55,10 +55,15 @@ impl Time {
 
     /// The time, with a duration counted backwards from now.
     pub fn past(self) -> String {
-        time::format(match self {
+        time::format(self.past_ms())
+    }
+
+    /// The same, in ms since the epoch.
+    pub fn past_ms(self) -> u64 {
+        match self {
             Self::Absolute(at_ms) => at_ms,
             Self::Relative(seconds) => now_seconds().saturating_sub(seconds) * 1_000,
-        })
+        }
     }
 
     /// The time, with a duration counted forwards from now.
@@ -91,7 +96,21 @@ pub fn epoch_ms(at: Option<&str>) -> Option<u64> {
 
 /// A time of the API without its fraction of a second, for tables.
 pub fn to_second(at: &str) -> String {
-    time::parse(at).map_or_else(|_| at.to_owned(), |ms| time::format(ms - ms % 1_000))
+    time::parse(at).map_or_else(|_| at.to_owned(), ms_to_second)
+}
+
+/// The same for a time in ms since the epoch.
+pub fn ms_to_second(at_ms: u64) -> String {
+    time::format(at_ms - at_ms % 1_000)
+}
+
+/// Parses a number of seconds, or a duration with a unit.
+pub fn seconds(text: &str) -> Result<u32, &'static str> {
+    let seconds = match Time::parse(text) {
+        Ok(Time::Relative(seconds)) => u32::try_from(seconds).ok(),
+        Ok(Time::Absolute(_)) | Err(_) => text.parse().ok(),
+    };
+    seconds.ok_or("expected seconds, or a duration (90s, 15m, 12h, 30d, 2w)")
 }
 
 /// The same, or `never`.

@@ -11,7 +11,7 @@ use super::subscriber::{
     subscriptions_of,
 };
 use super::table::Table;
-use super::topic_rules::{explain_rejection, topic_name};
+use super::topic_rules::{check_deletable, explain_rejection, settable_attributes, topic_name};
 use super::{TenantArgs, block_on, note, topic_view};
 use anyhow::{bail, ensure};
 use clap::{Args, Subcommand};
@@ -19,7 +19,7 @@ use hikyaku_admin_api::topics::{
     CreateTopic, DeleteTopic, DescribeTopic, Subscribe, TopicDescription, Unsubscribe,
     UpdateSubscription, UpdateTopic,
 };
-use hikyaku_sns::{subscription_attributes, topic_attributes};
+use hikyaku_sns::subscription_attributes;
 use serde_json::json;
 
 #[derive(Debug, Args)]
@@ -162,7 +162,7 @@ async fn create(
         attributes: attributes.into_iter().collect(),
         ..CreateTopic::default()
     };
-    let known = [&topic_attributes::STORED[..], &["Policy", "FifoTopic"]].concat();
+    let known: Vec<_> = settable_attributes().chain(["FifoTopic"]).collect();
     let created = tenant.operate(&request).await;
     created.map_err(|it| explain_rejection(it, &request.attributes, &known))?;
     show(args, tenant, topic).await
@@ -228,7 +228,7 @@ async fn set(
         attributes: attributes.into_iter().collect(),
         ..UpdateTopic::default()
     };
-    let known = [&topic_attributes::STORED[..], &["Policy"]].concat();
+    let known: Vec<_> = settable_attributes().collect();
     let updated = tenant.operate(&request).await;
     updated.map_err(|it| explain_rejection(it, &request.attributes, &known))
 }
@@ -288,12 +288,9 @@ async fn unsubscribe(
 
 async fn delete(tenant: &mut TenantQueues, topic: &str, yes: bool) -> anyhow::Result<()> {
     // The server accepts the deletion of a missing topic, which would hide a mistyped name.
-    let TopicDescription {
-        name,
-        subscriptions,
-        ..
-    } = describe(tenant, topic).await?;
-    let count = subscriptions.len();
+    let topic = describe(tenant, topic).await?;
+    check_deletable(&topic)?;
+    let (name, count) = (topic.name, topic.subscriptions.len());
     confirm(
         &format!("delete topic {name} and its subscriptions ({count})"),
         yes,

@@ -7,10 +7,10 @@ use super::file_entry::{
     DEAD_LETTER_QUEUE, Problem, Strings, TAGS, parse_target, tag_texts, text, unknown_attribute,
 };
 use super::subscriber::masked;
-use super::topic_rules::check_tags;
+use super::topic_rules::{check_tags, settable_attributes};
 use anyhow::{anyhow, ensure};
 use hikyaku_sns::arn::{FIFO_SUFFIX, is_topic_name};
-use hikyaku_sns::{subscription_attributes, topic_attributes};
+use hikyaku_sns::subscription_attributes;
 use std::collections::BTreeMap;
 use toml::{Table, Value};
 
@@ -75,10 +75,7 @@ pub fn parse_topic(name: &str, table: Table, problems: &mut Vec<Problem>) -> Wan
                 .and_then(|tags| check_tags(wanted.tags.insert(tags)).map_err(anyhow::Error::msg)),
             ("fifo" | "FifoTopic", value) => check_type(name, &value),
             (_, value) => {
-                let known =
-                    topic_attributes::STORED
-                        .into_iter()
-                        .chain(["Policy", TAGS, SUBSCRIPTIONS]);
+                let known = settable_attributes().chain([TAGS, SUBSCRIPTIONS]);
                 parse_attribute(&key, value, known)
                     .map(|it| wanted.attributes.extend([(key.clone(), it)]))
             }

@@ -3,18 +3,24 @@
 
 use super::connection::RefusedAction;
 use super::file_entry::{Strings, unknown_attribute};
+use anyhow::ensure;
 use hikyaku_admin_api::topics::TopicDescription;
+use hikyaku_sns::archive::ARCHIVE_POLICY;
 use hikyaku_sns::arn::{FIFO_SUFFIX, TopicArn};
 use hikyaku_sns::endpoint::{self, Protocol};
 use hikyaku_sns::error::SnsError;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::tags;
-use hikyaku_sns::topic_attributes::TopicAttributes;
+use hikyaku_sns::topic_attributes::{STORED, TopicAttributes};
 
 /// What most messages of SNS start with; some have it twice.
 const INVALID: &str = "Invalid parameter: ";
 
-const FIFO_ATTRIBUTES: [&str; 2] = ["ContentBasedDeduplication", "FifoThroughputScope"];
+const FIFO_ATTRIBUTES: [&str; 3] = [
+    "ContentBasedDeduplication",
+    "FifoThroughputScope",
+    ARCHIVE_POLICY,
+];
 const ONLY_FIFO: &str = "only FIFO topics have this attribute";
 const EXPECTED_ENDPOINT: &str = "expected a queue's name or ARN, or an HTTP or HTTPS URL";
 
@@ -24,6 +30,21 @@ pub fn topic_name(text: &str) -> Result<String, &'static str> {
         true => Err("expected a topic's name, not an ARN; --tenant selects the account"),
         false => Ok(text.to_owned()),
     }
+}
+
+/// The names of the attributes that can be set on a topic.
+pub fn settable_attributes() -> impl Iterator<Item = &'static str> {
+    STORED.into_iter().chain(["Policy", ARCHIVE_POLICY])
+}
+
+/// Fails for a topic whose deletion the server would reject.
+pub fn check_deletable(topic: &TopicDescription) -> anyhow::Result<()> {
+    let name = &topic.name;
+    ensure!(
+        !topic.attributes.contains_key(ARCHIVE_POLICY),
+        "topic {name} cannot be deleted while it has an archive; delete that with `hikyaku topic set {name} {ARCHIVE_POLICY}=`"
+    );
+    Ok(())
 }
 
 pub fn check_tags(given: &Strings) -> Result<(), String> {

@@ -3,9 +3,9 @@
 use super::output::{OutputArgs, note, write};
 use super::subscriber::{short_attributes, short_endpoint};
 use super::table::{Table, pairs};
+use super::times::ms_to_second;
 use clap::builder::styling::Style;
 use hikyaku_admin_api::topics::{DeliveryError, TopicDescription};
-use hikyaku_admin_api::v1::time;
 use serde_json::json;
 
 /// The width of the attributes in a table; a filter policy may have 256 KB.
@@ -73,6 +73,5 @@ fn subscriptions(topic: &TopicDescription) -> Table {
 }
 
 fn describe(error: &DeliveryError) -> String {
-    let second_ms = error.timestamp - error.timestamp % 1_000;
-    format!("{} {}", time::format(second_ms), error.message)
+    format!("{} {}", ms_to_second(error.timestamp), error.message)
 }

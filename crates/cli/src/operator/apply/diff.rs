@@ -6,9 +6,14 @@ use crate::operator::queue_file::{WantedQueue, explain};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
-use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
+use hikyaku_sqs::queue_attributes::table::{DEAD_LETTER, QueueAttributeName as Attribute};
 use hikyaku_sqs::queue_name::QueueName;
-use serde_json::Value;
+use serde_json::{Value, json};
+
+const ON_EXPIRY: &str = Attribute::OnExpiry.as_str();
+
+/// The region and account for validation, while the tenant's own are unknown.
+pub const PROVISIONAL_HOME: &str = "us-east-1:000000000000";
 
 /// The changes that make one queue match its declaration.
 #[derive(Debug)]
@@ -19,9 +24,11 @@ pub struct QueueDiff {
     pub set: Strings,
     /// The redrive policy to set after that.
     pub redrive: Option<Redrive>,
+    /// Attributes that depend on the redrive policy, to set in the same request.
+    pub with_redrive: Strings,
     pub tag: Strings,
     pub untag: Vec<String>,
-    /// The attributes afterwards, except for a [`Redrive::Target`].
+    /// The attributes afterwards. The ARN of a dead-letter queue that the file names is provisional.
     pub result: QueueAttributes,
     /// The changes as rows of the output, except for the creation.
     pub changes: Vec<Change>,
@@ -89,10 +96,11 @@ impl QueueDiff {
             }
         }
         let mut diff = Self {
-            result: validate(queue, &typed, &attributes)?,
+            result: validate(queue, &typed, &with_provisional_policy(&attributes, wanted))?,
             create: None,
             set: Strings::new(),
             redrive: None,
+            with_redrive: Strings::new(),
             tag: Strings::new(),
             untag: Vec::new(),
             changes: Vec::new(),
@@ -100,7 +108,9 @@ impl QueueDiff {
         };
         if is_new {
             // Redrive policies name queues that may not exist yet.
-            let initial = attributes.extract_if(.., |key, _| !key.starts_with("Redrive"));
+            let initial = attributes.extract_if(.., |key, value| {
+                !(key.starts_with("Redrive") || (key == ON_EXPIRY && value == DEAD_LETTER))
+            });
             diff.create = Some(initial.collect());
         }
         diff.compare_attributes(queue, attributes, current);
@@ -112,6 +122,9 @@ impl QueueDiff {
             diff.changes
                 .push(Change::new(queue, "dead letters to", &before, &after));
             diff.redrive = Some(Redrive::Target(target.clone(), *receives));
+        }
+        if diff.redrive.is_some() {
+            diff.with_redrive.extend(diff.set.remove_entry(ON_EXPIRY));
         }
         let tags = wanted.tags.as_ref().or(reset.then_some(&empty.tags));
         diff.compare_tags(queue, tags, &current.tags);
@@ -175,6 +188,20 @@ fn is_declared(wanted: &WantedQueue, attribute: Attribute) -> bool {
         _ => false,
     };
     is_implied || value(attribute).is_some()
+}
+
+/// The attributes with a redrive policy for a dead-letter queue that the file names, whose ARN is not known yet.
+fn with_provisional_policy(attributes: &Strings, wanted: &WantedQueue) -> Strings {
+    let mut all = attributes.clone();
+    if let Some((target, receives)) = &wanted.dead_letters {
+        let arn = format!("arn:aws:sqs:{PROVISIONAL_HOME}:{target}");
+        let policy = json!({ "deadLetterTargetArn": arn, "maxReceiveCount": receives });
+        all.insert(
+            Attribute::RedrivePolicy.as_str().to_owned(),
+            policy.to_string(),
+        );
+    }
+    all
 }
 
 /// Applies attributes as the server would.

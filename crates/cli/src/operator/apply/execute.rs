@@ -36,7 +36,7 @@ pub async fn execute(sqs: &mut impl Sqs, file: &QueueFile, plan: &Plan) -> anyho
     }
     for (name, diff) in &plan.queues {
         if let Some(redrive) = &diff.redrive {
-            set_redrive(sqs, name, redrive)
+            set_redrive(sqs, name, redrive, diff.with_redrive.clone())
                 .await
                 .with_context(|| stopped(name))?;
         }
@@ -84,7 +84,12 @@ async fn update(sqs: &mut impl Sqs, name: &str, diff: &QueueDiff) -> anyhow::Res
     Ok(())
 }
 
-async fn set_redrive(sqs: &mut impl Sqs, name: &str, redrive: &Redrive) -> anyhow::Result<()> {
+async fn set_redrive(
+    sqs: &mut impl Sqs,
+    name: &str,
+    redrive: &Redrive,
+    mut attributes: Strings,
+) -> anyhow::Result<()> {
     let policy = match redrive {
         Redrive::Policy(policy) => policy.clone(),
         Redrive::Target(target, receives) => {
@@ -94,7 +99,8 @@ async fn set_redrive(sqs: &mut impl Sqs, name: &str, redrive: &Redrive) -> anyho
             json!({ "deadLetterTargetArn": arn, "maxReceiveCount": receives }).to_string()
         }
     };
-    let input = json!({ "QueueUrl": name, "Attributes": { "RedrivePolicy": policy } });
+    attributes.insert("RedrivePolicy".to_owned(), policy);
+    let input = json!({ "QueueUrl": name, "Attributes": attributes });
     sqs.call("SetQueueAttributes", &input).await.map(drop)
 }
 

@@ -106,7 +106,10 @@ impl QueueState {
 
     /// The typed attributes. Values that only another SQS implementation accepts are skipped.
     pub fn typed(&self, name: &QueueName) -> QueueAttributes {
-        self.attributes.iter().fold(
+        // `Hikyaku.OnExpiry` may depend on the redrive policy.
+        let mut attributes: Vec<_> = self.attributes.iter().collect();
+        attributes.sort_by_key(|(key, _)| *key == Attribute::OnExpiry.as_str());
+        attributes.into_iter().fold(
             QueueAttributes::defaults(name.is_fifo()),
             |typed, (key, value)| {
                 let change = AttributeChanges::parse([(&**key, &**value)]);

@@ -48,6 +48,12 @@ const ATTRIBUTES: &[(&str, &str)] = &[
     ("DeduplicationScope", "messageGroup"),
     ("FifoThroughputLimit", "perMessageGroupId"),
     ("Hikyaku.Spread", "4"),
+    ("Hikyaku.Priorities", "true"),
+    ("Hikyaku.OnExpiry", "Drop"),
+    ("Hikyaku.OnExpiry", "DeadLetter"),
+    ("Hikyaku.MaximumDelaySeconds", "31622400"),
+    ("Hikyaku.Backoff", r#"{"maxSeconds": "9", "minSeconds": 1}"#),
+    ("Hikyaku.HistorySeconds", "60"),
 ];
 
 /// Small, so that most listings have several pages.
@@ -146,11 +152,8 @@ fn tenants() -> impl Strategy<Value = Tenant> {
                 .to_string();
             let is_target =
                 queues.contains_key(target) && target.ends_with(".fifo") == name.is_fifo();
-            for pair in pairs
-                .iter()
-                .copied()
-                .chain(is_target.then_some(("RedrivePolicy", &*policy)))
-            {
+            let policy = is_target.then_some(("RedrivePolicy", &*policy));
+            for pair in policy.into_iter().chain(pairs.iter().copied()) {
                 // Some attributes do not apply to this type of queue.
                 attributes = attributes
                     .with(&AttributeChanges::parse([pair]).unwrap())

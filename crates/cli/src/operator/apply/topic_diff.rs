@@ -11,6 +11,7 @@ use crate::operator::subscriber::{
 use crate::operator::topic_file::{WantedTopic, subscription_key, table_name};
 use crate::operator::topic_rules::{updated_subscription, updated_topic};
 use hikyaku_admin_api::topics::{TopicDescription, UpdateTopic};
+use hikyaku_sns::archive::{ARCHIVE_POLICY, REPLAY_POLICY};
 use std::collections::BTreeSet;
 
 /// The changes that make one topic match its declaration.
@@ -39,6 +40,8 @@ pub struct TopicDiff {
     pub problems: Vec<Problem>,
     /// Whether omitted settings return to their defaults.
     reset: bool,
+    /// Whether the topic is known to have no archive afterwards.
+    lacks_archive: bool,
 }
 
 impl TopicDiff {
@@ -80,7 +83,11 @@ impl TopicDiff {
 
     fn compare_attributes(&mut self, declared: &Strings, topic: &TopicDescription) {
         let wanted = self.with_resets(declared, &topic.attributes, str::to_owned);
-        match validate(&wanted, |it| updated_topic(topic, it)) {
+        let result = validate(&wanted, |it| updated_topic(topic, it));
+        self.lacks_archive = result
+            .as_ref()
+            .is_ok_and(|it| !it.contains_key(ARCHIVE_POLICY));
+        match result {
             Ok(result) if self.list_changes(&topic.attributes, &result, str::to_owned) => {
                 self.update.attributes = wanted;
             }
@@ -132,7 +139,7 @@ impl TopicDiff {
             );
         }
         let current = existing.map(|it| it.attributes.clone()).unwrap_or_default();
-        let wanted = match full_attributes(&topic.arn, declared.clone()) {
+        let mut wanted = match full_attributes(&topic.arn, declared.clone()) {
             Ok(full) => self.with_resets(&full, &current, label),
             Err(cause) => return self.report(&label(REDRIVE_POLICY), &cause.to_string()),
         };
@@ -146,6 +153,15 @@ impl TopicDiff {
             }
             Err((key, cause)) => return self.report(&label(key), &cause),
         };
+        let [old, new] =
+            [&current, &result].map(|it| it.get(REPLAY_POLICY).map_or("", String::as_str));
+        if is_same(old, new) {
+            // Setting it would start the replay again.
+            wanted.remove(REPLAY_POLICY);
+        } else if !new.is_empty() && self.lacks_archive {
+            let cause = format!("requires a FIFO topic with an {ARCHIVE_POLICY}");
+            return self.report(&label(REPLAY_POLICY), &cause);
+        }
         self.queues.extend(used_queues(&topic.arn, &full, &result));
         let [before, after] = [&current, &result].map(|it| short_attributes(&topic.arn, it));
         if let Some(queue) = declared.get(DEAD_LETTER_QUEUE)

@@ -2,7 +2,7 @@
 //!
 //! A file without topics leaves all topics unchanged: it may be older than they are.
 
-use super::diff::Change;
+use super::diff::{Change, PROVISIONAL_HOME};
 use super::state::{QueueState, Sqs};
 use super::topic_diff::TopicDiff;
 use super::topic_state::{all_topics, read_topic};
@@ -10,12 +10,10 @@ use crate::operator::file_entry::Problem;
 use crate::operator::queue_file::QueueFile;
 use crate::operator::subscriber::used_queues;
 use crate::operator::topic_file::{subscription_key, table_name};
-use anyhow::ensure;
+use crate::operator::topic_rules::check_deletable;
+use anyhow::{Context, ensure};
 use hikyaku_admin_api::topics::TopicDescription;
 use hikyaku_sqs::arn::QueueArn;
-
-/// The region and account for validation, while the tenant has no queue that reveals its own.
-const PROVISIONAL_HOME: &str = "us-east-1:000000000000";
 
 /// The changes for the topics of a file.
 #[derive(Debug, Default)]
@@ -80,6 +78,11 @@ impl TopicPlan {
         let topics = all_topics(sqs).await?.unwrap_or_default();
         self.deleted = topics.into_iter().map(|it| it.name).collect();
         self.deleted.retain(|name| !file.topics.contains_key(name));
+        for name in &self.deleted {
+            if let Some(topic) = read_topic(sqs, name).await? {
+                check_deletable(&topic).context("nothing was changed")?;
+            }
+        }
         for diff in &self.declared {
             for (arn, endpoint) in &diff.undeclared {
                 let change =

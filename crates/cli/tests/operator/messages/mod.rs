@@ -17,6 +17,7 @@ use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_proto::admin::{SqsRequest, sqs_response};
 use serde_json::Value;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tonic::transport::Endpoint;
 
@@ -61,15 +62,29 @@ impl Fixture {
         serde_json::from_str(&self.ok(&format!("{line} -o json"))).unwrap()
     }
 
+    /// Repeats a command until its output contains a text, for up to a minute.
+    #[track_caller]
+    pub fn wait_for(&self, line: &str, text: &str) -> Output {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        loop {
+            let output = self.run(line);
+            if output.shown.contains(text) {
+                return output;
+            }
+            assert!(Instant::now() < deadline, "{line}: {output:?}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
     /// A line of `BODY,STATE` for each message of a queue.
-    fn contents(&self, queue: &str) -> String {
+    pub fn contents(&self, queue: &str) -> String {
         self.ok(&format!(
             "peek {queue} -o csv --no-headers --columns body,state"
         ))
     }
 
     /// A shell script with a piped output, in which `$H` is the program.
-    fn shell(&self, script: &str) -> Command {
+    pub fn shell(&self, script: &str) -> Command {
         let mut command = Command::new("bash");
         command.args(["-o", "pipefail", "-c", script]).env_clear();
         command
@@ -84,7 +99,7 @@ impl Fixture {
 
     /// Runs an action once for each input, in any order.
     #[tokio::main(flavor = "current_thread")]
-    async fn fill(&self, action: &str, inputs: impl Iterator<Item = Value>) {
+    pub async fn fill(&self, action: &str, inputs: impl Iterator<Item = Value>) {
         let endpoint = Endpoint::from_shared(format!("http://{}", self.0.operators));
         let client = AdminClient::new(endpoint.unwrap().connect().await.unwrap());
         let mut requests = JoinSet::new();
