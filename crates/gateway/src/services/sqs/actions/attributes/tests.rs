@@ -158,6 +158,8 @@ fn samples(value_type: ValueType) -> Vec<String> {
 /// Fails for a new row of the table that has no tag, or the tag of another row.
 #[test]
 fn every_attribute_of_the_table_survives_a_checkpoint() {
+    const REDRIVE: &str =
+        r#"{"deadLetterTargetArn":"arn:aws:sqs:us-east-1:000000000000:dead","maxReceiveCount":3}"#;
     for fifo in [false, true] {
         let mut metadata = founded();
         let raise = RaiseFormats {
@@ -181,7 +183,9 @@ fn every_attribute_of_the_table_survives_a_checkpoint() {
             |name: &Name| name.definition().is_settable(fifo) && *name != Name::FifoQueue;
         for name in Name::ALL.into_iter().filter(is_changeable) {
             for value in samples(name.definition().value_type.unwrap()) {
-                let changes = AttributeChanges::parse([(name.as_str(), &*value)]).unwrap();
+                let required = (name == Name::OnExpiry).then_some(("RedrivePolicy", REDRIVE));
+                let pairs = [(name.as_str(), &*value)].into_iter().chain(required);
+                let changes = AttributeChanges::parse(pairs).unwrap();
                 expected = expected.with(&changes).unwrap();
                 let attributes = to_metadata(&changes, &expected);
                 index += 1;
