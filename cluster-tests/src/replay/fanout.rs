@@ -15,6 +15,8 @@ pub struct Fanout {
     /// A retry gets the first reply again, and has no effect.
     publishes: BTreeSet<(PartitionId, RequestId)>,
     inserted: BTreeSet<(QueueId, MessageId)>,
+    /// The destinations of replays, which get more than was routed to them.
+    replayed: BTreeSet<QueueId>,
     wrong: Vec<String>,
 }
 
@@ -34,6 +36,10 @@ impl Fanout {
                     *inserted as usize,
                 );
             }
+            (Operation::Replay(step), _) => {
+                let targets = step.items.iter().filter_map(|it| it.target.as_ref().ok());
+                self.replayed.extend(targets.map(|it| it.destination.queue));
+            }
             _ => {}
         }
     }
@@ -41,7 +47,7 @@ impl Fanout {
     /// Each id that a queue got twice, and each outbox whose destination got too few or too many messages.
     pub fn violations(mut self) -> Vec<String> {
         for ((source, to), (routed, inserted)) in self.counts {
-            if routed != inserted {
+            if routed != inserted && !self.replayed.contains(&to.queue) {
                 self.wrong.push(format!(
                     "partition {} routed {routed} messages to {to:?}, which inserted {inserted}",
                     source.0

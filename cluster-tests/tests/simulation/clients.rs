@@ -1,17 +1,18 @@
 //! The clients' host: producers, consumers and the final drain of one queue, and of its dead-letter
-//! queue if it has one. The clients of topics run beside them.
+//! queue if it has one. The clients of topics and of queue options run beside them.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::future::try_join;
+use futures_util::future::{OptionFuture, join, try_join};
 use hikyaku_chaos::history::{History, lines};
 use hikyaku_chaos::recorder::{Recorder, TENANT, Target};
 use hikyaku_chaos::workload::{Client, Consumption, Production, Progress};
 use tokio::task::JoinSet;
 use turmoil::Sim;
 
+use super::options::{self, workload};
 use super::queue_owners::{self, DeadLetterOwner};
 use super::queues::{Dialer, Kind, create_queue, full_name};
 use super::topics;
@@ -70,12 +71,13 @@ pub struct Work {
 pub type RecorderSlot = Arc<OnceLock<Recorder>>;
 
 /// Adds the clients' host to a simulation; their recorder is set when they begin.
-/// The servers' wall clocks differ by at most `clock_bound_ms`.
+/// The servers' wall clocks differ by at most `clock_bound_ms`. `options` has the client and the seed for queue options.
 pub fn start(
     sim: &mut Sim<'_>,
     servers: &[&'static str],
     work: Work,
     clock_bound_ms: u64,
+    options: Option<(options::client::Client, u64)>,
 ) -> RecorderSlot {
     let slot = RecorderSlot::default();
     let recorder = Arc::clone(&slot);
@@ -88,7 +90,12 @@ pub fn start(
                 false => Ok(()),
             }
         };
-        try_join(run(dialer.clone(), work, recorder.clone()), topics).await?;
+        let recorded = try_join(run(dialer.clone(), work, recorder.clone()), topics);
+        let options = options.map(|(client, seed)| workload::run(client, seed));
+        let (recorded, scheduled) = join(recorded, OptionFuture::from(options)).await;
+        recorded?;
+        // The machines sleep for long, which no call in the history may span.
+        OptionFuture::from(scheduled.map(workload::Scheduled::finish)).await;
         Ok(())
     });
     slot

@@ -20,8 +20,9 @@ use turmoil::Sim;
 use super::clients::{self, DeadLetters, Spread};
 use super::faults::{Change, Fault, FaultPlan, Faults, Frequency};
 use super::machine::{Ended, Machine};
+use super::options::client::Client;
 use super::ports::{MachineClocks, Slept};
-use super::queues::Kind;
+use super::queues::{Dialer, Kind};
 use super::runner::{FIRED, Outcome};
 use super::site::{HOSTS, Site, Topology, host, simulation};
 use super::tenants::Load;
@@ -164,7 +165,14 @@ pub fn run(
         pause: PAUSE,
     };
     let clock_bound_ms = 2 * MOST_SKEW_MS.unsigned_abs();
-    let slot = clients::start(&mut sim, servers, work, clock_bound_ms);
+    let client = Client::new(Dialer::new(servers), slept.clone(), site.operator.clone());
+    let slot = clients::start(
+        &mut sim,
+        servers,
+        work,
+        clock_bound_ms,
+        Some((client, seed)),
+    );
     let (founders, others) = servers.split_at(topology.founders as usize);
     let mut faults = Faults::of(seed, &FAULT_PLAN, founders, others);
     let place = RefCell::new(Place::new(

@@ -116,7 +116,7 @@ pub fn run(seed: u64, kind: Kind, mistake: Mistake) -> History {
         messages_per_producer: MESSAGES_PER_PRODUCER,
         pause: PAUSE,
     };
-    let slot = clients::start(&mut sim, &[SERVER], work, 0);
+    let slot = clients::start(&mut sim, &[SERVER], work, 0, None);
     let mut faults = Faults::of(seed, &FAULT_PLAN, &[SERVER], &[]);
     clients::drive(&mut sim, &slot, |sim| faults.apply_due(sim, |_, _, _| true));
     assert!(

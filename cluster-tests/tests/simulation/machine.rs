@@ -368,7 +368,7 @@ impl Machine {
         };
         let gateway = Arc::new(Gateway::new(Arc::clone(node), config, Access::anyone()));
         let (close, closed) = watch::channel(false);
-        let serving = gateway.serve(listener, closed);
+        let serving = Arc::clone(&gateway).serve(listener, closed);
         let mut stop = self.stop.subscribe();
         let run_jobs = async {
             while let Some(job) = jobs.recv().await {
@@ -385,6 +385,7 @@ impl Machine {
                 }
                 () = self.dismiss(node) => Ended::Stopped,
                 () = self.site.tenants.run(node) => Ended::Stopped,
+                () = self.site.operator.serve(&gateway) => Ended::Stopped,
                 () = run_jobs => Ended::Stopped,
             }
         };

@@ -34,6 +34,8 @@ mod fake_server;
 mod faults;
 mod links;
 mod machine;
+mod operator;
+mod options;
 mod ports;
 mod queue_owners;
 mod queues;
@@ -49,7 +51,7 @@ use fake_server::Mistake;
 use queue_owners::DeadLetterOwner;
 use queues::Kind;
 use runner::{Case, Expected, Outcome};
-use scenarios::{connectivity, large_state, power, recovery, relay, slowness};
+use scenarios::{connectivity, large_state, outage, power, recovery, relay, slowness};
 use site::Topology;
 
 /// The limit on messages also bounds deliveries from topics, which would otherwise exceed the simulated log's small entries.
@@ -200,6 +202,11 @@ const CASES: &[Case] = &[
     Case {
         name: "scenario_a_subscriber_that_is_down_delays_no_other",
         run: relay::target_is_down,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_an_outage_of_three_days_shifts_no_due_time",
+        run: outage::three_days,
         expected: Expected::Kept,
     },
     Case {

@@ -7,6 +7,7 @@ use hikyaku_cluster_tests::applied_entries::AppliedEntries;
 use turmoil::Sim;
 
 use super::links::Links;
+use super::operator::Operator;
 use super::tenants::Tenants;
 
 /// The hosts of machines 1 to 7.
@@ -37,6 +38,7 @@ pub struct Site {
     pub topology: Topology,
     pub links: Links,
     pub tenants: Tenants,
+    pub operator: Operator,
     /// What replicas have applied.
     pub applied: AppliedEntries,
     /// The node that is to leave the cluster.
@@ -84,6 +86,7 @@ impl Site {
             topology,
             links: Links::default(),
             tenants: Tenants::default(),
+            operator: Operator::new(),
             applied: AppliedEntries::default(),
             leaver: OnceLock::new(),
         }

@@ -162,6 +162,7 @@ impl Tenants {
         // The longest ids that SQS allows, so that few messages make a large state.
         let id = name.ends_with(".fifo").then(|| format!("{number:0128}"));
         let message = Outgoing {
+            options: hikyaku_queue::MessageOptions::default(),
             id: MessageId(number.to_be_bytes()),
             size_bytes: body.len() as u32,
             body: body.into(),

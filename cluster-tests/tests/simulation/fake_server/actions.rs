@@ -61,6 +61,8 @@ impl Incarnation {
 
     fn facts(&self) -> QueueFacts {
         QueueFacts {
+            options: hikyaku_queue::QueueOptions::NONE,
+            retention_seconds: 345_600,
             maximum_message_size: 1_048_576,
             fifo: self.server.kind != Kind::Standard,
             content_based_deduplication: false,
@@ -77,6 +79,7 @@ impl Incarnation {
             let id = self.next_message_id(messages.len());
             let body = message.to_stored(SqsMessageId(id.0), "sender").encode();
             messages.push(SendMessage {
+                options: hikyaku_queue::MessageOptions::default(),
                 id,
                 size_bytes: body.len() as u32,
                 delay_ms: None,
@@ -149,6 +152,7 @@ impl Incarnation {
         };
         let messages = deliveries.iter().zip(&bodies).map(|(delivery, body)| {
             checked.present(Delivery {
+                is_expired: false,
                 receipt_handle: self.sealer.seal(&delivery.receipt),
                 stored: StoredMessage::decode(body).expect("we wrote it"),
                 sent_ms: 0,

@@ -15,7 +15,9 @@ use rand::{RngExt, SeedableRng};
 use turmoil::Sim;
 
 use crate::machine::{Ended, Machine, PARTITIONS};
+use crate::options::client::Client;
 use crate::ports::{MachineClocks, Slept};
+use crate::queues::Dialer;
 use crate::replicas;
 use crate::runner::Outcome;
 use crate::site::{Site, Topology, host, simulation};
@@ -100,6 +102,12 @@ impl Driver {
 
     pub fn node(&self, number: u64) -> Arc<Node> {
         self.machine(number).node().expect("the node runs")
+    }
+
+    /// A client of a machine's gateway.
+    pub fn client(&self, number: u64) -> Client {
+        let (dialer, operator) = (Dialer::new(&[host(number)]), self.site.operator.clone());
+        Client::new(dialer, self.slept.clone(), operator)
     }
 
     /// The nodes that run, and the router.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use hikyaku_raft::Machine as _;
 
 use super::driver::{Driver, EVENTUALLY};
+use super::histories::Histories;
 use crate::runner::Outcome;
 use crate::site::{SMALL_MESSAGE_BYTES, Topology};
 use crate::tenants::{self, Queue, TENANT_A, TENANT_B};
@@ -12,12 +13,14 @@ use crate::tenants::{self, Queue, TENANT_A, TENANT_B};
 const BACKLOG: Queue<'static> = (TENANT_A, "backlog.fifo");
 const LARGE_BYTES: usize = 2 * SMALL_MESSAGE_BYTES;
 
-/// A new node replaces a member after the logs were purged, and a router starts without a catalogue.
+/// A new node replaces a member after the logs were purged, and a router starts without a catalogue. The new node then
+/// replays messages from before the purge.
 pub fn node_and_router_join(seed: u64) -> Outcome {
     let topology = Topology::THREE_REPLICAS.with_small_messages();
     let mut cluster = Driver::new(seed, topology);
     let group = cluster.random_group();
     let (leaver, stayers) = cluster.roles(group);
+    let histories = Histories::write(&mut cluster, leaver);
     cluster.kill(topology.router());
     cluster.call(leaver, async |node, _| {
         for queue in 0..20 {
@@ -67,6 +70,7 @@ pub fn node_and_router_join(seed: u64) -> Outcome {
         catalogue_bytes > LARGE_BYTES,
         "the router has a large catalogue"
     );
+    histories.replay(&mut cluster, topology.spare());
     cluster.drain(topology.router(), BACKLOG);
     cluster.finish()
 }

@@ -7,7 +7,9 @@
 pub mod connectivity;
 mod driver;
 mod fanouts;
+mod histories;
 pub mod large_state;
+pub mod outage;
 pub mod power;
 pub mod recovery;
 pub mod relay;

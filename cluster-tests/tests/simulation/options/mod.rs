@@ -1,0 +1,7 @@
+//! Clients of queues with options, and of replays. They check what they see themselves, and are in no history.
+
+pub mod client;
+mod ledger;
+pub mod replays;
+pub mod timed;
+pub mod workload;

@@ -1,0 +1,259 @@
+//! A FIFO queue with a history and a FIFO topic with an archive, and the checks of their replays.
+//!
+//! Sends are repeated until they are acknowledged, so each message is stored exactly once, in the order of its number.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::ops::Range;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use hikyaku_admin_api::replays::{DescribeReplay, Replay, ReplayStatus, StartReplay};
+use hikyaku_bench::query::{self, Form};
+use hikyaku_chaos::client::Outgoing;
+use hikyaku_chaos::recorder::TENANT;
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::client::{Client, Message, Received, Retry};
+
+/// Enough that each partition has some.
+const GROUPS: usize = 8;
+
+/// Messages per send.
+const BATCH: usize = 4;
+
+/// Between two checks of a replay's progress, and two receives.
+const POLL: Duration = Duration::from_millis(500);
+
+/// More than the majority of wall clocks is off.
+const CLOCK_MARGIN: Duration = Duration::from_secs(1);
+
+/// A FIFO queue with a history.
+#[derive(Clone)]
+pub struct History {
+    url: String,
+    /// What was consumed from it, by number.
+    originals: BTreeMap<usize, Received>,
+}
+
+/// A FIFO topic with an archive.
+#[derive(Clone)]
+pub struct Archive {
+    arn: String,
+    /// Its `BeginningArchiveTime`.
+    start: String,
+}
+
+impl History {
+    pub async fn create(client: &mut Client) -> Self {
+        let attributes = json!({ "Hikyaku.HistorySeconds": "86400" });
+        Self {
+            url: client.create_queue("history.fifo", attributes).await,
+            originals: BTreeMap::new(),
+        }
+    }
+
+    /// Sends these messages with a pause after each batch, and then consumes them. Only the history has them afterwards.
+    pub async fn append(&mut self, client: &mut Client, numbers: Range<usize>, pause: Duration) {
+        for batch in messages(numbers.clone()).chunks(BATCH) {
+            client.send_fifo(&self.url, batch).await;
+            sleep(pause).await;
+        }
+        let numbers: Vec<usize> = numbers.collect();
+        self.originals
+            .extend(consume(client, &self.url, &numbers).await);
+    }
+
+    /// Starts the replay of the period from one message to another. A queue is replayed only once.
+    pub async fn start_replay(
+        &self,
+        client: &mut Client,
+        (first, last): (usize, usize),
+        rate: u32,
+    ) {
+        let originals = self.originals.range(first..=last);
+        let period: Vec<u64> = originals
+            .map(|(_, it)| it.number("SentTimestamp"))
+            .collect();
+        let mut retry = Retry::new("the start of a replay");
+        // A start that seems to fail may take effect later, so each attempt has a destination of its own.
+        for attempt in 0.. {
+            let name = format!("copies-{attempt}.fifo");
+            let start = StartReplay {
+                queue_url: self.url.clone(),
+                destination_queue_url: Some(client.create_queue(&name, json!({})).await),
+                from_ms: period.iter().copied().min(),
+                until_ms: period.iter().copied().max(),
+                rate: NonZeroU32::new(rate),
+            };
+            let Err(error) = client.operator.call(&start).await else {
+                return;
+            };
+            retry.after(error).await;
+            if self.describe(client).await.is_some() {
+                return;
+            }
+        }
+    }
+
+    /// The latest replay, if there is one.
+    pub async fn describe(&self, client: &Client) -> Option<Replay> {
+        let queue_url = self.url.clone();
+        let (describe, mut retry) = (DescribeReplay { queue_url }, Retry::new("DescribeReplay"));
+        loop {
+            match client.operator.call(&describe).await {
+                Ok(description) => return description.replay,
+                Err(error) => retry.after(error).await,
+            }
+        }
+    }
+
+    /// Waits for the end of the replay. Its destination has to have each message of the period once. Returns their number.
+    pub async fn expect_replayed(&self, client: &mut Client) -> usize {
+        let mut retry = Retry::new("the end of a replay");
+        let replay = loop {
+            match self.describe(client).await {
+                Some(replay) if replay.status != ReplayStatus::Running => break replay,
+                running => retry.after(format!("{running:?}")).await,
+            }
+            sleep(POLL).await;
+        };
+        let period = replay.from_ms..=replay.until_ms;
+        let originals = self.originals.iter();
+        let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
+        let numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
+        assert_eq!(
+            (replay.status, replay.copied),
+            (ReplayStatus::Completed, numbers.len() as u64),
+            "{replay:?} of {numbers:?}"
+        );
+        let destination = replay.destination.expect("the destination exists");
+        let url = client.create_queue(&destination, json!({})).await;
+        for (number, copy) in consume(client, &url, &numbers).await {
+            let original = self.originals[&number].id.as_str();
+            assert_eq!(copy.attribute("Hikyaku.ReplayOf"), Some(original));
+            assert_ne!(copy.id, original);
+        }
+        numbers.len()
+    }
+}
+
+impl Archive {
+    pub async fn create(client: &mut Client) -> Self {
+        let attributes = [
+            ("FifoThroughputScope", "MessageGroup"),
+            ("ArchivePolicy", r#"{"MessageRetentionPeriod":1}"#),
+        ];
+        let mut retry = Retry::new("CreateTopic");
+        loop {
+            let created = async {
+                let mut connection = client.connect().await?;
+                let arn = connection.create_topic("archive.fifo", &attributes).await?;
+                let form = Form::new("GetTopicAttributes").with("TopicArn", &arn);
+                let response = connection.query(form).await?;
+                let entry = query::elements(&response, "entry")
+                    .find(|it| it.contains("BeginningArchiveTime"));
+                let start = entry.and_then(|it| query::text(it, "value"));
+                let start = start.context("no BeginningArchiveTime")?.into_owned();
+                sleep(CLOCK_MARGIN).await;
+                anyhow::Ok(Self { arn, start })
+            };
+            match created.await {
+                Ok(archive) => return archive,
+                Err(error) => retry.after(error).await,
+            }
+        }
+    }
+
+    /// Publishes these messages with a pause after each batch, and each batch through the next node.
+    pub async fn append(&self, client: &mut Client, numbers: Range<usize>, pause: Duration) {
+        let outgoing = messages(numbers).into_iter().map(|it| Outgoing {
+            deduplication_id: Some(it.body.clone()),
+            body: it.body,
+            message_group: it.group,
+            delay_seconds: None,
+        });
+        for batch in outgoing.collect::<Vec<_>>().chunks(BATCH) {
+            let mut retry = Retry::new("PublishBatch");
+            while let Err(error) = self.publish(client, batch).await {
+                retry.after(error).await;
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// Subscribes a new queue, which is to get the whole archive and then what is published later. Returns its URL.
+    pub async fn subscribe(&self, client: &mut Client, queue: &str) -> String {
+        let url = client.create_queue(queue, json!({})).await;
+        let policy = json!({ "PointType": "Timestamp", "StartingPoint": self.start });
+        let policy = policy.to_string();
+        let mut retry = Retry::new("Subscribe");
+        loop {
+            let form = Form::new("Subscribe")
+                .with("TopicArn", &self.arn)
+                .with("Protocol", "sqs")
+                .with(
+                    "Endpoint",
+                    &format!("arn:aws:sqs:us-east-1:{TENANT}:{queue}"),
+                )
+                .with_attributes(&[("RawMessageDelivery", "true"), ("ReplayPolicy", &policy)]);
+            let subscribed = async { anyhow::Ok(client.connect().await?.query(form).await?) };
+            match subscribed.await {
+                Ok(_) => return url,
+                Err(error) => retry.after(error).await,
+            }
+        }
+    }
+
+    async fn publish(&self, client: &mut Client, batch: &[Outgoing]) -> anyhow::Result<()> {
+        let results = client.connect().await?.publish(&self.arn, batch).await?;
+        ensure!(results.iter().all(Result::is_ok), "{results:?}");
+        Ok(())
+    }
+}
+
+/// Empties a queue, which has to deliver exactly these messages, each under one id and in the order of its group.
+pub async fn consume(
+    client: &mut Client,
+    url: &str,
+    numbers: &[usize],
+) -> BTreeMap<usize, Received> {
+    let mut consumed = BTreeMap::<usize, Received>::new();
+    let mut retry = Retry::new(url);
+    loop {
+        let batch = client.receive(url, 10).await.unwrap_or_default();
+        for message in &batch {
+            let number: usize = message.body.parse().expect("a body is a number");
+            if let Some(first) = consumed.get(&number) {
+                assert_eq!(first.id, message.id, "{url} has message {number} twice");
+                continue;
+            }
+            let mut group = numbers.iter().filter(|it| *it % GROUPS == number % GROUPS);
+            let next = group.find(|it| !consumed.contains_key(it));
+            assert_eq!(Some(&number), next, "the next of its group in {url}");
+            consumed.insert(number, message.clone());
+        }
+        client.delete(url, &batch).await;
+        if !batch.is_empty() {
+            continue;
+        }
+        let missing = numbers.iter().find(|it| !consumed.contains_key(it));
+        if missing.is_none() && client.is_empty(url).await {
+            return consumed;
+        }
+        retry
+            .after(format!("not drained; missing: {missing:?}"))
+            .await;
+        sleep(POLL).await;
+    }
+}
+
+fn messages(numbers: Range<usize>) -> Vec<Message> {
+    let message = |number: usize| Message {
+        body: number.to_string(),
+        group: Some(format!("g{}", number % GROUPS)),
+        ..Message::default()
+    };
+    numbers.map(message).collect()
+}

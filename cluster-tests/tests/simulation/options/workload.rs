@@ -1,0 +1,178 @@
+//! The use of options in a random run. It is small, and lasts as long as the faults.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all, join3};
+use hikyaku_queue::SHORT_DELAY_MAX_MS;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use tokio::time::sleep;
+
+use super::client::{Client, Message, Retry};
+use super::ledger::SHORT_TTL_SECONDS;
+use super::replays::{Archive, History, consume};
+use super::timed::{ABANDONED, RETRIED, TimedQueue};
+use crate::runner::FIRED;
+
+/// The accuracy of time across an outage, 250 ms, plus the skew between two nodes.
+const TOLERANCE: Duration = Duration::from_millis(650);
+
+/// Of each timed queue: its batches, their size and the pause after each.
+const BATCHES: usize = 16;
+const BATCH: usize = 5;
+const SEND_PAUSE: Duration = Duration::from_secs(1);
+
+/// The consumer of the standard queue is slower than its producer, so that priorities and times to live matter.
+const STANDARD_RECEIVE_MAX: usize = 2;
+const RECEIVE_PAUSE: Duration = Duration::from_millis(500);
+
+/// When the long delays end, from the start of the simulation. It is more than 900 s after every send.
+const LONG_DUE: Duration = Duration::from_secs(1_200);
+
+/// How long before that the machines wake.
+const BEFORE_DUE: Duration = Duration::from_secs(2);
+
+/// The messages of the history, those at the ends of the period that is replayed, and its copies per second.
+const HISTORY: usize = 48;
+const PERIOD: (usize, usize) = (6, 41);
+const RATE: u32 = 4;
+
+/// The messages of the archive, and the subscriptions that replay it one after the other while they are published.
+const ARCHIVE: usize = 64;
+const SUBSCRIPTIONS: usize = 2;
+const SUBSCRIBE_PAUSE: Duration = Duration::from_secs(6);
+
+/// A run whose long delays have yet to end.
+pub struct Scheduled(Client, Vec<TimedQueue>);
+
+/// Runs until only the messages with long delays are left.
+pub async fn run(client: Client, seed: u64) -> Scheduled {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let standard_drops: bool = rng.random();
+    let queues = [("timed", standard_drops), ("timed.fifo", !standard_drops)];
+    let queues = queues.map(|(name, drops)| timed(client.clone(), name, drops, rng.random()));
+    let replays = (history(client.clone()), archive(client.clone()));
+    let (queues, (), ()) = join3(join_all(queues), replays.0, replays.1).await;
+    Scheduled(client, queues)
+}
+
+impl Scheduled {
+    /// Lets all machines sleep until shortly before the long delays end, and empties the queues.
+    pub async fn finish(self) {
+        let Self(client, queues) = self;
+        client.sleep_machines_until(LONG_DUE - BEFORE_DUE);
+        join_all(queues.iter().map(async |queue| {
+            let (mut client, mut retry) = (client.clone(), Retry::new("long delays"));
+            while let Some(remainder) = queue.remainder(&mut client).await {
+                queue.consume(&mut client, 10).await;
+                queue.consume_dead_letters(&mut client).await;
+                retry.after(remainder).await;
+            }
+            for (effect, times) in queue.ledger().effects() {
+                println!("{FIRED}{effect} {times}");
+            }
+        }))
+        .await;
+    }
+}
+
+async fn timed(mut client: Client, name: &str, drops: bool, seed: u64) -> TimedQueue {
+    let queue = TimedQueue::create(&mut client, name, drops, TOLERANCE).await;
+    let (mut rng, is_sent) = (StdRng::seed_from_u64(seed), Cell::new(false));
+    let mut sender = client.clone();
+    let producer = async {
+        for first in (0..BATCHES).map(|it| it * BATCH) {
+            let draw = |number| draw(&mut rng, number, queue.is_fifo(), sender.now());
+            let batch: Vec<Message> = (first..first + BATCH).map(draw).collect();
+            queue.send(&mut sender, &batch).await;
+            sleep(SEND_PAUSE).await;
+        }
+        is_sent.set(true);
+    };
+    let consumer = async {
+        let max = if queue.is_fifo() {
+            10
+        } else {
+            STANDARD_RECEIVE_MAX
+        };
+        while !is_sent.get() {
+            queue.consume(&mut client, max).await;
+            sleep(RECEIVE_PAUSE).await;
+        }
+    };
+    join(producer, consumer).await;
+    let mut retry = Retry::new(name);
+    let outstanding = || queue.ledger().outstanding(SHORT_DELAY_MAX_MS / 1_000);
+    while let Some(missing) = outstanding() {
+        queue.consume(&mut client, 10).await;
+        queue.consume_dead_letters(&mut client).await;
+        retry.after(missing).await;
+        sleep(RECEIVE_PAUSE).await;
+    }
+    queue
+}
+
+fn draw(rng: &mut StdRng, number: usize, is_fifo: bool, now: Duration) -> Message {
+    let mut message = Message {
+        body: number.to_string(),
+        group: is_fifo.then(|| format!("g{}", rng.random_range(0..8))),
+        priority: (!is_fifo && rng.random_bool(0.8)).then(|| rng.random_range(0..=3)),
+        ..Message::default()
+    };
+    if rng.random_bool(0.1) {
+        message.delay_seconds = (LONG_DUE - now).as_secs() + 1;
+        // It would have ended long ago, had it started with the send.
+        message.ttl_seconds = rng.random_bool(0.5).then_some(2 * SHORT_TTL_SECONDS);
+        return message;
+    }
+    if rng.random_bool(0.3) {
+        message.delay_seconds = rng.random_range(1..=6);
+    }
+    let short_ttl = Some(rng.random_range(1..=5));
+    let (ttl_seconds, ending) = match rng.random_range(0..10) {
+        0 => (short_ttl, ABANDONED),
+        1..=3 => (short_ttl, ""),
+        4 => (None, RETRIED),
+        5 => (Some(5 * SHORT_TTL_SECONDS), ""),
+        _ => (None, ""),
+    };
+    message.body.push_str(ending);
+    message.ttl_seconds = ttl_seconds;
+    message
+}
+
+async fn history(mut client: Client) {
+    let mut history = History::create(&mut client).await;
+    history
+        .append(&mut client, 0..HISTORY, Duration::from_millis(150))
+        .await;
+    history.start_replay(&mut client, PERIOD, RATE).await;
+    println!(
+        "{FIRED}Replayed {}",
+        history.expect_replayed(&mut client).await
+    );
+}
+
+async fn archive(mut client: Client) {
+    let archive = Archive::create(&mut client).await;
+    let mut subscriber = client.clone();
+    let subscribe = async {
+        let mut urls = Vec::new();
+        for number in 0..SUBSCRIPTIONS {
+            sleep(SUBSCRIBE_PAUSE).await;
+            let queue = format!("replayed-{number}.fifo");
+            urls.push(archive.subscribe(&mut subscriber, &queue).await);
+        }
+        urls
+    };
+    let (urls, ()) = join(
+        subscribe,
+        archive.append(&mut client, 0..ARCHIVE, SEND_PAUSE),
+    )
+    .await;
+    let numbers: Vec<usize> = (0..ARCHIVE).collect();
+    for url in urls {
+        consume(&mut client, &url, &numbers).await;
+    }
+}

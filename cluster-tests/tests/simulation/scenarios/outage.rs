@@ -1,0 +1,103 @@
+//! An outage of the whole cluster that is far longer than log time counts.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::driver::Driver;
+use crate::options::client::{Client, Message, Retry};
+use crate::options::timed::TimedQueue;
+use crate::runner::Outcome;
+use crate::site::Topology;
+
+const DAY: Duration = Duration::from_hours(24);
+const OUTAGE: Duration = Duration::from_hours(3 * 24);
+
+/// Longer than the outage, and than the queues' retention period.
+const LONG_DELAY: Duration = Duration::from_hours(5 * 24);
+
+/// The accuracy of long delays when all clocks agree.
+const TOLERANCE: Duration = Duration::from_millis(250);
+
+/// From the restart to the delivery of what is overdue: enough for the elections.
+const AFTER_RESTART: Duration = Duration::from_secs(6);
+
+/// From a message's due time to its delivery, which includes the tolerance and the consumer's pause.
+const AFTER_DUE: Duration = Duration::from_secs(1);
+
+/// How long before a message's due time the consumers return.
+const BEFORE_DUE: Duration = Duration::from_secs(2);
+
+/// All nodes are down for three days. That shifts no due time, and extends no time to live.
+pub fn three_days(seed: u64) -> Outcome {
+    let topology = Topology::THREE_REPLICAS;
+    let router = topology.router();
+    let mut cluster = Driver::new(seed, topology);
+    // Simulated clocks start at zero, and no real log time is shorter than the outage.
+    cluster.sleep(OUTAGE);
+    let mut client = cluster.client(router);
+    let queues = cluster.call(router, async move |_, _| {
+        let mut queues = Vec::new();
+        for (name, drops) in [("timed", true), ("timed.fifo", false)] {
+            let queue = TimedQueue::create(&mut client, name, drops, TOLERANCE).await;
+            let message = |body: &str, delay: Duration, ttl_seconds| Message {
+                body: body.to_owned(),
+                group: queue.is_fifo().then(|| "group".to_owned()),
+                delay_seconds: delay.as_secs(),
+                priority: None,
+                ttl_seconds,
+            };
+            let messages = [
+                message("later", LONG_DELAY, Some(60)),
+                message("expired", DAY, Some(60)),
+                message("overdue", 2 * DAY, None),
+            ];
+            let due = client.now() + LONG_DELAY;
+            queue.send(&mut client, &messages).await;
+            queues.push((queue, due));
+        }
+        Some(queues)
+    });
+
+    let machines = cluster.running();
+    machines.iter().for_each(|it| cluster.kill(*it));
+    cluster.sleep(OUTAGE);
+    machines.iter().for_each(|it| cluster.start(*it));
+
+    let client = cluster.client(router);
+    cluster.call(router, async move |_, _| {
+        let restart = client.now();
+        let overdue =
+            |(queue, _)| expect(client.clone(), queue, "overdue", restart + AFTER_RESTART);
+        join_all(queues.iter().cloned().map(overdue)).await;
+
+        client.sleep_machines_until(queues[0].1 - BEFORE_DUE);
+        let later = |(queue, due)| expect(client.clone(), queue, "later", due + AFTER_DUE);
+        join_all(queues.iter().cloned().map(later)).await;
+
+        let (mut client, mut retry) = (client.clone(), Retry::new("the end"));
+        for (queue, _) in &queues {
+            while let Some(remainder) = queue.remainder(&mut client).await {
+                queue.consume_dead_letters(&mut client).await;
+                retry.after(remainder).await;
+            }
+        }
+        Some(())
+    });
+    cluster.finish()
+}
+
+/// Consumes until a message is delivered. The ledger rejects what is early or expired.
+async fn expect(mut client: Client, queue: TimedQueue, body: &str, latest: Duration) {
+    let mut retry = Retry::new(body);
+    let delivered_at = loop {
+        queue.consume(&mut client, 10).await;
+        let delivered_at = queue.ledger().delivered_at(body);
+        match delivered_at {
+            Some(at) => break at,
+            None => retry.after("not delivered").await,
+        }
+    };
+    println!("{body} is delivered at {delivered_at:?}; the limit is {latest:?}");
+    assert!(delivered_at <= latest, "{body} is late");
+}
