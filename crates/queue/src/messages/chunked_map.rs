@@ -61,6 +61,10 @@ impl<K: Ord + Copy, V: Copy> ChunkedMap<K, V> {
         self.chunks.values().flatten().copied()
     }
 
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.chunks.values_mut().flatten().map(|(_, value)| value)
+    }
+
     /// The entries from `key` on.
     pub fn range_from(&self, key: K) -> impl Iterator<Item = (K, V)> {
         let chunk = self.chunks.range(..=key).next_back();

@@ -95,6 +95,11 @@ impl ScheduledMessages {
         Some((message, group.map(Arc::from)))
     }
 
+    /// Cancels every time to live. It visits every message.
+    pub fn cancel_ttls(&mut self) {
+        self.by_name.values_mut().for_each(|it| it.ttl_seconds = 0);
+    }
+
     pub fn group(&self, name: PackedName) -> Option<&str> {
         self.groups.get(&name).map(|it| &**it)
     }

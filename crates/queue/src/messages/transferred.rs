@@ -28,7 +28,7 @@ pub(crate) struct Transferred {
     pub stamp: u64,
     /// Log time of the send as clients read it; zero when it is stored with the body.
     pub sent_at: u64,
-    /// Log time of the first receive before the transfer.
+    /// Log time of the first receive before the transfer; of a dead letter without one, that of its move.
     pub first_received_at: u64,
     /// Receives before the transfer.
     pub receive_count: u32,
@@ -109,6 +109,11 @@ impl Transferred {
         }
     }
 
+    /// Whether it is a dead letter because its time to live had ended.
+    pub fn is_expired(self) -> bool {
+        self.redriven & EXPIRED != 0
+    }
+
     /// The priority that it was sent with, whether or not this queue has priorities.
     pub fn priority(self) -> Priority {
         let bits = (self.redriven >> PRIORITY_SHIFT) as u8 & Priority::MAX.get();
@@ -135,7 +140,7 @@ impl TransferredMessages {
             sent_at: (transferred.sent_at > 0).then_some(transferred.sent_at),
             source: self.source(name),
             redriven: redriven.map(PackedName::name),
-            is_expired: transferred.redriven & EXPIRED != 0,
+            is_expired: transferred.is_expired(),
         }))
     }
 

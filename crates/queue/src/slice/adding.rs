@@ -32,11 +32,12 @@ impl Slice {
         let is_fifo = matches!(self.messages, Messages::Fifo(_));
         if (is_long || (is_fifo && own_delay_ms > 0)) && level.supports(Feature::QueueOptions) {
             let clock = if is_long { Clock::Day } else { Clock::Log };
+            let ttl_seconds = self.options().on_expiry.and(options.ttl_seconds);
             let scheduled = Scheduled {
                 clock,
                 due: moment.on(clock).saturating_add(own_delay_ms),
                 size_bytes,
-                ttl_seconds: options.ttl_seconds.unwrap_or(0),
+                ttl_seconds: ttl_seconds.unwrap_or(0),
                 priority: options.priority,
             };
             let state = self.option_state.get_or_insert_default();
@@ -130,6 +131,7 @@ impl Slice {
         let first = received.map_or(tracked.first_received_at(), |it| it.first_received_at);
         let sent_at = before.map_or(0, |it| it.sent_at);
         let count = tracked.receive_count;
+        let first = if count == 0 { now } else { first };
         let transferred = |stamp, sent_at| {
             Transferred::new(letter.body(), stamp, sent_at, first, count)
                 .as_before(before)

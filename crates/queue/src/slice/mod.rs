@@ -240,6 +240,9 @@ impl Slice {
                 .for_each(|it| *it.expiries_mut() = Expiries::default());
         }
         let state = self.option_state.get_or_insert_default();
+        if state.options.on_expiry.is_some() && options.on_expiry.is_none() {
+            state.scheduled.cancel_ttls();
+        }
         state.options = options;
         let mut before = std::mem::take(&mut state.replays);
         for order in ReplayOrder::all_in(&self.descriptor.extensions) {

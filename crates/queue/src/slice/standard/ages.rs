@@ -45,6 +45,9 @@ impl Standard {
             Some(transferred) if transferred.receive_count > 0 => {
                 tracked.became_dead_letter_at().next_multiple_of(STAMP_MS)
             }
+            Some(transferred) if transferred.is_expired() => {
+                transferred.first_received_at.next_multiple_of(STAMP_MS)
+            }
             Some(_) | None => tracked.sent_at,
         }
     }
