@@ -1,12 +1,15 @@
 //! Random scripts against the model, and against a twin that is written and read after each entry.
 
 use hikyaku_queue::{
-    Command, Look, Name, Operation, Outcome, Partition, PeekFilter, Peeked, Place, QueueId,
-    QueueKind, ReceiptHandle, Reply, WaitsFor, encode_dated_head, encode_head,
+    Command, Feature, Look, Name, Operation, Outcome, Partition, PeekFilter, Peeked, Place,
+    QueueId, QueueKind, ReceiptHandle, Reply, WaitsFor, encode_dated_head, encode_head,
+    encode_head_with_level,
 };
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 
 use crate::model::Model;
+use crate::option_script::{initial_options, option_scripts};
 use crate::script::{Entry, PARTITION, QUEUES, Script, fair_scripts, scripts};
 use crate::support::{MINUTE, SECOND};
 
@@ -20,6 +23,8 @@ struct Run {
     now: u64,
     /// Whether entries become dated, so that later rules than the first release's hold.
     dated: bool,
+    /// Whether entries have the level of queue options.
+    has_options: bool,
     issued: Vec<ReceiptHandle>,
 }
 
@@ -27,6 +32,7 @@ impl Run {
     fn new(one_size: bool, dated: bool) -> Self {
         Self {
             dated,
+            has_options: false,
             issued: Vec::new(),
             partition: Partition::new(PARTITION),
             twin: Partition::new(PARTITION),
@@ -67,6 +73,11 @@ impl Run {
             .any(|command| self.model.has_answered(command.request_id));
         // After some entries, as in a cluster that is upgraded.
         let head = match self.dated && self.index > 5 {
+            _ if self.has_options => {
+                self.model.obey_later_rules();
+                let level = Feature::QueueOptions.level();
+                encode_head_with_level(self.now, self.model.day_offset_ms, level, commands)
+            }
             true => {
                 self.model.obey_later_rules();
                 encode_dated_head(self.now, 0, commands)
@@ -89,6 +100,7 @@ impl Run {
             self.check_wake_up(commands, &outcomes);
         }
         self.check_against_model(commands);
+        self.check_timers(&replies, commands);
         self.check_twin(&head, &outcomes);
         for (command, reply) in commands.iter().zip(&replies) {
             self.script.note(command.request_id, reply);
@@ -153,6 +165,7 @@ impl Run {
                     | Reply::Returned
                     | Reply::Removed(_)
                     | Reply::Moved(_)
+                    | Reply::TimersRun { .. }
             );
             if took_effect && self.partition.has_candidate(command.queue, self.now) {
                 assert!(woken(command.queue), "effects of {commands:#?}");
@@ -186,10 +199,35 @@ impl Run {
         });
         let mut expected: Vec<Name> = self.model.queues.iter().flat_map(|q| q.bodies()).collect();
         expected.sort();
+        // A history shares bodies with messages.
+        expected.dedup();
         // Runs over several entries may interleave.
         let mut live: Vec<Name> = live.collect();
         live.sort();
         assert_eq!(live, expected);
+    }
+
+    /// The leader learns of everything that timers have to do, and does not run them in a loop.
+    fn check_timers(&self, replies: &[Reply], commands: &[Command]) {
+        let offset_ms = self.model.day_offset_ms;
+        for now in [self.now, self.now + SECOND, self.now + 16 * MINUTE] {
+            let due = self.partition.due_timers(now, offset_ms, QUEUES.len());
+            let next = self.partition.next_timer(offset_ms);
+            assert_eq!(next.is_some_and(|at| at <= now), !due.is_empty());
+            for id in QUEUES
+                .into_iter()
+                .filter(|id| self.model.has_timer_work(*id, now))
+            {
+                assert!(due.contains(&id), "{id} at {now} after {commands:#?}");
+            }
+        }
+        if let ([command], [Reply::TimersRun { has_more }]) = (commands, replies) {
+            let due = self.partition.due_timers(self.now, offset_ms, QUEUES.len());
+            // A scheduled message may arrive already expired.
+            let is_due = *has_more || self.model.has_timer_work(command.queue, self.now);
+            let has_arrivals = self.model.arrived.contains(&command.queue);
+            assert!(due.contains(&command.queue) == is_due || (has_arrivals && !is_due));
+        }
     }
 
     /// What an operator sees are the messages that are counted.
@@ -208,7 +246,7 @@ impl Run {
         let found = (
             visible,
             waiting(WaitsFor::Deletion),
-            waiting(WaitsFor::Delay),
+            waiting(WaitsFor::Delay) + waiting(WaitsFor::Backoff),
         );
         assert_eq!(
             found,
@@ -335,5 +373,21 @@ proptest! {
     fn agrees_with_the_model_about_noisy_groups(script in fair_scripts(), one_size: bool, dated: bool) {
         let mut run = Run::new(one_size, dated);
         script.iter().for_each(|entry| run.entry(entry));
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(9), ..ProptestConfig::default() })]
+
+    #[test]
+    fn agrees_with_the_model_about_options(options in initial_options(), script in option_scripts(), one_size: bool) {
+        let mut run = Run { has_options: true, ..Run::new(one_size, true) };
+        for (descriptor, options) in run.script.descriptors.iter_mut().zip(options) {
+            descriptor.extensions = options;
+        }
+        for (day_step_ms, entry) in &script {
+            run.model.day_offset_ms += day_step_ms;
+            run.entry(entry);
+        }
     }
 }

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use hikyaku_queue::{
-    ChosenMessage, Command, DeduplicationScope, Delivery, Descriptor, MessageId, MoveOrder,
-    MoveTaskId, Operation, PartitionId, QueueId, QueueKind, QueueState, Redrive, Reply, RequestId,
-    SendMessage, VisibilityChange,
+    ChosenMessage, Command, DeduplicationScope, Delivery, Descriptor, ExtensionTag, MessageId,
+    MessageOptions, MoveOrder, MoveTaskId, Operation, PartitionId, QueueId, QueueKind, QueueState,
+    Redrive, Reply, RequestId, SendMessage, VisibilityChange,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -48,13 +48,15 @@ pub enum Step {
     /// To another queue of the kind.
     MoveChosen(Vec<Index>),
     Retry(Index),
+    RunTimers,
 }
 
 #[derive(Debug, Clone)]
 pub struct Sending {
-    delay: Option<u64>,
+    pub delay: Option<u64>,
     group: Option<u8>,
     deduplication: Option<u8>,
+    pub options: MessageOptions,
 }
 
 #[derive(Debug, Clone)]
@@ -79,14 +81,16 @@ pub enum Setting {
     Pause,
     /// The same of a message group.
     PauseGroup(u8),
+    /// A queue option gets a value, or is turned off.
+    QueueOption(ExtensionTag, Option<&'static str>),
 }
 
 /// One command: on which queue, whether it comes too late, and the step.
 #[derive(Debug, Clone)]
 pub struct Act {
-    queue: QueueId,
-    late: bool,
-    step: Step,
+    pub queue: QueueId,
+    pub late: bool,
+    pub step: Step,
 }
 
 /// One entry: how far log time moves, and the commands.
@@ -96,7 +100,7 @@ pub struct Entry {
     pub acts: Vec<Act>,
 }
 
-fn sending() -> impl Strategy<Value = Sending> {
+pub fn sending() -> impl Strategy<Value = Sending> {
     let some_delay = select(vec![0, SECOND, 2 * MINUTE]);
     let delay = prop::option::weighted(0.2, some_delay);
     let group = prop::option::weighted(0.95, 0u8..3);
@@ -106,10 +110,11 @@ fn sending() -> impl Strategy<Value = Sending> {
         delay,
         group,
         deduplication,
+        options: MessageOptions::default(),
     })
 }
 
-fn setting() -> impl Strategy<Value = Setting> {
+pub fn setting() -> impl Strategy<Value = Setting> {
     prop_oneof![
         1 => select(vec![0, SECOND, 30 * SECOND]).prop_map(Setting::Visibility),
         3 => select(vec![0, 5 * SECOND, 2 * MINUTE]).prop_map(Setting::Delay),
@@ -128,7 +133,7 @@ fn setting() -> impl Strategy<Value = Setting> {
     ]
 }
 
-fn step() -> impl Strategy<Value = Step> {
+pub fn step() -> impl Strategy<Value = Step> {
     let timeout = select(vec![None, None, Some(0), Some(SECOND), Some(10 * MINUTE)]);
     let change = select(vec![0, 0, SECOND, MINUTE, 12 * HOUR]);
     prop_oneof![
@@ -224,7 +229,7 @@ fn other_of_kind(queue: QueueId) -> QueueId {
 
 /// Turns entries into commands.
 pub struct Script {
-    descriptors: Vec<Descriptor>,
+    pub descriptors: Vec<Descriptor>,
     deliveries: Vec<Delivery>,
     receives: Vec<(RequestId, Vec<Delivery>)>,
     commands: Vec<Command>,
@@ -332,6 +337,7 @@ impl Script {
             }
             Step::Housekeep => Operation::Housekeep,
             Step::AskEmpty => Operation::AskEmpty,
+            Step::RunTimers => Operation::RunTimers,
             Step::MoveBack(max) => {
                 let order = self.descriptor(act).move_order.as_ref();
                 let task = order.map_or(MoveTaskId(0), |order| order.task);
@@ -460,6 +466,9 @@ impl Script {
                     order.halted = true;
                 }
             }
+            Setting::QueueOption(tag, value) => {
+                descriptor.extensions.set(*tag, value.map(Vec::from))
+            }
             Setting::EndMove => descriptor.move_order = None,
             Setting::Pause => descriptor.paused.queue = !descriptor.paused.queue,
             Setting::PauseGroup(group) => {
@@ -505,6 +514,7 @@ impl Script {
             delay: None,
             group: Some(group),
             deduplication: None,
+            options: MessageOptions::default(),
         });
         SendMessage {
             deduplication_id: Some(format!("message {}", self.messages)),
@@ -525,7 +535,7 @@ impl Script {
             delay_ms: sending.delay,
             message_group: sending.group.map(|group| format!("group {group}")),
             deduplication_id: sending.deduplication.map(|id| format!("id {id}")),
-            options: Default::default(),
+            options: sending.options,
         }
     }
 }

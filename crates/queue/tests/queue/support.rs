@@ -1,15 +1,17 @@
 //! A partition with one queue, driven a command at a time.
 
 use hikyaku_queue::{
-    Command, Counts, DeduplicationScope, Delivery, Descriptor, Effects, Extensions, MessageId,
-    Name, Operation, Partition, PartitionId, Paused, QueueId, QueueKind, QueueState, ReceiptHandle,
-    Reply, RequestId, SendMessage, Sent, VisibilityChange, encode_dated_head, encode_head,
+    Command, Counts, DeduplicationScope, Delivery, Descriptor, Effects, ExtensionTag, Extensions,
+    Feature, FormatLevel, MessageId, Name, Operation, Partition, PartitionId, Paused, QueueId,
+    QueueKind, QueueState, ReceiptHandle, Reply, RequestId, SendMessage, Sent, VisibilityChange,
+    encode_dated_head, encode_head, encode_head_with_level,
 };
 
 pub const QUEUE: QueueId = QueueId(7);
 pub const SECOND: u64 = 1_000;
 pub const MINUTE: u64 = 60 * SECOND;
 pub const HOUR: u64 = 60 * MINUTE;
+pub const DAY: u64 = 24 * HOUR;
 pub const FIFO: QueueKind = QueueKind::Fifo {
     dedup_scope: DeduplicationScope::Queue,
 };
@@ -91,6 +93,58 @@ impl Queue {
 
     pub fn fifo() -> Self {
         Self::new(descriptor(QUEUE, FIFO))
+    }
+
+    /// A queue with these options, at their level.
+    pub fn with_options(kind: QueueKind, options: &[(ExtensionTag, &str)]) -> Self {
+        let mut queue = Self::new(descriptor(QUEUE, kind));
+        queue.set_level_and_day(0, Feature::QueueOptions.level(), 0);
+        for (tag, value) in options {
+            queue.set_option(0, *tag, Some(value));
+        }
+        queue
+    }
+
+    pub fn set_option(&mut self, now: u64, tag: ExtensionTag, value: Option<&str>) {
+        self.put(now, |it| it.extensions.set(tag, value.map(Vec::from)));
+    }
+
+    /// Logs a format level, and how far the time of day is ahead of log time.
+    pub fn set_level_and_day(&mut self, now: u64, level: FormatLevel, day_offset_ms: i64) {
+        self.index += 1;
+        let head = encode_head_with_level(now, day_offset_ms, level, &[]);
+        self.partition.apply_entry(self.index, &head).unwrap();
+    }
+
+    /// Runs timers as a leader does, until nothing is due. Returns how many commands that took.
+    pub fn run_timers(&mut self, now: u64) -> usize {
+        let offset_ms = self.partition.day_offset_ms(now);
+        for commands in 0..1_000 {
+            let Some(queue) = self.partition.due_timers(now, offset_ms, 1).pop() else {
+                return commands;
+            };
+            let reply = self.apply_to(now, queue, Operation::RunTimers);
+            assert!(matches!(reply, Reply::TimersRun { .. }), "{reply:?}");
+        }
+        panic!("timers stay due at {now}");
+    }
+
+    /// Applies an operation to any queue of the partition.
+    pub fn apply_to(&mut self, now: u64, queue: QueueId, operation: Operation) -> Reply {
+        let command = Command {
+            queue,
+            descriptor_version: 1,
+            not_after: now,
+            ..self.command(operation)
+        };
+        self.apply_command(now, command)
+    }
+
+    /// Continues from a checkpoint.
+    pub fn reopen(&mut self) {
+        let checkpoint = self.partition.encode();
+        self.partition = Partition::decode(&checkpoint).unwrap();
+        assert_eq!(self.partition.encode(), checkpoint);
     }
 
     /// From here on the rules hold that the first release does not have.

@@ -102,12 +102,6 @@ fn status(source: &Queue) -> SubscriptionStatus {
         .remove(0)
 }
 
-fn reopen(host: &mut Queue) {
-    let checkpoint = host.partition.encode();
-    host.partition = Partition::decode(&checkpoint).unwrap();
-    assert_eq!(host.partition.encode(), checkpoint);
-}
-
 #[test]
 fn a_body_is_stored_once_and_kept_until_every_subscriber_has_it() {
     let mut source = hosting(TOPIC, QueueKind::Standard);
@@ -271,7 +265,7 @@ fn the_items_of_a_deleted_topic_are_still_delivered_and_then_nothing_is_left() {
     let mut source = hosting(TOPIC, QueueKind::Standard);
     publish_text(&mut source, 0, "a", None);
     source.put(0, |it| it.state = QueueState::Deleted);
-    reopen(&mut source);
+    source.reopen();
     assert_eq!(waiting(&source, QUEUE).len(), 1);
     trim(&mut source, QUEUE, u64::MAX);
     assert_eq!(
@@ -296,7 +290,7 @@ fn the_high_water_mark_outlives_a_purge_and_an_idle_slice() {
     queue.put(0, |it| it.purge_epoch += 1);
     queue.apply(HOUR, Operation::Housekeep);
     assert_eq!(queue.partition.queues().count(), 0);
-    reopen(&mut queue);
+    queue.reopen();
     queue.put(HOUR, |_| ());
     assert_eq!(
         queue.apply(HOUR, delivery),
@@ -448,8 +442,8 @@ proptest! {
                 Step::Arrive(..) => {}
                 Step::Trim => trim(&mut source, QUEUE, taken),
                 Step::Failover => {
-                    reopen(&mut source);
-                    reopen(&mut queue);
+                    source.reopen();
+                    queue.reopen();
                     taken = 0;
                 }
             }

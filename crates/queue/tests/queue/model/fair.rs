@@ -1,22 +1,23 @@
 //! The model's fair queues: every flight of every message is written down, and added up when asked.
+//! Each priority has its own groups.
 
 use hikyaku_queue::{Name, QuietCounts};
 
 use super::flights::{Flights, Group};
-use super::{Message, Queue};
+use super::{Message, PRIORITIES, Queue};
 
 impl Queue {
     /// A message of a group is about to come.
-    pub(super) fn hear_of(&mut self, message_group: &str, now: u64) {
+    pub(super) fn hear_of(&mut self, priority: usize, message_group: &str, now: u64) {
         if self.is_fifo() || message_group.is_empty() {
             return;
         }
-        if self.fair.groups.is_empty() {
-            self.fair.flights = Flights::from(now, self.in_flight(now));
+        if self.fair[priority].groups.is_empty() {
+            self.fair[priority].flights = Flights::from(now, self.flying(priority, now).count());
         }
-        match self.fair_group(message_group) {
+        match self.fair_group(priority, message_group) {
             Some(group) => group.sent_at = now,
-            None => self.fair.groups.push(Group {
+            None => self.fair[priority].groups.push(Group {
                 key: message_group.to_owned(),
                 sent_at: now,
                 noisy_since: None,
@@ -25,41 +26,53 @@ impl Queue {
         }
     }
 
-    fn fair_group(&mut self, key: &str) -> Option<&mut Group> {
-        self.fair.groups.iter_mut().find(|group| group.key == key)
+    fn fair_group(&mut self, priority: usize, key: &str) -> Option<&mut Group> {
+        self.fair[priority]
+            .groups
+            .iter_mut()
+            .find(|group| group.key == key)
     }
 
-    fn of_group<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a Message> {
-        self.messages
-            .iter()
+    fn of_group<'a>(&'a self, priority: usize, key: &'a str) -> impl Iterator<Item = &'a Message> {
+        self.of_priority(priority)
             .filter(move |it| it.message_group == key)
     }
 
-    fn flies(message: &Message, now: u64) -> bool {
-        message.number > 0 && message.own_time > Some(now)
+    fn flying(&self, priority: usize, now: u64) -> impl Iterator<Item = &Message> {
+        self.of_priority(priority)
+            .filter(move |it| Self::flies(it, now))
     }
 
-    fn note(&mut self, at: u64, key: &str, change: i64) {
-        self.fair.flights.changes.push((at, change));
-        if let Some(group) = self.fair_group(key) {
+    fn flies(message: &Message, now: u64) -> bool {
+        message.number > 0 && !message.is_backing_off && message.own_time > Some(now)
+    }
+
+    fn note(&mut self, priority: usize, at: u64, key: &str, change: i64) {
+        self.fair[priority].flights.changes.push((at, change));
+        if let Some(group) = self.fair_group(priority, key) {
             group.flights.changes.push((at, change));
         }
     }
 
     /// What was in flight and is not any more, since its time was over.
     pub(super) fn pass_fair_time(&mut self, now: u64) {
-        if self.is_fifo() {
-            return;
+        if !self.is_fifo() {
+            (0..PRIORITIES).for_each(|priority| self.pass_fair_time_in(priority, now));
         }
-        for (name, key) in self.fair.flying.clone() {
+    }
+
+    fn pass_fair_time_in(&mut self, priority: usize, now: u64) {
+        for (name, key) in self.fair[priority].flying.clone() {
             let message = self.messages.iter().find(|message| message.name == name);
             let until = message.and_then(|message| message.own_time).unwrap();
             if until <= now {
-                self.note(until, &key, -1);
-                self.fair.flying.retain(|(other, _)| *other != name);
+                self.note(priority, until, &key, -1);
+                self.fair[priority]
+                    .flying
+                    .retain(|(other, _)| *other != name);
             }
         }
-        for group in &mut self.fair.groups {
+        for group in &mut self.fair[priority].groups {
             if group.until().is_some_and(|until| until <= now) {
                 group.noisy_since = None;
             }
@@ -68,37 +81,45 @@ impl Queue {
 
     /// Looks what changed just now.
     pub(super) fn watch(&mut self, now: u64) {
-        if self.is_fifo() {
-            return;
+        if !self.is_fifo() {
+            (0..PRIORITIES).for_each(|priority| self.watch_in(priority, now));
         }
-        let flying = self.messages.iter().filter(|it| Self::flies(it, now));
+    }
+
+    fn watch_in(&mut self, priority: usize, now: u64) {
+        let flying = self.flying(priority, now);
         let flying: Vec<(Name, String)> = flying
             .map(|it| (it.name, it.message_group.clone()))
             .collect();
-        let before = std::mem::replace(&mut self.fair.flying, flying.clone());
+        let before = std::mem::replace(&mut self.fair[priority].flying, flying.clone());
         for (_, key) in before.iter().filter(|it| !flying.contains(it)) {
-            self.note(now, key, -1);
+            self.note(priority, now, key, -1);
         }
         for (_, key) in flying.iter().filter(|it| !before.contains(it)) {
-            self.note(now, key, 1);
+            self.note(priority, now, key, 1);
         }
-        let mut groups = std::mem::take(&mut self.fair.groups);
-        groups.retain(|group| self.of_group(&group.key).next().is_some());
+        let mut groups = std::mem::take(&mut self.fair[priority].groups);
+        groups.retain(|group| self.of_group(priority, &group.key).next().is_some());
         for group in &mut groups {
-            if self.of_group(&group.key).all(|it| Self::flies(it, now)) {
+            if self
+                .of_group(priority, &group.key)
+                .all(|it| Self::flies(it, now))
+            {
                 group.noisy_since = None;
             }
         }
-        self.fair.groups = groups;
+        self.fair[priority].groups = groups;
     }
 
     /// A message was handed out: does its group take too much?
-    pub(super) fn judge(&mut self, now: u64, name: Name) {
+    pub(super) fn judge(&mut self, priority: usize, now: u64, name: Name) {
         let message = self.messages.iter().find(|message| message.name == name);
         let key = message.unwrap().message_group.clone();
-        let waits = self.of_group(&key).any(|it| !Self::flies(it, now));
-        let too_much = self.takes_too_much(now, &key);
-        if let Some(group) = self.fair_group(&key)
+        let waits = self
+            .of_group(priority, &key)
+            .any(|it| !Self::flies(it, now));
+        let too_much = self.takes_too_much(priority, now, &key);
+        if let Some(group) = self.fair_group(priority, &key)
             && (waits && too_much && group.noisy_since.is_none())
         {
             group.noisy_since = Some(now);
@@ -106,33 +127,41 @@ impl Queue {
     }
 
     /// Which noisy groups do not take too much any more?
-    pub(super) fn judge_noisy(&mut self, now: u64) {
-        let noisy = self.noisy_groups(now).into_iter().map(str::to_owned);
+    pub(super) fn judge_noisy(&mut self, priority: usize, now: u64) {
+        let noisy = self
+            .noisy_groups(priority, now)
+            .into_iter()
+            .map(str::to_owned);
         for key in noisy.collect::<Vec<String>>() {
-            if !self.takes_too_much(now, &key)
-                && let Some(group) = self.fair_group(&key)
+            if !self.takes_too_much(priority, now, &key)
+                && let Some(group) = self.fair_group(priority, &key)
             {
                 group.noisy_since = None;
             }
         }
     }
 
-    fn takes_too_much(&mut self, now: u64, key: &str) -> bool {
-        let all = self.in_flight(now);
-        let here = self.of_group(key).filter(|it| Self::flies(it, now));
+    fn takes_too_much(&mut self, priority: usize, now: u64, key: &str) -> bool {
+        let all = self.flying(priority, now).count();
+        let here = self
+            .of_group(priority, key)
+            .filter(|it| Self::flies(it, now));
         let here = here.count();
-        let processed = self.fair.flights.recent(now);
+        let processed = self.fair[priority].flights.recent(now);
         let many = here >= 30 && here * 10 > all;
-        let group = self.fair_group(key);
+        let group = self.fair_group(priority, key);
         many || group.is_some_and(|group| group.flights.recent(now) * 10 > processed)
     }
 
     /// Groups that are noisy, the one with the fewest in flight first.
-    pub(super) fn noisy_groups(&self, now: u64) -> Vec<&str> {
-        let noisy = self.fair.groups.iter().filter(|it| it.until() > Some(now));
+    pub(super) fn noisy_groups(&self, priority: usize, now: u64) -> Vec<&str> {
+        let noisy = self.fair[priority]
+            .groups
+            .iter()
+            .filter(|it| it.until() > Some(now));
         let mut noisy: Vec<(usize, &str)> = noisy
             .map(|group| {
-                let here = self.of_group(&group.key);
+                let here = self.of_group(priority, &group.key);
                 let in_flight = here.filter(|it| Self::flies(it, now)).count();
                 (in_flight, group.key.as_str())
             })
@@ -142,12 +171,17 @@ impl Queue {
     }
 
     /// The messages that a receive may choose from.
-    pub(super) fn fairest<'a>(&self, now: u64, left: Vec<&'a Message>) -> Vec<&'a Message> {
+    pub(super) fn fairest<'a>(
+        &self,
+        priority: usize,
+        now: u64,
+        left: Vec<&'a Message>,
+    ) -> Vec<&'a Message> {
         let visible = left
             .into_iter()
             .filter(|it| it.own_time.unwrap_or(0) <= now);
         let visible: Vec<&Message> = visible.collect();
-        let noisy = self.noisy_groups(now);
+        let noisy = self.noisy_groups(priority, now);
         let is_quiet = |message: &&&Message| !noisy.contains(&message.message_group.as_str());
         let quiet: Vec<&Message> = visible.iter().filter(is_quiet).copied().collect();
         if !quiet.is_empty() {
@@ -162,9 +196,8 @@ impl Queue {
     }
 
     pub(super) fn quiet_counts(&self, now: u64) -> QuietCounts {
-        let noisy = self.noisy_groups(now);
-        let is_quiet =
-            |it: &&Message| self.is_fifo() || !noisy.contains(&it.message_group.as_str());
+        let noisy: [_; PRIORITIES] = std::array::from_fn(|it| self.noisy_groups(it, now));
+        let is_quiet = |it: &&Message| !noisy[it.priority].contains(&it.message_group.as_str());
         let quiet = || self.messages.iter().filter(is_quiet);
         let in_flight = quiet().filter(|it| self.is_in_flight(it, now)).count() as u64;
         let delayed = quiet().filter(|it| self.is_delayed(it, now)).count() as u64;
@@ -172,7 +205,7 @@ impl Queue {
         QuietCounts {
             visible: quiet().count() as u64 - in_flight - delayed,
             in_flight,
-            delayed,
+            delayed: delayed + self.scheduled.len() as u64,
             oldest_sent_at: oldest.map(|sent_at| sent_at.min(now)),
         }
     }

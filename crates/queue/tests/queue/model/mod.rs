@@ -3,14 +3,17 @@
 
 mod fair;
 mod flights;
+mod history;
 mod moves;
 mod numbers;
 mod operations;
+mod options;
+mod time;
 mod topics;
 
 use hikyaku_queue::{
     Command, Delivery, Descriptor, MessageId, MoveTaskId, Name, Operation, PartitionId, QueueId,
-    QueueKind, QueueState, Reply, RequestId,
+    QueueState, ReplayOrder, Reply, RequestId,
 };
 
 use flights::{Fair, MINUTE};
@@ -19,6 +22,8 @@ const SECOND: u64 = 1_000;
 const HOUR: u64 = 60 * MINUTE;
 const WINDOW: u64 = 5 * MINUTE;
 const IDLE: u64 = 10 * MINUTE;
+const PRIORITIES: usize = 4;
+const DEFAULT_PRIORITY: usize = 1;
 
 #[derive(Debug, Clone)]
 struct Message {
@@ -32,6 +37,42 @@ struct Message {
     first_received_at: u64,
     letter: Option<Letter>,
     bytes: u32,
+    /// Its priority in this queue.
+    priority: usize,
+    expires_at: Option<u64>,
+    /// Timers that found it expired and could not remove it pass over it until then.
+    passed_over_until: u64,
+    /// Whether `own_time` is the end of a backoff.
+    is_backing_off: bool,
+    /// Whether it has become the oldest of its FIFO group.
+    is_head: bool,
+    /// Whether it is leaving because it has expired.
+    has_expired: bool,
+}
+
+/// A message that enters its queue when it is due.
+#[derive(Debug, Clone)]
+struct Scheduled {
+    message: Message,
+    is_by_day: bool,
+    due: u64,
+    ttl_seconds: Option<u32>,
+}
+
+/// A message of a history.
+#[derive(Debug, Clone)]
+struct Kept {
+    name: Name,
+    stamp: u64,
+    bytes: u32,
+}
+
+#[derive(Debug, Clone)]
+struct Replay {
+    order: ReplayOrder,
+    is_running: bool,
+    cursor: Name,
+    end: Option<Name>,
 }
 
 /// What is known of a message that came from another queue.
@@ -46,6 +87,9 @@ struct Letter {
     count: u32,
     /// The name that the last move back gave it.
     redriven: Option<Name>,
+    /// The priority that it was sent with.
+    priority: usize,
+    is_expired: bool,
 }
 
 /// A message that left a queue in the entry at hand.
@@ -53,9 +97,15 @@ struct Letter {
 struct Arriving {
     target: QueueId,
     purge_epoch: u64,
-    /// None for one that moves back.
-    source: Option<String>,
+    cause: Cause,
     message: Message,
+}
+
+#[derive(Debug)]
+enum Cause {
+    DeadLetter { source: String },
+    MovedBack,
+    Due { at: u64, ttl_seconds: Option<u32> },
 }
 
 #[derive(Debug, Clone)]
@@ -80,18 +130,28 @@ pub struct Queue {
     partition: PartitionId,
     pub descriptor: Descriptor,
     messages: Vec<Message>,
+    scheduled: Vec<Scheduled>,
+    history: Vec<Kept>,
+    replays: Vec<Replay>,
+    /// Log time up to which time has passed here.
+    passed_to: u64,
+    day_offset_ms: i64,
     remembered: Vec<Remembered>,
     attempts: Vec<Attempt>,
     /// Groups that are ready, in turn.
     turns: Vec<String>,
-    own_is_next: bool,
+    own_is_next: [bool; PRIORITIES],
     /// Whether the rules hold that the first release does not have.
     later: bool,
-    fair: Fair,
+    fair: [Fair; PRIORITIES],
     used_at: u64,
     /// Of the receive at hand: after how many receives messages leave, and those that did.
     limit: Option<u32>,
     leaving: Vec<Message>,
+    /// Expired messages that the command at hand has dropped or passed over.
+    passed: usize,
+    /// The bodies that it has removed for an operator.
+    removed: Vec<Name>,
     /// The move task, the entry that brought it, and how many messages it moved.
     moving: Option<(MoveTaskId, u64, u64)>,
 }
@@ -101,6 +161,8 @@ pub struct Model {
     partition: PartitionId,
     later: bool,
     pub now: u64,
+    /// How far the time of day is ahead of log time in the next entry.
+    pub day_offset_ms: i64,
     pub queues: Vec<Queue>,
     tombstones: Vec<(QueueId, u64, u64)>,
     answered: Vec<Answered>,
@@ -137,6 +199,7 @@ impl Model {
             partition,
             later: false,
             now: 0,
+            day_offset_ms: 0,
             queues: vec![],
             tombstones: vec![],
             answered: vec![],
@@ -153,7 +216,7 @@ impl Model {
         for queue in self.queues.iter_mut().filter(|queue| !queue.later) {
             queue.later = true;
             // Whose turn is not is the same.
-            queue.own_is_next = !queue.own_is_next;
+            queue.own_is_next = queue.own_is_next.map(|it| !it);
         }
         self.later = true;
     }
@@ -164,7 +227,9 @@ impl Model {
 
     fn queue_mut(&mut self, id: QueueId) -> &mut Queue {
         let found = self.queues.iter_mut().find(|it| it.descriptor.id == id);
-        found.expect("the queue was looked for")
+        let queue = found.expect("the queue was looked for");
+        queue.day_offset_ms = self.day_offset_ms;
+        queue
     }
 
     pub fn has_answered(&self, id: RequestId) -> bool {
@@ -217,6 +282,9 @@ impl Model {
         let mut takes = descriptor.spread.iter().chain(&descriptor.guests);
         let is_here = takes.any(|partition| *partition == self.partition);
         let fits = queue.is_fifo() == source.is_fifo() && target != source.descriptor.id;
+        if fits && !is_here && source.keeps_expired() {
+            return Err(target);
+        }
         Ok((fits && is_here).then_some(target))
     }
 
@@ -256,6 +324,12 @@ impl Model {
         if command.operation.is_for_topics() {
             return self.apply_for_topics(name, command);
         }
+        match &command.operation {
+            Operation::Replay(step) => return self.queue_mut(command.queue).replay(now, step),
+            // Progress depends on outboxes, which the model does not have.
+            Operation::ReadReplays => return Reply::Replays(vec![]),
+            _ => (),
+        }
         if let Operation::MoveBack { task, max } = command.operation {
             let reply = self.move_back(command.queue, task, usize::from(max));
             if matches!(reply, Reply::MovedBack { now: 1.., .. }) {
@@ -278,7 +352,9 @@ impl Model {
             }
             return reply;
         }
-        let receives = matches!(command.operation, Operation::Receive { .. });
+        let runs_timers = command.operation == Operation::RunTimers;
+        let receives = matches!(command.operation, Operation::Receive { .. })
+            || (runs_timers && self.queue_mut(command.queue).keeps_expired());
         let target = match self.target(command.queue) {
             Ok(target) => target.filter(|_| receives),
             Err(target) if receives => return Reply::TargetNeeded { target },
@@ -290,6 +366,7 @@ impl Model {
         let redrive = queue.descriptor.redrive.clone();
         let redrive = redrive.filter(|_| target.is_some());
         queue.limit = redrive.as_ref().map(|redrive| redrive.max_receive_count);
+        queue.passed = 0;
         let mut reply = match &command.operation {
             Operation::ReturnUnread {
                 receive,
@@ -301,6 +378,10 @@ impl Model {
         if let Reply::Emptiness { empty } = &mut reply {
             *empty &= !self.arriving.iter().any(on_its_way);
         }
+        let removed = std::mem::take(&mut self.queue_mut(command.queue).removed);
+        for queue in self.queues.iter_mut().filter(|_| !removed.is_empty()) {
+            queue.history.retain(|it| !removed.contains(&it.name));
+        }
         let leaving = std::mem::take(&mut self.queue_mut(command.queue).leaving);
         if let Some(redrive) = redrive.filter(|_| !leaving.is_empty()) {
             let queue = self.queue_mut(redrive.target);
@@ -311,9 +392,14 @@ impl Model {
                 .extend(leaving.into_iter().map(|message| Arriving {
                     target: redrive.target,
                     purge_epoch,
-                    source: Some(redrive.source.clone()),
+                    cause: Cause::DeadLetter {
+                        source: redrive.source.clone(),
+                    },
                     message,
                 }));
+        }
+        if runs_timers {
+            return self.admit_due(command.queue);
         }
         let without_effect = match &reply {
             Reply::Received(deliveries) => deliveries.is_empty(),
@@ -374,6 +460,7 @@ impl Model {
                     queue.pass_time(now);
                     queue.take(newer.clone(), now);
                     queue.take_order(index);
+                    queue.follow_options();
                 }
             }
         } else if let Some(tomb) = self.tombstones.iter_mut().find(|(id, ..)| *id == newer.id) {
@@ -385,6 +472,7 @@ impl Model {
         } else {
             let mut queue = Queue::new(self.partition, self.later, newer.clone(), now);
             queue.take_order(index);
+            queue.follow_options();
             self.queues.push(queue);
         }
         Reply::DescriptorPut
@@ -401,176 +489,5 @@ impl Model {
         self.queues
             .retain(|queue| !queue.is_empty() || queue.used_at + IDLE > now);
         Reply::Housekept
-    }
-}
-
-impl Queue {
-    fn new(partition: PartitionId, later: bool, descriptor: Descriptor, now: u64) -> Self {
-        Self {
-            partition,
-            descriptor,
-            messages: vec![],
-            remembered: vec![],
-            attempts: vec![],
-            turns: vec![],
-            own_is_next: later,
-            later,
-            fair: Fair::default(),
-            used_at: now,
-            limit: None,
-            leaving: vec![],
-            moving: None,
-        }
-    }
-
-    fn take_order(&mut self, index: u64) {
-        let ordered = self.descriptor.move_order.as_ref().map(|it| it.task);
-        if ordered != self.moving.map(|(task, ..)| task) {
-            self.moving = ordered.map(|task| (task, index, 0));
-        }
-    }
-
-    fn is_fifo(&self) -> bool {
-        self.descriptor.kind != QueueKind::Standard
-    }
-
-    fn is_empty(&self) -> bool {
-        let empty = self.messages.is_empty() && self.remembered.is_empty();
-        empty && self.attempts.is_empty() && self.moving.is_none()
-    }
-
-    fn is_expired(&self, message: &Message, now: u64) -> bool {
-        self.stamp(message) + self.descriptor.retention_ms <= now
-    }
-
-    fn stamp(&self, message: &Message) -> u64 {
-        let rounded = message.sent_at.div_ceil(4 * SECOND) * 4 * SECOND;
-        if self.is_fifo() {
-            message.sent_at
-        } else {
-            rounded
-        }
-    }
-
-    /// `None` for a message that is not asked for its age.
-    fn waits_since(&self, message: &Message) -> Option<u64> {
-        let letter = message.letter.as_ref();
-        let receives = message.count - letter.map_or(0, |letter| letter.count);
-        let moved = letter.filter(|it| it.source.is_some() && !self.is_fifo());
-        let moved = moved.map(|letter| letter.moved_at.div_ceil(4 * SECOND) * 4 * SECOND);
-        (receives < 3).then(|| moved.unwrap_or(self.stamp(message)))
-    }
-
-    fn has_chores(&self, now: u64) -> bool {
-        self.messages
-            .iter()
-            .any(|message| self.is_expired(message, now))
-            || self
-                .remembered
-                .iter()
-                .any(|remembered| remembered.sent_at + WINDOW <= now)
-            || self
-                .attempts
-                .iter()
-                .any(|attempt| attempt.made_at + WINDOW <= now)
-    }
-
-    fn visible_at(&self, message: &Message) -> u64 {
-        let delay = if self.is_fifo() {
-            self.descriptor.delay_ms
-        } else {
-            0
-        };
-        message.own_time.unwrap_or(message.sent_at + delay)
-    }
-
-    fn pass_time(&mut self, now: u64) {
-        self.remembered
-            .retain(|remembered| remembered.sent_at + WINDOW > now);
-        self.attempts
-            .retain(|attempt| attempt.made_at + WINDOW > now);
-        self.pass_fair_time(now);
-        while let Some(first) = self.messages.iter().find(|m| self.is_expired(m, now)) {
-            let message_group = first.message_group.clone();
-            let of_this_group = |m: &&Message| m.message_group == message_group;
-            let group = self.messages.iter().filter(of_this_group);
-            let expired = group.filter(|message| self.is_expired(message, now));
-            let expired: Vec<Name> = expired.map(|message| message.name).collect();
-            self.messages
-                .retain(|message| !expired.contains(&message.name));
-            self.file(&message_group, now);
-        }
-        self.file_all(now, |queue, head| (queue.visible_at(head), head.name));
-    }
-
-    fn head(&self, message_group: &str) -> Option<Message> {
-        self.messages
-            .iter()
-            .find(|message| message.message_group == message_group)
-            .cloned()
-    }
-
-    /// Puts a group in its place among the turns.
-    fn file(&mut self, message_group: &str, now: u64) {
-        self.watch(now);
-        let head = self.head(message_group);
-        let paused = &self.descriptor.paused.message_groups;
-        let is_paused = paused.contains(message_group);
-        let ready = !is_paused && head.is_some_and(|head| self.visible_at(&head) <= now);
-        let has_turn = self.turns.iter().any(|turn| turn == message_group);
-        if self.is_fifo() && ready && !has_turn {
-            self.turns.push(message_group.to_owned());
-        }
-        if !ready {
-            self.turns.retain(|turn| turn != message_group);
-        }
-    }
-
-    /// Files all groups, in the order of what `order` says of their heads.
-    fn file_all<K: Ord>(&mut self, now: u64, order: impl Fn(&Self, &Message) -> K) {
-        let mut heads: Vec<Message> = vec![];
-        for message in &self.messages {
-            if !heads
-                .iter()
-                .any(|head| head.message_group == message.message_group)
-            {
-                heads.push(message.clone());
-            }
-        }
-        heads.sort_by_key(|head| order(self, head));
-        for head in heads {
-            self.file(&head.message_group, now);
-        }
-    }
-
-    fn take(&mut self, newer: Descriptor, now: u64) {
-        if newer.purge_epoch > self.descriptor.purge_epoch {
-            *self = Self {
-                used_at: self.used_at,
-                moving: self.moving,
-                ..Self::new(self.partition, self.later, newer, now)
-            };
-        } else {
-            self.descriptor = newer;
-            self.file_all(now, |_, head| head.name);
-        }
-    }
-
-    /// Where the messages' bodies lie.
-    pub fn bodies(&self) -> impl Iterator<Item = Name> {
-        self.messages.iter().map(|message| {
-            let letter = message.letter.as_ref();
-            letter.map_or(message.name, |letter| letter.body)
-        })
-    }
-
-    fn is_delayed(&self, message: &Message, now: u64) -> bool {
-        let untouched = message.number == 0 || message.own_time.is_none();
-        untouched && self.visible_at(message) > now
-    }
-
-    fn is_in_flight(&self, message: &Message, now: u64) -> bool {
-        let received = message.number > 0 && message.own_time.is_some();
-        received && self.visible_at(message) > now
     }
 }

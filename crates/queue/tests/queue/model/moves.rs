@@ -2,7 +2,7 @@
 
 use hikyaku_queue::{ChosenMessage, MoveObstacle, MoveTaskId, Name, QueueId, Reply};
 
-use super::{Arriving, Letter, Message, Model, Queue};
+use super::{Arriving, Cause, Letter, Message, Model, Queue};
 
 impl Model {
     /// Moves what was there when the task came, as far as it is visible and has somewhere to go.
@@ -86,7 +86,7 @@ impl Model {
         let mut moved = vec![];
         for chosen in messages {
             let queue = self.queue_mut(id);
-            let found = queue.messages.iter().find(|it| it.name == chosen.name);
+            let found = queue.all_messages().find(|it| it.name == chosen.name);
             let moves = found.is_some_and(|it| !queue.is_in_flight(it, now));
             if moves {
                 self.take_back(id, chosen.name, target);
@@ -106,7 +106,7 @@ impl Model {
         self.arriving.push(Arriving {
             target,
             purge_epoch,
-            source: None,
+            cause: Cause::MovedBack,
             message,
         });
     }
@@ -115,7 +115,7 @@ impl Model {
 impl Queue {
     /// All messages, as an operator chooses them.
     pub fn chosen(&self) -> Vec<ChosenMessage> {
-        let chosen = self.messages.iter().map(|message| {
+        let chosen = self.all_messages().map(|message| {
             let group = message.message_group.clone();
             ChosenMessage {
                 name: message.name,
@@ -157,6 +157,9 @@ impl Queue {
     }
 
     pub(super) fn take_out(&mut self, name: Name, now: u64) -> Message {
+        if let Some(at) = self.scheduled.iter().position(|it| it.message.name == name) {
+            return self.scheduled.remove(at).message;
+        }
         let at = self.messages.iter().position(|it| it.name == name);
         let message = self.messages.remove(at.unwrap());
         self.file(&message.message_group, now);
@@ -171,7 +174,8 @@ impl Queue {
         let before = message.letter.take();
         let body = before.as_ref().map_or(message.name, |letter| letter.body);
         let redriven = before.as_ref().and_then(|letter| letter.redriven);
-        let comes_back = arriving.source.is_none();
+        let priority = before.as_ref().map_or(message.priority, |it| it.priority);
+        let comes_back = matches!(arriving.cause, Cause::MovedBack);
         if comes_back {
             (message.count, message.number) = (0, 0);
         }
@@ -191,16 +195,28 @@ impl Queue {
             message.own_time = None;
             message.number = message.count;
         }
+        message.priority = self.priority_for(priority);
+        (message.expires_at, message.passed_over_until) = (None, 0);
+        (message.is_backing_off, message.is_head) = (false, false);
+        if let Cause::Due { at, ttl_seconds } = arriving.cause {
+            message.sent_at = now;
+            message.expires_at = self.expires_at(at + self.visible_at(&message) - now, ttl_seconds);
+        }
         message.letter = Some(Letter {
             body,
             sent_at,
             moved_at: now,
-            source: arriving.source,
+            source: match arriving.cause {
+                Cause::DeadLetter { source } => Some(source),
+                Cause::MovedBack | Cause::Due { .. } => None,
+            },
+            priority,
+            is_expired: std::mem::take(&mut message.has_expired),
             count: message.count,
             redriven: if comes_back { Some(name) } else { redriven },
         });
         let message_group = message.message_group.clone();
-        self.hear_of(&message_group, now);
+        self.hear_of(message.priority, &message_group, now);
         self.messages.push(message);
         self.file(&message_group, now);
     }

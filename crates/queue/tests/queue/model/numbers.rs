@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use hikyaku_queue::Counts;
 
-use super::Queue;
+use super::{PRIORITIES, Queue};
 
 impl Queue {
     /// The fewest and the most bytes that the messages may count, and what they have: in between, since
@@ -16,10 +16,13 @@ impl Queue {
             let least = above.checked_sub(1).map_or(0, |below| ends[below]);
             (least, ends[above])
         };
-        let bounds = self.messages.iter().map(|message| class(message.bytes));
+        let sizes = || {
+            let of_messages = self.all_messages().map(|it| it.bytes);
+            of_messages.chain(self.history.iter().map(|it| it.bytes))
+        };
+        let bounds = sizes().map(class);
         let (least, most) = bounds.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
-        let bytes = self.messages.iter().map(|message| u64::from(message.bytes));
-        (least..=most, bytes.sum())
+        (least..=most, sizes().map(u64::from).sum())
     }
 
     pub fn counts(&self, now: u64) -> Counts {
@@ -31,9 +34,11 @@ impl Queue {
         Counts {
             visible: self.messages.len() as u64 - in_flight - delayed,
             in_flight,
-            delayed,
+            delayed: delayed + self.scheduled.len() as u64,
             oldest_sent_at: oldest.map(|sent_at| sent_at.min(now)),
-            noisy_groups: self.noisy_groups(now).len() as u64,
+            noisy_groups: (0..PRIORITIES)
+                .map(|it| self.noisy_groups(it, now).len() as u64)
+                .sum(),
             quiet: self.quiet_counts(now),
         }
     }

@@ -6,8 +6,7 @@ use hikyaku_queue::{
     VisibilityChange,
 };
 
-use super::HOUR;
-use super::{Attempt, Message, Queue, Remembered};
+use super::{Attempt, HOUR, Message, PRIORITIES, Queue, Remembered};
 
 fn sequence(name: Name) -> u64 {
     139 * (1 << 56) + name.index * (1 << 16) + u64::from(name.ordinal)
@@ -56,9 +55,10 @@ impl Queue {
             ),
             Operation::Remove { messages } => {
                 let mut remove = |chosen: &ChosenMessage| {
-                    let is_here = self.messages.iter().any(|it| it.name == chosen.name);
+                    let is_here = self.all_messages().any(|it| it.name == chosen.name);
                     if is_here {
-                        self.take_out(chosen.name, now);
+                        let body = self.take_out(chosen.name, now).body();
+                        self.removed.push(body);
                     }
                     is_here
                 };
@@ -67,12 +67,19 @@ impl Queue {
             Operation::AskEmpty => Reply::Emptiness {
                 empty: self.is_empty(),
             },
+            // The partition adds the scheduled messages, and gives the reply.
+            Operation::RunTimers => {
+                self.remove_expired(now);
+                self.trim(now);
+                Reply::TimersRun { has_more: false }
+            }
             _ => panic!("not a queue's"),
         }
     }
 
     fn send(&mut self, now: u64, name: Name, message: &SendMessage) -> Result<Sent, SendError> {
-        let sent = self.accept(now, name, message)?;
+        let takes_delays = self.options().maximum_delay_seconds.is_some();
+        let sent = self.accept(now, name, message, takes_delays)?;
         if !sent.duplicate {
             self.insert(now, name, message);
         }
@@ -81,23 +88,35 @@ impl Queue {
 
     pub(super) fn insert(&mut self, now: u64, name: Name, sent: &SendMessage) {
         let group = sent.message_group.clone().unwrap_or_default();
-        let delay = sent.delay_ms.unwrap_or(self.descriptor.delay_ms);
+        self.keep(now, name, sent);
+        let delay = sent.delay_ms.filter(|_| !self.is_fifo());
+        let delay = delay.unwrap_or(self.descriptor.delay_ms);
+        let expires_at = self.expires_at(now + delay, sent.options.ttl_seconds);
+        let is_on_its_own = delay > 0 || expires_at.is_some();
         let message = Message {
             name,
             sent_at: now,
             message_group: group.clone(),
-            own_time: (delay > 0 && !self.is_fifo()).then_some(now + delay),
+            own_time: (is_on_its_own && !self.is_fifo()).then_some(now + delay),
             count: 0,
             number: 0,
             first_received_at: 0,
             letter: None,
             bytes: sent.size_bytes,
+            priority: self.priority_for(sent.options.priority.get().into()),
+            expires_at,
+            passed_over_until: 0,
+            is_backing_off: false,
+            is_head: false,
+            has_expired: false,
         };
-        if self.is_fifo() {
+        if self.is_scheduled(sent) {
+            self.schedule(now, message, sent);
+        } else if self.is_fifo() {
             self.messages.push(message);
             self.file(&group, now);
         } else {
-            self.hear_of(&group, now);
+            self.hear_of(message.priority, &group, now);
             self.messages.push(message);
         }
     }
@@ -108,6 +127,7 @@ impl Queue {
         now: u64,
         name: Name,
         sent: &SendMessage,
+        takes_delays: bool,
     ) -> Result<Sent, SendError> {
         let QueueKind::Fifo { dedup_scope } = self.descriptor.kind else {
             return Ok(Sent {
@@ -124,7 +144,7 @@ impl Queue {
             .deduplication_id
             .clone()
             .ok_or(SendError::NoDeduplicationId)?;
-        if sent.delay_ms.unwrap_or(0) > 0 {
+        if !takes_delays && sent.delay_ms.unwrap_or(0) > 0 {
             return Err(SendError::DelayOnFifo);
         }
         let first = self.remembered.iter().find(|remembered| {
@@ -169,10 +189,15 @@ impl Queue {
             return Reply::OverInFlightLimit;
         }
         if !self.is_fifo() {
-            return Reply::Received(self.receive_standard(now, max.min(room), until));
+            let mut deliveries = vec![];
+            for priority in (0..PRIORITIES).rev() {
+                let left = max.min(room) - deliveries.len();
+                deliveries.extend(self.receive_standard(priority, now, left, until));
+            }
+            return self.received(now, deliveries);
         }
         if let Some(again) = attempt.and_then(|id| self.repeat(now, until, id)) {
-            return Reply::Received(again);
+            return self.received(now, again);
         }
         if self.later && attempt.is_some_and(|id| self.is_spent(id)) {
             return Reply::AttemptSpent;
@@ -189,18 +214,33 @@ impl Queue {
                 deliveries,
             });
         }
+        self.received(now, deliveries)
+    }
+
+    /// A visibility timeout of zero ends at once.
+    fn received(&mut self, now: u64, deliveries: Vec<Delivery>) -> Reply {
+        deliveries.iter().for_each(|it| self.back_off(now, it.name));
         Reply::Received(deliveries)
     }
 
-    fn receive_standard(&mut self, now: u64, max: usize, until: u64) -> Vec<Delivery> {
+    fn receive_standard(
+        &mut self,
+        priority: usize,
+        now: u64,
+        max: usize,
+        until: u64,
+    ) -> Vec<Delivery> {
         let mut deliveries: Vec<Delivery> = vec![];
         if self.later {
-            self.judge_noisy(now);
+            self.judge_noisy(priority, now);
         }
-        while deliveries.len() < max && self.leaving.len() < 100 {
+        while deliveries.len() < max && self.has_room() {
             let given = |name: Name| deliveries.iter().any(|delivery| delivery.name == name);
-            let left: Vec<&Message> = self.messages.iter().filter(|m| !given(m.name)).collect();
-            let left = self.fairest(now, left);
+            let left: Vec<&Message> = self
+                .of_priority(priority)
+                .filter(|m| !given(m.name))
+                .collect();
+            let left = self.fairest(priority, now, left);
             let own = left.iter().filter_map(|m| Some((m.own_time?, m.name)));
             let own = own.filter(|(at, _)| *at <= now).min();
             let own = own.map(|(_, name)| name);
@@ -208,13 +248,13 @@ impl Queue {
             let untouched = untouched.map(|message| message.name).min();
             let next = match (own, untouched) {
                 (Some(own), Some(untouched)) => {
-                    let turn = self.own_is_next;
-                    self.own_is_next = !turn;
+                    let turn = self.own_is_next[priority];
+                    self.own_is_next[priority] = !turn;
                     if turn { own } else { untouched }
                 }
                 (own, untouched) => {
                     if self.later {
-                        self.own_is_next = true;
+                        self.own_is_next[priority] = true;
                     }
                     match own.or(untouched) {
                         Some(name) => name,
@@ -222,58 +262,61 @@ impl Queue {
                     }
                 }
             };
-            if self.leaves(next) {
+            if self.leaves(now, next) {
+                self.leave(now, next);
                 self.watch(now);
             } else {
                 deliveries.push(self.hand_out(now, next, until));
                 self.watch(now);
-                self.judge(now, next);
+                self.judge(priority, now, next);
             }
         }
         deliveries
     }
 
-    /// Takes a message out if it was received as often as the policy allows.
-    fn leaves(&mut self, name: Name) -> bool {
-        let at = self.messages.iter().position(|it| it.name == name);
-        let message = &self.messages[at.unwrap()];
-        let before = message.letter.as_ref().map_or(0, |letter| letter.count);
-        let leaves = self
-            .limit
-            .is_some_and(|limit| message.count - before >= limit);
-        if leaves {
-            let message = self.messages.remove(at.unwrap());
-            self.leaving.push(message);
-        }
-        leaves
+    /// Whether a message has expired, or was received as often as the policy allows.
+    fn leaves(&self, now: u64, name: Name) -> bool {
+        let message = self.messages.iter().find(|it| it.name == name).unwrap();
+        message.is_past_ttl(now)
+            || self
+                .limit
+                .is_some_and(|limit| message.receives_here() >= limit)
     }
 
     fn receive_fifo(&mut self, now: u64, max: usize, until: u64) -> Vec<Delivery> {
         let mut deliveries = vec![];
+        let has_room = |queue: &Self| {
+            let removed = queue.leaving.len() + queue.passed;
+            queue.has_room() && (queue.limit.is_none() || removed < 100)
+        };
         for message_group in self.turns.clone() {
             let left = max - deliveries.len();
+            if left == 0 || !has_room(self) {
+                break;
+            }
             let of_this_group = |m: &&Message| m.message_group == message_group;
             let group = self.messages.iter().filter(of_this_group);
             let visible = group.take_while(|message| self.visible_at(message) <= now);
             let names: Vec<Name> = visible.map(|message| message.name).collect();
             let mut chosen = vec![];
             for name in names {
-                if chosen.len() < left && !self.leaves(name) {
-                    chosen.push(name);
+                match self.leaves(now, name) {
+                    _ if chosen.len() == left => break,
+                    false => chosen.push(name),
+                    true if has_room(self) => self.leave(now, name),
+                    true => break,
                 }
             }
             for name in &chosen {
                 deliveries.push(self.hand_out(now, *name, until));
             }
-            if left > 0 {
-                self.turns.retain(|turn| *turn != message_group);
-                self.file(&message_group, now);
-            }
+            self.turns.retain(|turn| *turn != message_group);
+            self.file(&message_group, now);
         }
         deliveries
     }
 
-    fn message(&mut self, name: Name) -> Option<&mut Message> {
+    pub(super) fn message(&mut self, name: Name) -> Option<&mut Message> {
         self.messages
             .iter_mut()
             .find(|message| message.name == name)
@@ -288,6 +331,7 @@ impl Queue {
         }
         message.count += 1;
         message.number += 1;
+        message.is_backing_off = false;
         message.own_time = Some(until);
         Delivery {
             name,
@@ -309,7 +353,7 @@ impl Queue {
                     sent_at: letter.sent_at,
                     source: letter.source.as_deref().map(Into::into),
                     redriven: letter.redriven,
-                    is_expired: false,
+                    is_expired: letter.is_expired,
                 })
             }),
         }
@@ -322,6 +366,7 @@ impl Queue {
             let message = self.message(delivery.name)?;
             let unchanged = message.number == delivery.receipt.receive_number
                 && message.own_time == Some(delivery.deadline)
+                && !message.is_backing_off
                 && delivery.deadline > now;
             if !unchanged {
                 return None;
@@ -329,7 +374,7 @@ impl Queue {
         }
         for delivery in &mut deliveries {
             delivery.deadline = until;
-            self.re_time(now, delivery.name, until);
+            self.re_time(now, delivery.name, until, false);
         }
         self.attempts[at].deliveries = deliveries.clone();
         Some(deliveries)
@@ -342,13 +387,14 @@ impl Queue {
             self.message(delivery.name).is_none_or(|message| {
                 let latest = (message.number, message.count)
                     == (delivery.receipt.receive_number, delivery.receive_count);
-                latest && message.own_time != Some(delivery.deadline)
+                latest && !message.is_backing_off && message.own_time != Some(delivery.deadline)
             })
         })
     }
 
-    fn re_time(&mut self, now: u64, name: Name, until: u64) {
+    pub(super) fn re_time(&mut self, now: u64, name: Name, until: u64, is_backoff: bool) {
         let message = self.message(name).unwrap();
+        (message.is_backing_off, message.passed_over_until) = (is_backoff, 0);
         message.own_time = Some(until);
         let message_group = message.message_group.clone();
         self.file(&message_group, now);
@@ -363,7 +409,7 @@ impl Queue {
             return Ok(());
         };
         let holds = message.number == handle.receive_number && message.own_time > Some(now);
-        if is_fifo && !holds {
+        if is_fifo && (!holds || message.is_backing_off) {
             return Err(DeleteError::HandleExpired);
         }
         let message_group = message.message_group.clone();
@@ -382,13 +428,14 @@ impl Queue {
             .message(handle.name)
             .ok_or(ChangeVisibilityError::NotAvailable)?;
         let holds = message.number == handle.receive_number && message.own_time > Some(now);
-        if is_fifo && !holds {
+        if is_fifo && (!holds || message.is_backing_off) {
             return Err(ChangeVisibilityError::HandleExpired);
         }
         if change.timeout_ms > 0 && now + change.timeout_ms > handle.received_at + 12 * HOUR {
             return Err(ChangeVisibilityError::TotalTimeoutTooLong);
         }
-        self.re_time(now, handle.name, now + change.timeout_ms);
+        self.re_time(now, handle.name, now + change.timeout_ms, false);
+        self.back_off(now, handle.name);
         Ok(())
     }
 
@@ -398,9 +445,14 @@ impl Queue {
             && message.number == handle.receive_number
         {
             message.count -= 1;
-            if message.own_time == Some(deadline) && deadline > now {
-                self.re_time(now, delivery.name, now);
-            }
+            let until = message.own_time.unwrap();
+            let is_of_this_receive = until == deadline || message.is_backing_off;
+            let until = if is_of_this_receive {
+                until.min(now)
+            } else {
+                until
+            };
+            self.re_time(now, delivery.name, until, false);
         }
     }
 }

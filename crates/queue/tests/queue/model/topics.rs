@@ -32,8 +32,14 @@ impl Model {
             return Reply::Outdated;
         }
         let named = (first.ordinal..).zip(&publish.messages);
-        let sent =
-            named.map(|(ordinal, message)| topic.accept(now, Name { ordinal, ..first }, message));
+        let sent = named.map(|(ordinal, message)| {
+            let name = Name { ordinal, ..first };
+            let sent = topic.accept(now, name, message, false)?;
+            if !sent.duplicate {
+                topic.keep(now, name, message);
+            }
+            Ok(sent)
+        });
         Reply::Sent(sent.collect())
     }
 
@@ -59,7 +65,7 @@ impl Model {
         }
         if deliver
             .capacity
-            .is_some_and(|it| queue.messages.len() >= it as usize)
+            .is_some_and(|it| queue.all_messages().count() >= it as usize)
         {
             return Reply::AtCapacity;
         }
