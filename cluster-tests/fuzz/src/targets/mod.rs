@@ -12,6 +12,7 @@ mod names;
 mod policies;
 mod publications;
 mod queue;
+mod queue_options;
 mod queue_topics;
 mod requests;
 mod sigv4;

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use hikyaku_queue::{
     ChosenMessage, Command, DeduplicationScope, Descriptor, Extensions, FormatLevel,
     LATEST_LOG_TIME, MessageId, MoveOrder, MoveTaskId, Name, Operation, Partition, PartitionId,
-    Paused, QueueId, QueueKind, QueueState, ReceiptHandle, Reply, RequestId, SendMessage,
+    Paused, QueueId, QueueKind, QueueState, ReceiptHandle, Redrive, Reply, RequestId, SendMessage,
     VisibilityChange, decode_head, encode_head, encode_head_with_level,
 };
 
-use super::queue_topics;
+use super::{queue_options, queue_topics};
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};
 
@@ -27,7 +27,14 @@ const MEMORY: Bound = Bound {
 pub const CHECKPOINTS: Target = Target {
     name: "queue_checkpoints",
     seeds: || {
-        let states = [empty(), standard(), fifo(), prepared(), with_topics()];
+        let states = [
+            empty(),
+            standard(),
+            fifo(),
+            prepared(),
+            with_topics(),
+            with_options(),
+        ];
         states.iter().map(Partition::encode).collect()
     },
     words: &[],
@@ -45,19 +52,19 @@ pub const CHECKPOINTS: Target = Target {
     },
 };
 
-/// Log entries, applied to a partition with something of everything, without and with topics.
+/// Log entries, applied to a partition with something of everything, without and with topics and options.
 pub const ENTRIES: Target = Target {
     name: "queue_entries",
     seeds: || {
         operations()
             .into_iter()
-            .map(|some| encode_head(NOW, &some))
+            .map(|some| encode_head(NOW + 1_000, &some))
             .collect()
     },
     words: &["g", "d", "again"],
     memory: MEMORY,
     judge: || {
-        let states = [prepared().encode(), with_topics().encode()];
+        let states = [prepared().encode(), with_options().encode()];
         Box::new(move |input| {
             let [before, after] = states.each_ref().map(|state| apply_input(state, input));
             before.and(after)
@@ -150,6 +157,8 @@ const STANDARD: QueueId = QueueId(7);
 const FIFO: QueueId = QueueId(8);
 const TOPIC: QueueId = QueueId(10);
 const FIFO_TOPIC: QueueId = QueueId(11);
+/// Queues with options, which have the first two as their dead-letter queues.
+const WITH_OPTIONS: [QueueId; 2] = [QueueId(12), QueueId(13)];
 
 /// Up to this index, a state has room for what may still happen to it.
 const LATE_INDEX: u64 = 1 << 39;
@@ -161,6 +170,7 @@ fn go_on(partition: &mut Partition) {
         return;
     }
     let operations = operations().into_iter().take(3).flatten();
+    let operations = operations.chain(option_commands());
     for (step, command) in (1..).zip(operations) {
         let index = partition.applied().index + 1;
         let entry = encode_head(now + step * 20_000, &[command]);
@@ -327,6 +337,65 @@ fn with_topics() -> Partition {
     partition
 }
 
+/// The same with queues that have state of every option, and a running replay.
+fn with_options() -> Partition {
+    let mut partition = with_topics();
+    let kinds = [(QueueKind::Standard, STANDARD), (by_group(), FIFO)];
+    let mut commands = Vec::new();
+    for (id, (kind, target)) in WITH_OPTIONS.into_iter().zip(kinds) {
+        let put = |version| {
+            Operation::PutDescriptor(Descriptor {
+                version,
+                redrive: Some(Redrive {
+                    target,
+                    max_receive_count: 2,
+                    source: "q".to_owned(),
+                }),
+                extensions: queue_options::all(version > 1),
+                visibility_timeout_ms: 0,
+                ..descriptor(id, kind)
+            })
+        };
+        let operations = [put(1), send_with_options(20), receive(None), put(2)];
+        commands.extend(
+            (u128::from(id.0) * 100..)
+                .zip(operations)
+                .map(|(request, it)| command(request, id, it)),
+        );
+    }
+    apply(&mut partition, NOW - 500, &commands);
+    assert!(partition.is_replaying(), "the options have taken effect");
+    partition
+}
+
+fn send_with_options(first: u8) -> Operation {
+    queue_options::send([0, 1, 2, 3].map(|nth| message(first + nth, Some("g"))))
+}
+
+/// The commands of queues with options.
+fn option_commands() -> Vec<Command> {
+    let of_queue = |queue: QueueId| {
+        // The entry that sent the messages of these queues.
+        let through = Name {
+            index: 7,
+            ordinal: 4,
+        };
+        let operations = [
+            Operation::RunTimers,
+            send_with_options(30),
+            receive(None),
+            queue_options::replay(through),
+            Operation::ReadReplays,
+        ];
+        let numbered = (u128::from(queue.0) * 1_000..).zip(operations);
+        numbered.map(move |(request, it)| Command {
+            not_after: LATEST_LOG_TIME,
+            ..command(request, queue, it)
+        })
+    };
+    WITH_OPTIONS.into_iter().flat_map(of_queue).collect()
+}
+
 fn pair(first: u8, message_group: Option<&str>) -> [SendMessage; 2] {
     [first, first + 1].map(|number| message(number, message_group))
 }
@@ -427,6 +496,7 @@ fn operations() -> Vec<Vec<Command>> {
         }),
     ];
     entries.extend(topic_commands().into_iter().map(|it| vec![it]));
+    entries.extend(option_commands().into_iter().map(|it| vec![it]));
     let all = entries.iter().flatten().cloned();
     let numbered = (40..).zip(all).map(|(request, command)| Command {
         request_id: RequestId(request),
@@ -440,10 +510,10 @@ fn values() -> Vec<Vec<u8>> {
     let tagged = |tag: u8| move |bytes: Vec<u8>| [vec![tag], bytes].concat();
     let commands = operations().into_iter().flatten();
     let commands = commands.map(|command| command.encode()).map(tagged(0));
-    let mut partition = with_topics();
+    let mut partition = with_options();
     let index = partition.applied().index + 1;
     let all = operations().pop().expect("there are some");
-    let outcomes = partition.apply_entry(index, &encode_head(NOW, &all));
+    let outcomes = partition.apply_entry(index, &encode_head(NOW + 1_000, &all));
     let outcomes = outcomes.expect("an entry that was written is applied");
     let replies = outcomes.into_iter().map(|outcome| outcome.reply.encode());
     let descriptors = [
