@@ -10,6 +10,9 @@ use crate::topics::Topics;
 use crate::topics::fan_out::FanOut;
 use crate::topics::render::{QUEUE_MESSAGE, size_bytes};
 
+/// How far a `Timestamp` may be from the cluster's time when its message was stored, in ms.
+const TIMESTAMP_TOLERANCE_MS: u64 = 1_000;
+
 /// The step for a page. It fails the replay if the destination is missing even in the current metadata; `None` if that
 /// cannot be read now.
 pub(super) async fn step(
@@ -36,6 +39,16 @@ pub(super) async fn step(
 
 fn is_in_period(order: &ReplayOrder, at_ms: u64) -> bool {
     (order.from_ms..=order.until_ms.unwrap_or(u64::MAX)).contains(&at_ms)
+}
+
+/// A `Timestamp` is from the clock of one node. If that was wrong, the cluster's time decides, so that no replay skips the
+/// message.
+fn published_ms(publication: &Publication<'_>, stored_ms: u64) -> u64 {
+    let timestamp_ms = publication.timestamp_ms();
+    match timestamp_ms.abs_diff(stored_ms) <= TIMESTAMP_TOLERANCE_MS {
+        true => timestamp_ms,
+        false => stored_ms,
+    }
 }
 
 fn for_queue(node: &Node, queue: QueueId, page: &HistoryPage) -> Option<Vec<ReplayItem>> {
@@ -82,9 +95,9 @@ fn for_subscription(
     let bytes = page.messages.iter().map(|(.., body)| body.len()).sum();
     cpu_bound::run(bytes, || {
         let mut items = Vec::new();
-        for (name, _, body) in &page.messages {
+        for (name, stored_ms, body) in &page.messages {
             let publication = Publication::decode(body)?;
-            if !is_in_period(&page.order, publication.timestamp_ms()) {
+            if !is_in_period(&page.order, published_ms(&publication, *stored_ms)) {
                 continue;
             }
             let (arn, message) = (publication.topic_arn(), publication.message());
