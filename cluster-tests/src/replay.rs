@@ -3,14 +3,14 @@
 //! The model applies the same entries in the order of the logs; every reply must be the same. And the
 //! order of the logs must be one that clients could have seen: what was answered before another call began
 //! comes before it. [`hikyaku_chaos::history_checker`] knows only what clients saw; this needs the servers' report
-//! and checks all of it. The model passes over queues and topics with options.
+//! and checks all of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_chaos::history::{Action, History};
 use hikyaku_queue::{
-    Command, Delivery, MessageId, Name, Operation, PartitionId, QueueId, QueueOptions, Reply,
-    decode_head, is_dated_head,
+    Command, Delivery, MessageId, Name, Operation, Partition, PartitionId, Reply, decode_head,
+    is_dated_head,
 };
 
 use crate::applied_entries::{AppliedEntries, Entries};
@@ -54,9 +54,8 @@ pub fn check(applied: &AppliedEntries, history: &History) -> Result<(), Vec<Stri
     let partitions = applied.entries()?;
     let mut wrong = Vec::new();
     let (mut places, mut fanout) = (Places::default(), Fanout::default());
-    let passed_over = queues_with_options(&partitions);
     for (partition, entries) in &partitions {
-        match replay(*partition, entries, &passed_over) {
+        match replay(*partition, entries) {
             Ok(redone) => {
                 places.note(*partition, &redone);
                 for (command, reply) in redone
@@ -76,29 +75,11 @@ pub fn check(applied: &AppliedEntries, history: &History) -> Result<(), Vec<Stri
     if wrong.is_empty() { Ok(()) } else { Err(wrong) }
 }
 
-/// The queues and topics that had options, and their dead-letter queues.
-fn queues_with_options(partitions: &BTreeMap<PartitionId, Entries>) -> BTreeSet<QueueId> {
-    let entries = partitions.values().flat_map(Entries::values);
-    let commands = entries.flat_map(|it| decode_head(&it.head).unwrap_or_default().1);
-    let mut queues = BTreeSet::new();
-    for command in commands {
-        if let Operation::PutDescriptor(descriptor) = command.operation
-            && QueueOptions::of(&descriptor.extensions) != QueueOptions::NONE
-        {
-            queues.insert(descriptor.id);
-            queues.extend(descriptor.redrive.map(|it| it.target));
-        }
-    }
-    queues
-}
-
 /// Does again what the machine did, entry by entry, as long as the model answers the same.
-fn replay(
-    partition: PartitionId,
-    entries: &Entries,
-    passed_over: &BTreeSet<QueueId>,
-) -> Result<Vec<Redone>, String> {
+fn replay(partition: PartitionId, entries: &Entries) -> Result<Vec<Redone>, String> {
     let mut model = Model::new(partition);
+    // Only a machine can read the time of day from the heads.
+    let mut machine = Partition::new(partition);
     let mut redone = Vec::with_capacity(entries.len());
     for (index, disclosed) in entries {
         let at = format!("entry {index} of partition {}", partition.0);
@@ -107,22 +88,19 @@ fn replay(
         if is_dated_head(&disclosed.head) {
             model.obey_later_rules();
         }
-        // A late command has no effect, and its messages still take their ordinals.
-        let mut modelled = commands.clone();
-        for command in modelled
-            .iter_mut()
-            .filter(|it| passed_over.contains(&it.queue))
-        {
-            command.not_after = 0;
-        }
-        let mut expected = model.apply_entry(*index, now, &modelled);
+        machine
+            .apply_entry(*index, &disclosed.head)
+            .map_err(|error| format!("{at} cannot be applied: {error}"))?;
+        model.day_offset_ms = machine.day_offset_ms(u64::MAX);
+        let mut expected = model.apply_entry(*index, now, &commands);
         let told: Vec<Reply> = disclosed
             .outcomes
             .iter()
             .map(|outcome| outcome.reply.clone())
             .collect();
         for ((command, expected), told) in commands.iter().zip(&mut expected).zip(&told) {
-            if passed_over.contains(&command.queue) {
+            // The progress of a replay depends on outboxes, which the model lacks.
+            if command.operation == Operation::ReadReplays {
                 expected.clone_from(told);
             }
         }
