@@ -15,8 +15,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// The longest text of a message in a table, in characters.
 const SHOWN_TEXT: usize = 60;
 
-/// The longest wait that is shown in seconds: the longest delay of SQS.
-const SHOWN_SECONDS: u64 = 900;
+/// The longest wait that is shown in seconds: the longest visibility timeout. Scripts may parse these.
+const SHOWN_SECONDS: u64 = 43_200;
 
 /// A column about queue options: its heading, and its cell if a message has a value.
 type OptionColumn = (&'static str, fn(&Message) -> Option<Cell>);
@@ -139,8 +139,7 @@ fn wait(seconds: u64) -> String {
     let (unit, next_unit) = match seconds {
         ..=SHOWN_SECONDS => return format!("{seconds}s"),
         86_400.. => (86_400, 3_600),
-        3_600.. => (3_600, 60),
-        _ => (60, 1),
+        _ => (3_600, 60),
     };
     let (whole, rest) = (duration(seconds as f64), seconds % unit);
     match rest < next_unit {
@@ -183,10 +182,10 @@ id       1m   2                in flight, visible in 7s  one\\ntwo \\u{1b}[31mre
 
     #[test]
     fn a_long_wait_has_up_to_two_units() {
-        let waits = [0, 900, 901, 3_659, 5_400, 2_591_999, 2_592_000].map(wait);
+        let waits = [0, 43_200, 43_259, 45_000, 2_591_999, 2_592_000].map(wait);
         assert_eq!(
             waits,
-            ["0s", "900s", "15m 1s", "1h", "1h 30m", "29d 23h", "30d"]
+            ["0s", "43200s", "12h", "12h 30m", "29d 23h", "30d"]
         );
     }
 }
