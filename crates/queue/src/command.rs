@@ -42,10 +42,6 @@ pub struct Command {
 
 /// The operations of the data plane.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a descriptor is slightly beyond the limit, and every partition has few commands at a time"
-)]
 pub enum Operation {
     /// Adds messages, in order.
     Send {

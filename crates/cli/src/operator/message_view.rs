@@ -183,9 +183,6 @@ id       1m   2                in flight, visible in 7s  one\\ntwo \\u{1b}[31mre
     #[test]
     fn a_long_wait_has_up_to_two_units() {
         let waits = [0, 43_200, 43_259, 45_000, 2_591_999, 2_592_000].map(wait);
-        assert_eq!(
-            waits,
-            ["0s", "43200s", "12h", "12h 30m", "29d 23h", "30d"]
-        );
+        assert_eq!(waits, ["0s", "43200s", "12h", "12h 30m", "29d 23h", "30d"]);
     }
 }

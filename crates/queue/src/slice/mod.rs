@@ -343,9 +343,12 @@ impl Slice {
     }
 
     pub fn counts(&self, now: u64) -> Counts {
-        let mut counts = Counts::default();
-        counts.delayed = self.scheduled().map_or(0, ScheduledMessages::len);
-        counts.quiet.delayed = counts.delayed;
+        let delayed = self.scheduled().map_or(0, ScheduledMessages::len);
+        let mut counts = Counts {
+            delayed,
+            ..Counts::default()
+        };
+        counts.quiet.delayed = delayed;
         self.by_priority().for_each(|it| counts.add(it.counts(now)));
         counts
     }
