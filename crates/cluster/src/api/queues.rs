@@ -42,7 +42,7 @@ impl Node {
     }
 
     /// Keeps attributes out of the log while some member could not decode them.
-    async fn check_level(&self, attributes: &Attributes) -> Result<(), AttributeError> {
+    pub(super) async fn check_level(&self, attributes: &Attributes) -> Result<(), AttributeError> {
         let level = attributes.tagged.required_level();
         match self.wait_for_level(level).await {
             true => Ok(()),

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use hikyaku_metadata::{
-    AddCertificate, CreateTopic, Feature, QueueRecord, TenantId, TopicError, TypedCommand,
-    message_group_partition,
+    AddCertificate, Attributes, CreateTopic, Feature, QueueRecord, TenantId, TopicError,
+    TypedCommand, UpdateTopic, message_group_partition,
 };
 use hikyaku_queue::{
     Failure, Operation, PartitionId, Publish, QueueId, Reply, Report, Sent, SubscriptionId,
@@ -73,13 +73,29 @@ impl Node {
         &self,
         create: CreateTopic,
     ) -> Result<QueueId, ControlError<TopicError>> {
-        match self.wait_for_level(Feature::Topics.level()).await {
-            true => self.execute(create).await,
-            false => Err(ControlError::Refused(TopicError::NotFinalized)),
+        if !self.wait_for_level(Feature::Topics.level()).await {
+            return Err(ControlError::Refused(TopicError::NotFinalized));
         }
+        self.check_topic_level(&create.topic.attributes).await?;
+        self.execute(create).await
     }
 
-    /// Changes an existing topic or its subscriptions. Returns when the change applies to every later publish.
+    /// Sets attributes of a topic. Returns when they apply to every later publish.
+    pub async fn update_topic(&self, update: UpdateTopic) -> Result<(), ControlError<TopicError>> {
+        self.check_topic_level(&update.attributes).await?;
+        self.change_topic(update.topic, update).await
+    }
+
+    /// An older release cannot read an entry with a newer attribute, even one that was rejected.
+    async fn check_topic_level(
+        &self,
+        attributes: &Attributes,
+    ) -> Result<(), ControlError<TopicError>> {
+        let supported = self.check_level(attributes).await;
+        supported.map_err(|error| ControlError::Refused(TopicError::Queue(error.into())))
+    }
+
+    /// Changes the subscriptions of a topic. Returns when the change applies to every later publish.
     pub async fn change_topic(
         &self,
         topic: QueueId,

@@ -77,8 +77,15 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let mut attributes = metadata::Attributes::default();
     attributes.tagged.set(tag, Some(vec![1]));
     let queue = QueueId(99);
+    let update = late.update_topic(metadata::UpdateTopic {
+        topic: queue,
+        revision: None,
+        attributes: attributes.clone(),
+    });
     let set = late.set_attributes(metadata::SetAttributes { queue, attributes });
     let rejected = metadata::AttributeError::RequiresLevel(tag.level());
+    let of_topic = metadata::TopicError::Queue(rejected.into());
+    assert_eq!(update.await, Err(ControlError::Refused(of_topic)));
     assert_eq!(set.await, Err(ControlError::Refused(rejected.into())));
 
     for previous in [held, FormatLevel::LATEST] {

@@ -167,7 +167,7 @@ async fn update(
             revision: depends_on_record.then_some(record.revision),
             attributes: to_metadata(&attributes),
         };
-        let changed = call.node.change_topic(topic, command).await;
+        let changed = call.node.update_topic(command).await;
         if !is_conflict(&changed) {
             return changed.map_err(|error| of_change(call, error));
         }
