@@ -87,6 +87,6 @@ pub enum ReplayStatus {
     Completed,
     /// It was cancelled first.
     Cancelled,
-    /// Its destination was deleted, or the history turned off, first.
+    /// Its destination was deleted, its queue purged or the history turned off first.
     Failed,
 }

@@ -100,7 +100,7 @@ pub enum ReplayState {
     Completed,
     /// An operator stopped it first.
     Cancelled,
-    /// Its destination or the history was deleted first.
+    /// Its destination or the history was deleted, or its queue was purged, first.
     Failed,
     /// Messages are still to be copied.
     Running,

@@ -221,7 +221,7 @@ fn outcome(queue: &str, description: &ReplayDescription) -> anyhow::Result<()> {
     let cause = match (&replay.destination, description.history_start_ms) {
         (None, _) => "its destination queue was deleted",
         (Some(_), None) => "the history was turned off",
-        (Some(_), Some(_)) => "its destination queue was deleted, or the history was turned off",
+        (Some(_), Some(_)) => "the queue was purged, or the history was turned off",
     };
     match replay.status {
         ReplayStatus::Completed => Ok(()),
@@ -242,10 +242,12 @@ fn explain(error: Error) -> Error {
     let reworded = FLAGS.into_iter().find_map(|(parameter, flag)| {
         let prefix = format!("Value for parameter {parameter} is invalid. Reason: ");
         let reason = message.strip_prefix(&prefix)?;
-        Some(match reason.starts_with("The history starts") {
-            true => anyhow!("invalid {flag}: {reason} `--from {START}` selects all of it."),
-            false => anyhow!("invalid {flag}: {reason}"),
-        })
+        Some(
+            match reason.starts_with("The history starts") && flag == "--from" {
+                true => anyhow!("invalid {flag}: {reason} `--from {START}` selects all of it."),
+                false => anyhow!("invalid {flag}: {reason}"),
+            },
+        )
     });
     reworded.unwrap_or(error)
 }

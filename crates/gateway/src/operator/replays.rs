@@ -65,6 +65,7 @@ fn start_of_period(
         unsupported("The queue has no history. Set Hikyaku.HistorySeconds; only later messages can be replayed.")
     })?;
     let invalid = |name, reason: String| Err(SqsError::invalid_value_for(name, &reason));
+    let first_ms = start_ms.max(source.created_at_ms);
     match (request.from_ms, request.until_ms) {
         (Some(from_ms), _) if from_ms > now_ms => invalid(
             "FromMs",
@@ -76,11 +77,11 @@ fn start_of_period(
         // People give whole seconds.
         (Some(from_ms), _) if from_ms / 1_000 < start_ms / 1_000 => invalid(
             "FromMs",
-            format!("The history starts at {}.", timestamp(start_ms)),
+            format!("The history starts at {}.", timestamp(first_ms)),
         ),
         (None, Some(until_ms)) if until_ms < start_ms => invalid(
             "UntilMs",
-            format!("The history starts at {}.", timestamp(start_ms)),
+            format!("The history starts at {}.", timestamp(first_ms)),
         ),
         // The clocks of nodes differ a little.
         (from_ms, _) => Ok(from_ms.unwrap_or(start_ms.saturating_sub(1_000))),

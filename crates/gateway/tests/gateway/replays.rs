@@ -241,7 +241,11 @@ async fn a_queue_has_one_replay_at_a_time_until_it_is_cancelled() {
     sleep(Duration::from_secs(30)).await;
     let copies = queues.drain("copies").await.len();
     assert!((1..=6).contains(&copies), "{copies}");
-    assert_eq!(queues.ended("jobs").await["Copied"], copies);
+    let counted = queues.ended("jobs").await["Copied"].as_u64().unwrap() as usize;
+    assert!(
+        (counted..=counted + 1).contains(&copies),
+        "{counted} of {copies}"
+    );
     assert_eq!(queues.rejected(ALICE, "CancelReplay", jobs()).await, none);
     assert_eq!(queues.replay(json!({})).await.len(), 20);
 }
@@ -360,6 +364,29 @@ async fn a_replay_waits_for_room_and_the_history_is_trimmed_afterwards() {
     let now_ms = queues.0.0.node.clock().wall_ms();
     let start_ms = queues.describe("jobs").await["HistoryStartMs"].as_u64();
     assert!(start_ms.unwrap().abs_diff(now_ms - 20_000) < 1_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_at_the_limit_of_stored_bytes_goes_on_as_its_copies_are_consumed() {
+    let queues = Queues::start("jobs", json!({})).await;
+    for _ in 0..6 {
+        queues.send(&"x".repeat(1_000)).await;
+    }
+    queues.drain("jobs").await;
+    queues
+        .0
+        .set_limit(ALICE, Limit::StoredBytes, Some(8_500))
+        .await;
+    sleep(REPORTED).await;
+    queues.start_to_copies(json!({ "Rate": 1 })).await;
+    sleep(Duration::from_secs(20)).await;
+
+    let mut copies = 0;
+    for _ in 0..6 {
+        copies += queues.drain("copies").await.len();
+        sleep(REPORTED).await;
+    }
+    assert_eq!(copies, 6);
 }
 
 #[tokio::test(start_paused = true)]

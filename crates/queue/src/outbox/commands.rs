@@ -69,7 +69,7 @@ pub enum Purpose {
     Buffer,
     /// The subscription's dead-letter queue.
     DeadLetter,
-    /// The queue that a replay copies a message of a history to.
+    /// The queue that a replay copies a message of a history to. The history has counted it as stored bytes.
     Replay,
 }
 

@@ -62,6 +62,14 @@ impl Item {
         self.body.name()
     }
 
+    /// A replay that waits for its owner's limit must not use that up itself.
+    fn stored_bytes(&self) -> u32 {
+        match self.purpose {
+            Purpose::Replay => 0,
+            _ => self.size_bytes,
+        }
+    }
+
     /// The `SequenceNumber` of its publish, in a partition of this epoch.
     pub(crate) fn sequence(&self, epoch: u8) -> u64 {
         self.body.sequence(epoch)
@@ -337,7 +345,7 @@ impl Outboxes {
         let statistics = self.statistics(item.topic, item.subscription);
         statistics.backlog_for(item.purpose).add(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
-        topic.backlog.add(item.size_bytes);
+        topic.backlog.add(item.stored_bytes());
     }
 
     /// Removes the first item of an outbox if its number is at most `through`.
@@ -349,12 +357,35 @@ impl Outboxes {
         } else if items.len() < items.capacity() / 4 {
             items.shrink_to(items.capacity() / 2);
         }
+        self.count_removed(&item);
+        Some(item)
+    }
+
+    fn count_removed(&mut self, item: &Item) {
         self.item_count -= 1;
         let statistics = self.statistics(item.topic, item.subscription);
         statistics.backlog_for(item.purpose).remove(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
-        topic.backlog.remove(item.size_bytes);
-        Some(item)
+        topic.backlog.remove(item.stored_bytes());
+    }
+
+    /// Removes the waiting copies of a queue's replays, and returns how many there were.
+    pub(crate) fn discard_copies(&mut self, queue: QueueId) -> u64 {
+        if self
+            .topics
+            .get(&queue)
+            .is_none_or(|it| it.backlog.messages == 0)
+        {
+            return 0;
+        }
+        let mut discarded: Vec<Item> = Vec::new();
+        self.items.retain(|_, items| {
+            discarded.extend(items.iter().filter(|it| it.topic == queue));
+            items.retain(|it| it.topic != queue);
+            !items.is_empty()
+        });
+        discarded.iter().for_each(|it| self.count_removed(it));
+        discarded.len() as u64
     }
 
     /// Removes the items that a destination has taken.

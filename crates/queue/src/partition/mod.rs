@@ -288,8 +288,10 @@ impl Partition {
             (QueueState::Active, Some(Hosted { slice, .. })) => {
                 deadline_before = slice.next_deadline(now);
                 slice.advance_to(now);
+                let is_purged = descriptor.purge_epoch > slice.descriptor.purge_epoch;
                 slice.put_descriptor(descriptor, now);
                 slice.start_ordered_task(self.applied.index);
+                self.discard_unwanted_copies(queue, is_purged);
             }
             (QueueState::Active, None) => {
                 let mut slice = Slice::new(descriptor, now);

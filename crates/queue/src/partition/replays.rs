@@ -78,6 +78,27 @@ impl Partition {
         self.slice(queue)?.option_state.as_deref()
     }
 
+    /// After a purge or a cancellation, removes the copies of a queue's replay that still wait for their destination. Those
+    /// that it has taken since the last trim are among them, so the count of copies may end slightly low.
+    pub(super) fn discard_unwanted_copies(&mut self, queue: QueueId, is_purged: bool) {
+        let state = self
+            .slices
+            .get_mut(&queue)
+            .and_then(|it| it.slice.option_state.as_mut());
+        let replays = state.into_iter().flat_map(|it| it.replays.values_mut());
+        for replay in replays.filter(|it| it.order.target.is_some()) {
+            let state = match replay.order.is_cancelled {
+                true => ReplayState::Cancelled,
+                false if is_purged => ReplayState::Failed,
+                false => continue,
+            };
+            if let discarded @ 1.. = self.outboxes.discard_copies(queue) {
+                replay.copied = replay.copied.saturating_sub(discarded);
+                replay.state = state;
+            }
+        }
+    }
+
     /// The cursor makes a retry harmless, so the reply is not kept.
     pub(super) fn replay(&mut self, queue: QueueId, step: &ReplayStep) -> Outcome {
         let reply = self.take_step(queue, step).unwrap_or(Reply::Outdated);

@@ -218,6 +218,8 @@ impl Slice {
                     replays: std::mem::take(&mut state.replays),
                     ..OptionState::default()
                 };
+                let replays = state.replays.values_mut();
+                replays.for_each(|it| it.stop(ReplayState::Failed));
             }
             self.advance_to(now);
         } else if let Messages::Fifo(fifo) = &mut self.messages {
@@ -249,6 +251,7 @@ impl Slice {
             let known = before.remove(&order.id);
             let known = known.filter(|it| it.order.started_ms == order.started_ms);
             let mut replay = known.unwrap_or_else(|| Replay::start(order, &state.history));
+            replay.order = order;
             if order.is_cancelled {
                 replay.stop(ReplayState::Cancelled);
             } else if options.history_seconds.is_none() {

@@ -295,24 +295,29 @@ fn a_replay_that_is_stopped_takes_no_more_steps() {
         };
         it.apply(Operation::Replay(step));
     };
-    let stops: [fn(&mut Source); 3] = [cancel, turn_off, fail];
+    let stops: [fn(&mut Source); 4] = [cancel, Source::purge, turn_off, fail];
+    // With how many copies arrive: the second still waits when it is stopped.
     let states = [
-        ReplayState::Cancelled,
-        ReplayState::Failed,
-        ReplayState::Failed,
+        (ReplayState::Cancelled, 1),
+        (ReplayState::Failed, 1),
+        (ReplayState::Failed, 2),
+        (ReplayState::Failed, 2),
     ];
-    for (stop, state) in stops.into_iter().zip(states) {
+    for (stop, (state, copies)) in stops.into_iter().zip(states) {
         let mut source = Source::new(FIFO);
         source.send(5);
         source.set_order(order(0, MINUTE));
-        source.step(2);
+        source.step(1);
+        source.relay();
+        source.step(1);
         let late = source.read(2).unwrap();
         stop(&mut source);
         source.host.reopen();
 
         assert_eq!(source.apply(Operation::Replay(late)), Reply::Outdated);
-        assert_eq!(source.finish(), source.names()[..2]);
-        assert_eq!(source.progress().state, state);
+        assert_eq!(source.finish(), source.names()[..copies]);
+        let progress = source.progress();
+        assert_eq!((progress.state, progress.copied), (state, copies as u64));
         assert!(!source.host.partition.is_replaying());
     }
 }
@@ -386,6 +391,8 @@ struct Expected {
     steps: Vec<ReplayStep>,
     /// Messages that left the history before a step copied them.
     gone: Vec<Name>,
+    /// Whether a purge has ended the replay.
+    has_failed: bool,
 }
 
 impl Expected {
@@ -412,9 +419,12 @@ impl Expected {
                 }
             }
             Event::Purge if !is_topic => {
+                let replays = source.host.partition.replays(QUEUE);
+                self.has_failed |= replays.iter().any(|it| it.state == ReplayState::Running);
                 source.purge();
+                let is_taken = |name: &Name| source.taken.iter().any(|(it, _)| it == name);
                 self.gone
-                    .extend(source.names().into_iter().filter(|it| !copied.contains(it)));
+                    .extend(source.names().into_iter().filter(|it| !is_taken(it)));
             }
             Event::Apply(_) | Event::Remove(_) | Event::Purge => {}
         }
@@ -470,7 +480,11 @@ proptest! {
         names.retain(|it| !expected.gone.contains(it));
         prop_assert_eq!(&source.finish(), &names);
         let progress = source.progress();
-        prop_assert_eq!((progress.state, progress.copied, progress.remaining), (ReplayState::Completed, names.len() as u64, 0));
+        prop_assert_eq!(progress.copied, names.len() as u64);
+        match expected.has_failed {
+            true => prop_assert_eq!(progress.state, ReplayState::Failed),
+            false => prop_assert_eq!((progress.state, progress.remaining), (ReplayState::Completed, 0)),
+        }
     }
 
     #[test]

@@ -43,6 +43,10 @@ impl Queue {
         last.map_or(BEFORE_ALL, |it| it.name)
     }
 
+    pub(super) fn stop_replays(&mut self) {
+        self.replays.iter_mut().for_each(|it| it.is_running = false);
+    }
+
     pub(super) fn follow_replay_orders(&mut self) {
         let has_history = self.options().history_seconds.is_some();
         let orders = ReplayOrder::all_in(&self.descriptor.extensions);

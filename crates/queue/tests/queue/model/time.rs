@@ -180,6 +180,7 @@ impl Queue {
 
     pub(super) fn take(&mut self, newer: Descriptor, now: u64) {
         if newer.purge_epoch > self.descriptor.purge_epoch {
+            self.stop_replays();
             *self = Self {
                 used_at: self.used_at,
                 moving: self.moving,
