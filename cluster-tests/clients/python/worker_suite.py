@@ -5,6 +5,8 @@ import os
 import re
 import signal
 import sys
+import threading
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
@@ -121,14 +123,14 @@ class Lambda(WorkerTest):
         self.assertEqual((self.batches(), counts(queue)), ([["wait"]], (1, 0)))
         self.assertFalse(any(map(is_running, self.notes("starts"))))
 
-    def test_sigterm_releases_a_batch_that_is_being_gathered(self):
+    def test_sigterm_delivers_a_batch_that_is_being_gathered(self):
         queue = fresh_queue(VisibilityTimeout="600")
         fill(queue, ["a"])
         worker = self.worker(queue, "--batch-window 300")
         self.until(lambda: counts(queue) == (0, 1))
         worker.terminate()
         self.assert_exit(worker, 0)
-        self.assertEqual((self.batches(), counts(queue)), ([], (1, 0)))
+        self.assertEqual((self.batches(), counts(queue)), ([["a"]], (0, 0)))
 
     def test_no_process_outlives_a_worker_that_is_forced_to_stop(self):
         for number, code, expected in [(signal.SIGTERM, 1, (1, 0)), (signal.SIGKILL, -signal.SIGKILL, (0, 1))]:
@@ -214,6 +216,45 @@ class Http(WorkerTest):
         service.status = lambda _: 200
         self.until_empty(queue)
         self.assertEqual(counts(dead), (0, 0))
+
+    def test_an_overloaded_service_gets_few_extra_requests_and_makes_no_dead_letters(self):
+        for fifo, rejection in [(False, 503), (True, 429)]:
+            queue, dead = with_dead_letters(1, fifo)
+            for number in range(60):
+                order = {"MessageGroupId": str(number % 20), "MessageDeduplicationId": str(number)}
+                send(queue, str(number), **(order if fifo else {}))
+            capacity, accepted = threading.Semaphore(4), []
+
+            def status(body, capacity=capacity, accepted=accepted, rejection=rejection):
+                if not capacity.acquire(blocking=False):
+                    return rejection
+                accepted.append(int(body))
+                time.sleep(0.1)
+                capacity.release()
+                return 200
+
+            service = Service(status).listen()
+            self.worker(queue, "--error-visibility-timeout 0", ["--url", service.url])
+            self.until_empty(queue)
+            self.assertEqual(sorted(accepted), list(range(60)))
+            self.assertEqual(counts(dead), (0, 0))
+            self.assertLess(len(service.requests), 180)
+            if fifo:
+                for group in range(20):
+                    self.assertEqual([it for it in accepted if it % 20 == group], [group, group + 20, group + 40])
+        self.assertLess(self.log().count("WARN"), 15)
+
+    def test_a_message_that_is_always_rejected_becomes_a_dead_letter(self):
+        queue, dead = with_dead_letters(1)
+        fill(queue, ["503"] + ["200"] * 12)
+        self.worker(queue, "--concurrency 1 --error-visibility-timeout 0", ["--url", Service(int).listen().url])
+        self.until(lambda: counts(dead) == (1, 0) and counts(queue) == (0, 0))
+        self.assertEqual(bodies_of(dead), ["503"])
+
+    def test_a_missing_ca_file_is_named(self):
+        command = [BINARY, "worker", fresh_queue(), "--endpoint-url", ENDPOINT]
+        self.spawn(*command, "--url", f"https://127.0.0.1:{free_port()}", SSL_CERT_FILE="missing.pem")
+        self.until(lambda: re.search(r"invalid SSL_CERT_FILE.*missing\.pem", self.log()))
 
     def test_fifo_groups_keep_their_order_through_failures(self):
         queue = fresh_fifo_queue(ContentBasedDeduplication="true")

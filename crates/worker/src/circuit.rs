@@ -6,6 +6,9 @@
 //!
 //! A poison message that crashes the handler looks like an outage. It is returned to the queue, and so reaches the
 //! dead-letter queue, if few messages crashed the handler, or if it fails again after the handler processed another one.
+//!
+//! An overloaded handler processes some messages and rejects others, so that proves nothing about them. Its rejections
+//! open the circuit only if no other invocation is running, and a message fails only after repeated strikes.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -13,10 +16,16 @@ use std::time::{Duration, Instant};
 
 use crate::backoff::Backoff;
 use crate::handler::Fault;
-use crate::message::{Message, chains};
+use crate::message::{Message, Rejection, chains};
 
 /// Crashes on this many different messages, with no result in between, open the circuit.
 const SUSPECTS_MAX: usize = 3;
+
+/// A rejected message fails with this many strikes, if no other rejected message has had a result since the first.
+const STRIKES_MAX: u32 = 3;
+
+/// After an overload this many probes use held messages. New ones would take all that a rate limit allows.
+const HELD_PROBES: u32 = 4;
 
 /// With this many held chains, probes receive no further messages.
 const HELD_MAX: usize = 100;
@@ -36,6 +45,10 @@ pub(crate) struct Circuit {
     begun: u64,
     /// The highest number of an invocation that had a result.
     last_result: u64,
+    /// The number of invocations that had begun when a rejected message last had a result.
+    last_recovery: u64,
+    /// The number of invocations without an outcome.
+    running: usize,
 }
 
 #[derive(Debug)]
@@ -44,6 +57,8 @@ struct Open {
     probe_at: Instant,
     /// Invocations up to this number ran concurrently with the last failure, so they do not lengthen the pause.
     begun: u64,
+    /// The number of probes that use a held message before one receives.
+    held_probes: u32,
 }
 
 /// The state of the circuit when an invocation began.
@@ -74,12 +89,18 @@ impl Circuit {
 
     /// Whether a probe may receive a new message. It prefers one, because the held ones may all be poison.
     pub(crate) fn may_receive(&self) -> bool {
-        self.held.len() < HELD_MAX
+        let prefers_held = self.open.as_ref().is_some_and(|it| it.held_probes > 0);
+        self.held.len() < HELD_MAX && !(prefers_held && self.has_held())
+    }
+
+    pub(crate) fn running(&self) -> usize {
+        self.running
     }
 
     /// Registers the start of an invocation.
     pub(crate) fn begin(&mut self) -> Attempt {
         self.begun += 1;
+        self.running += 1;
         Attempt {
             number: self.begun,
             last_result: self.last_result,
@@ -87,7 +108,11 @@ impl Circuit {
     }
 
     /// Registers that the handler reported success or failure, which closes the circuit.
-    pub(crate) fn record_result(&mut self, attempt: Attempt) {
+    pub(crate) fn record_result(&mut self, attempt: Attempt, messages: &[Message]) {
+        self.running -= 1;
+        if messages.iter().any(|it| it.rejection.is_some()) {
+            self.last_recovery = self.begun;
+        }
         self.last_result = self.last_result.max(attempt.number);
         self.suspects.clear();
         self.open = None;
@@ -101,6 +126,10 @@ impl Circuit {
         messages: Vec<Message>,
         now: Instant,
     ) -> Vec<Message> {
+        self.running -= 1;
+        if fault == Fault::Overloaded {
+            return self.record_overload(attempt, messages, now);
+        }
         let chains = chains(messages);
         for chain in chains.iter().filter(|_| fault == Fault::Crashed) {
             if self.suspects.len() < SUSPECTS_MAX && !self.suspects.contains(&chain[0].id) {
@@ -123,12 +152,49 @@ impl Circuit {
         failed
     }
 
+    fn record_overload(
+        &mut self,
+        attempt: Attempt,
+        mut messages: Vec<Message>,
+        now: Instant,
+    ) -> Vec<Message> {
+        let (was_open, is_new) = (self.is_open(), messages[0].rejection.is_none());
+        if was_open || self.running == 0 {
+            self.postpone(attempt, now);
+        }
+        if let Some(open) = &mut self.open {
+            open.held_probes = if was_open {
+                open.held_probes.saturating_sub(1).max(u32::from(is_new))
+            } else {
+                HELD_PROBES
+            };
+        }
+        let first = Rejection {
+            begun: self.begun,
+            strikes: 0,
+        };
+        let rejection = messages[0].rejection.get_or_insert(first);
+        let was_only = self.running == 0 && attempt.number == self.begun;
+        if self.last_recovery > rejection.begun {
+            *rejection = first;
+        } else if was_only && attempt.last_result > rejection.begun {
+            rejection.begun = self.begun;
+            rejection.strikes += 1;
+        }
+        if rejection.strikes == STRIKES_MAX {
+            return messages;
+        }
+        self.hold(messages);
+        Vec::new()
+    }
+
     /// Opens the circuit, or lengthens its pause.
     fn postpone(&mut self, attempt: Attempt, now: Instant) {
         let open = self.open.get_or_insert_with(|| Open {
             backoff: Backoff::default(),
             probe_at: now,
             begun: 0,
+            held_probes: 0,
         });
         if attempt.number > open.begun {
             open.probe_at = now + open.backoff.next_pause();
@@ -177,8 +243,8 @@ mod tests {
     use proptest::collection::vec;
     use proptest::prelude::{any, proptest};
 
-    use super::{Circuit, HOLD_LIMIT, SUSPECTS_MAX};
-    use crate::handler::Fault::{self, Crashed, Unavailable, Undelivered};
+    use super::{Circuit, HOLD_LIMIT, STRIKES_MAX, SUSPECTS_MAX};
+    use crate::handler::Fault::{self, Crashed, Overloaded, Unavailable, Undelivered};
     use crate::message::Message;
 
     fn batch(ids: &str) -> Vec<Message> {
@@ -203,7 +269,7 @@ mod tests {
 
     fn succeed(circuit: &mut Circuit) {
         let attempt = circuit.begin();
-        circuit.record_result(attempt);
+        circuit.record_result(attempt, &[]);
     }
 
     #[test]
@@ -244,8 +310,30 @@ mod tests {
         let messages = batch("a");
         let now = messages[0].received_at;
         circuit.record_fault(first, Unavailable, messages, now);
-        circuit.record_result(second);
+        circuit.record_result(second, &[]);
         assert_eq!(retry(&mut circuit, Unavailable), "");
+    }
+
+    #[test]
+    fn a_rejected_message_fails_only_without_signs_of_load() {
+        for (is_concurrent, other_recovers, failed) in
+            [(false, false, "a"), (true, false, ""), (false, true, "")]
+        {
+            let mut circuit = Circuit::default();
+            if is_concurrent {
+                circuit.begin();
+            }
+            let mut last = fail(&mut circuit, Overloaded, batch("a"));
+            assert_eq!(circuit.is_open(), !is_concurrent);
+            let mut other = batch("b");
+            other[0].rejection = circuit.held[0][0].rejection.filter(|_| other_recovers);
+            for _ in 0..STRIKES_MAX {
+                let attempt = circuit.begin();
+                circuit.record_result(attempt, &other);
+                last = retry(&mut circuit, Overloaded);
+            }
+            assert_eq!(last, failed);
+        }
     }
 
     #[test]
@@ -306,7 +394,7 @@ mod tests {
                     failed.extend(circuit.record_fault(attempt, Crashed, messages, now));
                     assert!(step >= outage || failed.len() < SUSPECTS_MAX);
                 } else {
-                    circuit.record_result(attempt);
+                    circuit.record_result(attempt, &messages);
                     processed += messages.len();
                 }
             }

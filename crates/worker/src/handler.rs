@@ -36,8 +36,10 @@ pub(crate) enum Outcome {
 pub(crate) enum Fault {
     /// The batch did not reach the handler.
     Undelivered,
-    /// The service or its proxy responded that it is unavailable or overloaded.
+    /// The service's proxy responded that it is unavailable.
     Unavailable,
+    /// The service or its proxy rejected the request for now, perhaps because of the other requests.
+    Overloaded,
     /// The handler exited, disconnected or timed out, perhaps because of a message.
     Crashed,
 }

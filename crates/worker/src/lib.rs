@@ -2,7 +2,7 @@
 //!
 //! A worker has one `slot` per concurrent invocation. A slot waits until its `handler` is ready, receives a batch,
 //! invokes the handler, and deletes or returns the messages. All slots run in one task and share the `queue`, the
-//! `leases` that keep received messages invisible, and the `circuit` breaker.
+//! `leases` that keep received messages invisible, the `circuit` breaker and the `throttle`.
 //!
 //! Invariants:
 //!
@@ -29,6 +29,7 @@ mod service;
 mod shutdown;
 mod slot;
 mod sqs;
+mod throttle;
 pub mod watchdog;
 
 pub use error::WorkerError;

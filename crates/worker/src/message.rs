@@ -29,6 +29,18 @@ pub(crate) struct Message {
     /// The number of invocations that had begun when the handler first failed on it since this receive.
     #[serde(skip)]
     pub(crate) failed_after: Option<u64>,
+    /// Set when an overloaded handler has rejected it since this receive.
+    #[serde(skip)]
+    pub(crate) rejection: Option<Rejection>,
+}
+
+/// The evidence that a handler rejects a message for its content, and not because of load.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rejection {
+    /// The number of invocations that had begun at its first rejection or its last strike.
+    pub(crate) begun: u64,
+    /// How often it was rejected as the only invocation, after a later invocation had a result.
+    pub(crate) strikes: u32,
 }
 
 /// A message attribute.

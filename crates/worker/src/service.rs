@@ -4,8 +4,9 @@
 
 use std::cell::Cell;
 use std::collections::HashSet;
-use std::io;
+use std::path::Path;
 use std::time::{Duration, Instant};
+use std::{env, io};
 
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
@@ -67,7 +68,13 @@ impl Service {
         let stream = timeout(CONNECT_TIMEOUT, self.endpoint.connect()).await;
         let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         self.is_reachable.set(stream.is_ok());
-        stream.map_err(|error| format!("cannot connect to {}: {error}", self.endpoint.authority()))
+        stream.map_err(|error| {
+            let mut cause = format!("cannot connect to {}: {error}", self.endpoint.authority());
+            if cause.contains("UnknownIssuer") {
+                cause.push_str("; set SSL_CERT_FILE to the certificate of its CA");
+            }
+            cause
+        })
     }
 
     fn request(&self, queue: &str, message: &Message) -> Request<Full<Bytes>> {
@@ -151,11 +158,17 @@ fn parse(url: &str) -> Result<(Endpoint, Uri), InvalidOptions> {
         .scheme()
         .zip(uri.authority())
         .ok_or(InvalidOptions::Url)?;
-    let endpoint =
-        Endpoint::parse(&format!("{scheme}://{authority}"), None).map_err(|error| match error {
-            EndpointError::Url(_) => InvalidOptions::Url,
-            EndpointError::Ca(..) | EndpointError::NoRoots(_) => InvalidOptions::NoRoots,
-        })?;
+    let server = format!("{scheme}://{authority}");
+    // The loader of the system's CAs skips a file that it cannot use.
+    let file = env::var_os("SSL_CERT_FILE");
+    let with_file = file.map(|it| Endpoint::parse(&server, Some(Path::new(&it))));
+    if let Some(Err(error @ EndpointError::Ca(..))) = with_file {
+        warn!(cause = error.to_string(), "invalid SSL_CERT_FILE");
+    }
+    let endpoint = Endpoint::parse(&server, None).map_err(|error| match error {
+        EndpointError::Url(_) => InvalidOptions::Url,
+        EndpointError::Ca(..) | EndpointError::NoRoots(_) => InvalidOptions::NoRoots,
+    })?;
     let query = uri
         .query()
         .map(|query| format!("?{query}"))
@@ -189,7 +202,8 @@ fn outcome(status: StatusCode) -> Outcome {
     let cause = format!("HTTP status {}", status.as_u16());
     match status.as_u16() {
         200 => Outcome::Processed(HashSet::new()),
-        429 | 502 | 503 => Outcome::Fault(Fault::Unavailable, cause),
+        429 | 503 => Outcome::Fault(Fault::Overloaded, cause),
+        502 => Outcome::Fault(Fault::Unavailable, cause),
         504 => Outcome::Fault(Fault::Crashed, cause),
         201..300 => Outcome::Failed(format!("{cause}; only 200 deletes a message")),
         _ => Outcome::Failed(cause),

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 pub(crate) enum Phase {
     #[default]
     Running,
-    /// Nothing is received; running invocations finish.
+    /// Nothing is received; running invocations finish, and so do batches that were being received.
     Draining,
     /// Running invocations are interrupted.
     Forced,

@@ -1,6 +1,6 @@
 //! One of a worker's concurrent loops: waits for its handler, gets a batch, and acts on the outcome.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -12,12 +12,13 @@ use tracing::{debug, info, warn};
 use crate::circuit::{Attempt, Circuit};
 use crate::error::WorkerError;
 use crate::event::fitting;
-use crate::handler::{Handler, Outcome};
+use crate::handler::{Fault, Handler, Outcome};
 use crate::leases::Leases;
 use crate::message::{Message, split_failed};
 use crate::options::Options;
 use crate::queue::Queue;
 use crate::shutdown::{Phase, Shutdown};
+use crate::throttle::Throttle;
 
 /// The longest long poll of SQS.
 const WAIT_SECONDS_MAX: u64 = 20;
@@ -32,6 +33,9 @@ const RECEIVE_GRACE: Duration = Duration::from_secs(1);
 /// The most message ids in a log line.
 const LOGGED_IDS_MAX: usize = 10;
 
+/// The least time between warnings about an overload.
+const OVERLOAD_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
 /// What the slots of a worker share.
 pub(crate) struct Shared<'a> {
     pub(crate) options: &'a Options,
@@ -40,6 +44,10 @@ pub(crate) struct Shared<'a> {
     pub(crate) leases: Leases<'a>,
     pub(crate) circuit: RefCell<Circuit>,
     circuit_closed: Notify,
+    throttle: Throttle,
+    /// Whether the log says that the handler is down.
+    is_logged_down: Cell<bool>,
+    overload_logged_at: Cell<Option<Instant>>,
     /// One slot at a time waits for messages: an idle worker has one long poll, and a window fills one batch.
     poll_turn: Semaphore,
     /// One slot at a time invokes a handler that is down.
@@ -62,6 +70,9 @@ impl<'a> Shared<'a> {
             leases: Leases::new(queue),
             circuit: RefCell::default(),
             circuit_closed: Notify::new(),
+            throttle: Throttle::default(),
+            is_logged_down: Cell::new(false),
+            overload_logged_at: Cell::new(None),
             poll_turn: Semaphore::new(1),
             probe_turn: Semaphore::new(1),
         }
@@ -137,11 +148,14 @@ impl<'a> Shared<'a> {
         delivered: usize,
         failed_ids: &HashSet<String>,
     ) -> Result<(), WorkerError> {
-        if self.circuit.borrow().is_open() {
+        if self.is_logged_down.take() {
             info!("the handler is available again");
+        }
+        if self.circuit.borrow().is_open() {
             self.circuit_closed.notify_waiters();
         }
-        self.circuit.borrow_mut().record_result(attempt);
+        self.circuit.borrow_mut().record_result(attempt, &messages);
+        self.throttle.record_result();
         let undelivered: HashSet<String> = messages[delivered..]
             .iter()
             .map(|it| it.receipt_handle.clone())
@@ -159,6 +173,41 @@ impl<'a> Shared<'a> {
         self.circuit.borrow_mut().hold(waiting);
         self.retry_later(&failed).await;
         deleted
+    }
+
+    /// Holds the messages of an invocation without a result, or returns them as failed.
+    async fn apply_fault(
+        &self,
+        attempt: Attempt,
+        fault: Fault,
+        cause: &str,
+        messages: Vec<Message>,
+    ) {
+        let now = Instant::now();
+        let failed = self
+            .circuit
+            .borrow_mut()
+            .record_fault(attempt, fault, messages, now);
+        let is_open = self.circuit.borrow().is_open();
+        if fault == Fault::Overloaded {
+            let running = self.circuit.borrow().running();
+            self.throttle.record_overload(running);
+            let logged_at = self.overload_logged_at.get();
+            if logged_at.is_none_or(|at| now - at >= OVERLOAD_LOG_INTERVAL) {
+                self.overload_logged_at.set(Some(now));
+                self.is_logged_down.set(is_open);
+                warn!(
+                    cause,
+                    running, "the handler is overloaded or down; holding messages and slowing down"
+                );
+            }
+            if !failed.is_empty() {
+                warn!(cause, ids = ids(&failed), "invocation failed");
+            }
+        } else if is_open && !self.is_logged_down.replace(true) {
+            warn!("the handler is down; holding messages and backing off");
+        }
+        self.retry_later(&failed).await;
     }
 }
 
@@ -198,29 +247,44 @@ impl<H: Handler> Slot<'_, H> {
         if shared.circuit.borrow().is_open() {
             return self.probe().await;
         }
+        let permit = shared
+            .shutdown
+            .until(Phase::Draining, shared.throttle.acquire())
+            .await;
+        if permit.is_none() || shared.circuit.borrow().is_open() || !self.handler.is_ready() {
+            return Ok(());
+        }
         let held = shared.circuit.borrow_mut().take_next();
-        let messages = match held {
-            Some(messages) => messages,
-            None => self.receive_batch().await?,
-        };
-        self.process(messages).await
+        if let Some(messages) = held {
+            return self.process(messages).await;
+        }
+        if self.has_backlog && shared.options.batch_window().is_zero() {
+            let messages = shared.receive(shared.batch_size(), 0).await?;
+            self.has_backlog = !messages.is_empty();
+            return self.process(messages).await;
+        }
+        // With a permit, a long poll would keep held messages waiting.
+        drop(permit);
+        self.poll().await
     }
 
-    async fn receive_batch(&mut self) -> Result<Vec<Message>, WorkerError> {
+    /// Waits for its turn and for a batch, and processes that.
+    async fn poll(&mut self) -> Result<(), WorkerError> {
         let shared = self.shared;
-        let messages = if self.has_backlog && shared.options.batch_window().is_zero() {
-            shared.receive(shared.batch_size(), 0).await?
-        } else {
-            let _turn = shared.poll_turn.acquire().await;
-            let is_interrupted =
-                shared.circuit.borrow().is_open() || shared.circuit.borrow().has_held();
-            if is_interrupted || !self.handler.is_ready() {
-                return Ok(Vec::new());
-            }
-            shared.gather().await?
-        };
+        let turn = shared.poll_turn.acquire().await;
+        let is_interrupted =
+            shared.circuit.borrow().is_open() || shared.circuit.borrow().has_held();
+        if is_interrupted || !shared.throttle.has_room() || !self.handler.is_ready() {
+            return Ok(());
+        }
+        let messages = shared.gather().await?;
+        drop(turn);
         self.has_backlog = !messages.is_empty();
-        Ok(messages)
+        let Some(_permit) = shared.throttle.try_acquire() else {
+            shared.circuit.borrow_mut().hold(messages);
+            return Ok(());
+        };
+        self.process(messages).await
     }
 
     /// Tries a handler that is down with one message or chain, when that is due.
@@ -270,7 +334,8 @@ impl<H: Handler> Slot<'_, H> {
             return Ok(());
         }
         let batch = &messages[..fitting(&messages)];
-        if shared.shutdown.has_reached(Phase::Draining) {
+        // A release costs a receive, so a shutdown still delivers to a handler that is up.
+        if shared.shutdown.has_reached(Phase::Draining) && shared.circuit.borrow().is_open() {
             shared.release(&messages).await;
             return Ok(());
         }
@@ -307,18 +372,10 @@ impl<H: Handler> Slot<'_, H> {
                 batch.iter().map(|it| it.id.clone()).collect()
             }
             Outcome::Fault(fault, cause) => {
-                warn!(cause, ids = ids(batch), "invocation failed");
-                let was_open = shared.circuit.borrow().is_open();
-                let failed = shared.circuit.borrow_mut().record_fault(
-                    attempt,
-                    fault,
-                    messages,
-                    Instant::now(),
-                );
-                if !was_open && shared.circuit.borrow().is_open() {
-                    warn!("the handler is down; holding messages and backing off");
+                if fault != Fault::Overloaded {
+                    warn!(cause, ids = ids(batch), "invocation failed");
                 }
-                shared.retry_later(&failed).await;
+                shared.apply_fault(attempt, fault, &cause, messages).await;
                 return Ok(());
             }
         };
