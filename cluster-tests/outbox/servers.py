@@ -200,7 +200,7 @@ class Servers(contextlib.ExitStack):
         (self.directory / "postgres/pg_hba.conf").write_text(
             "hostssl all certified 127.0.0.1/32 cert\n"
             "hostssl all encrypted 127.0.0.1/32 scram-sha-256\n"
-            "host all app,reader 127.0.0.1/32 scram-sha-256\n"
+            "host all app,reader,restricted 127.0.0.1/32 scram-sha-256\n"
         )
         with (self.directory / "postgres/postgresql.conf").open("a") as settings:
             settings.write(

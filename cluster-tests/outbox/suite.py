@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-from servers import BINARY, PASSWORD, Process, Relay, Servers, StallingProxy, eventually
+from servers import BINARY, PASSWORD, Process, Relay, Servers, StallingProxy, eventually, free_port
 
 PAGE = Path(__file__).parents[2] / "docs/outbox.md"
 ACTIVE = "became the active relay"
@@ -130,6 +130,56 @@ class Outbox(unittest.TestCase):
         self.wait_for_rows(0)
         self.assertCountEqual([it["Body"] for it in servers.drain(queue)], numbers(30) + numbers(5))
 
+    def test_a_suppressed_delete_is_reported_and_repeats_nothing(self) -> None:
+        queue = self.create("kept", "")
+        sql(f"""CREATE USER restricted PASSWORD '{PASSWORD}'; GRANT SELECT, UPDATE, DELETE ON kept TO restricted;
+            CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+            ALTER TABLE kept ENABLE ROW LEVEL SECURITY; CREATE POLICY reads ON kept FOR SELECT USING (true)""")
+        relay = self.relay(DATABASE_URL=servers.url.replace("app@", "restricted@"))
+        causes = [
+            ("", "CREATE POLICY deletes ON kept FOR DELETE USING (true)"),
+            (
+                "CREATE TRIGGER keep BEFORE DELETE ON kept FOR EACH ROW EXECUTE FUNCTION keep()",
+                "DROP TRIGGER keep ON kept",
+            ),
+            ("CREATE RULE keep AS ON DELETE TO kept DO INSTEAD NOTHING", "DROP RULE keep ON kept"),
+        ]
+        for seq, (cause, remedy) in enumerate(causes, 1):
+            sql(f"{cause}; INSERT INTO kept (destination, body) VALUES ('kept', '{seq}')")
+            relay.wait_for(f"did not remove the sent row with seq {seq}: check for row-level security")
+            sql(remedy)
+            self.wait_for_rows(0)
+        self.assertCountEqual([it["Body"] for it in servers.drain(queue)], numbers(3))
+
+    def test_a_locked_row_holds_back_only_its_group(self) -> None:
+        queue, other = self.create("locked", ""), servers.create_queue("unlocked")
+        self.insert("locked", "'a'", 25)
+        sql("""INSERT INTO locked (destination, group_id, body) VALUES
+            ('locked', NULL, 'updated'), ('locked', 'b', 'deleted'), ('locked', 'c', ''), ('locked', 'c', 'behind')""")
+        locks = """BEGIN; SELECT FROM locked WHERE seq IN (1, 28) FOR UPDATE; DELETE FROM locked WHERE seq = 27;
+            UPDATE locked SET created_at = now() WHERE seq = 26"""
+        # The transaction commits when the file exists.
+        wait = r"\! touch locked; until [ -e unlock ]; do sleep 0.03; done"
+        holder = Process(servers, ["psql", "-X", servers.url, "-c", locks, "-c", wait, "-c", "COMMIT"])
+        self.addCleanup(holder.wait)
+        self.addCleanup((servers.directory / "unlock").touch)
+        eventually("the locks", (servers.directory / "locked").exists)
+        relay = self.relay()
+        relay.wait_for("row is locked by another transaction")
+        self.assertRegex(relay.log(), r"row is locked.*seq\D+(1|26|27|28)\b")
+        self.insert("locked", "'d'", 12)
+        self.insert("unlocked", "'a'", 12)
+        self.wait_for_rows(0, "seq > 29")
+        self.assertEqual(
+            (servers.depth(other), sql("SELECT count(*) FROM locked WHERE seq BETWEEN 11 AND 25")), (12, "15")
+        )
+        (servers.directory / "unlock").touch()
+        self.wait_for_rows(2)
+        self.wait_for_rows(1, "error IS NOT NULL")
+        bodies = [it["Body"] for it in servers.drain(queue)]
+        self.assertCountEqual(bodies, [*numbers(25), *numbers(12), "updated", "deleted"])
+        self.assertNotIn("database error", relay.log())
+
     def test_a_standby_replaces_a_hung_relay(self) -> None:
         queue = self.create("hung", "")
         hung = self.relay("--failover-timeout=1")
@@ -171,17 +221,22 @@ class Outbox(unittest.TestCase):
             ('control', E'\x01', NULL::jsonb), ('empty', '', NULL), ('flag', 'x', '{"paid": true}'), ('good', '0', NULL),
             ('huge', repeat('x', 5000000), NULL), ('large', repeat('x', 1048576), NULL), ('list', 'x', '[]'),
             ('escapes', repeat(E'\x01', 1000000), NULL), ('name', 'x', '{"a b": 1}'), ('with space', 'x', NULL),
+            ('typed', 'x', '{"n": {"DataType": "Number", "StringValue": 3}}'),
+            ('ten', 'x', (SELECT jsonb_object_agg('a' || n, n) FROM generate_series(1, 10) n)),
             (NULL, 'x', NULL)) AS bad""")
         self.insert("bad.fifo", "'control'", 5_000)
         self.insert("bad.fifo", "'flag'", 2)
         self.insert("bad.fifo", "'good'", 15)
         relay = self.relay()
-        self.wait_for_rows(10, "error IS NOT NULL")
+        self.wait_for_rows(12, "error IS NOT NULL")
         self.wait_for_rows(0, "group_id = 'good'")
         self.assertEqual(by_group(servers.drain(queue)), {"good": ["0", *numbers(15)]})
         errors = json.loads(sql("SELECT json_object_agg(coalesce(group_id, ''), error) FROM bad WHERE error > ''"))
         for group, reason in [
             ("control", "#x1"),
+            ("empty", "body is empty"),
+            ("ten", "OutboxId counts too"),
+            ("typed", "each a JSON string"),
             ("flag", 'attribute "paid"'),
             ("huge", "5000000 bytes"),
             ("large", "maximum is 1048576"),
@@ -190,7 +245,7 @@ class Outbox(unittest.TestCase):
             ("", "group_id is null"),
         ]:
             self.assertIn(reason, errors[group])
-        eventually("the count of failed rows", lambda: relay.metric("failed_rows") == 10)
+        eventually("the count of failed rows", lambda: relay.metric("failed_rows") == 12)
         self.assertGreater(relay.metric("oldest_row_age_seconds"), 3_600)
         sql("UPDATE bad SET attributes = NULL, error = NULL WHERE group_id = 'flag'")
         self.wait_for_rows(0, "group_id = 'flag'")
@@ -250,7 +305,7 @@ class Outbox(unittest.TestCase):
             servers.sns("Subscribe", {"TopicArn": topic, "Protocol": "sqs", "Endpoint": queue_arn} | raw)
             ids = sql(f"""INSERT INTO topics (destination, group_id, body, attributes) VALUES
                 ('{topic}', 'a', $${body}$$, '{attributes}'), ('{name}', 'a', $${body}$$, '{attributes}'),
-                ('{topic}', 'bad', '', NULL) RETURNING id""").split()
+                ('{topic}', 'bad', 'x', '{{"a b": 1}}') RETURNING id""").split()
             self.wait_for_rows(1, f"id = '{ids[2]}' AND error NOT LIKE 'retrying%'")
             eventually("both messages", lambda queue=queue: servers.depth(queue) == 2)
             messages = servers.drain(queue)
@@ -290,6 +345,19 @@ class Outbox(unittest.TestCase):
         relay = self.relay("--password-file=password", PGPASSWORD="wrong")
         relay.wait_for(ACTIVE)
         self.assertNotIn("WARN", relay.log())
+
+    def test_an_invalid_id_attribute_is_a_usage_error(self) -> None:
+        self.table = "unused"
+        for name in ["Outbox Id", "a" * 257, ".a", "a.", "a..b", "AWS.id", "amazon.id"]:
+            relay = self.relay(f"--id-attribute={name}")
+            self.assertEqual(relay.wait(), 2, relay.log())
+            self.assertIn("attribute name", relay.log())
+        for name in ["", "aws_Outbox-1.id", "a" * 256]:
+            self.assertEqual(self.relay(f"--id-attribute={name}", "--print-schema").wait(), 0)
+
+    def test_a_failed_connection_names_the_address(self) -> None:
+        self.table, port = "unused", free_port()
+        self.relay(DATABASE_URL=f"postgres://app@127.0.0.1:{port}/postgres").wait_for(f"at 127.0.0.1 port {port}: ")
 
     def test_tls_follows_sslmode(self) -> None:
         self.table = "tls"

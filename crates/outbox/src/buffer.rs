@@ -103,8 +103,12 @@ impl Buffer {
             rows.iter().for_each(|row| self.forget(row));
             self.finished.push(Key::of(&head));
         }
-        let (seq, id) = (head.seq, head.id);
-        self.attempts.push(Attempt { seq, id, outcome });
+        self.attempts.push(Attempt {
+            seq: head.seq,
+            id: head.id,
+            group: head.group,
+            outcome,
+        });
     }
 
     fn forget(&mut self, row: &Row) {

@@ -30,6 +30,9 @@ const BUFFER_ROWS_PER_REQUEST: usize = 400;
 /// Reading also pauses at this many buffered bytes.
 const BUFFER_BYTES: usize = 8 << 20;
 
+/// And at this many locked rows, which each read has to skip.
+const LOCKED_ROWS_MAX: usize = 10_000;
+
 /// How long a lane reads while other destinations wait for one.
 const TIME_SLICE: Duration = Duration::from_secs(1);
 
@@ -155,7 +158,8 @@ impl Lane<'_> {
             && self.is_crowded.load(Ordering::Relaxed)
             && self.started_at.elapsed() > TIME_SLICE;
         let has_room = self.buffer.rows() < rows_max && self.buffer.bytes() < BUFFER_BYTES;
-        self.may_send() && has_room && !must_yield
+        let locked_rows = self.session.shared.unwritten.count(self.destination);
+        self.may_send() && has_room && !must_yield && locked_rows < LOCKED_ROWS_MAX
     }
 
     fn has_database_work(&self) -> bool {
@@ -210,12 +214,13 @@ impl Lane<'_> {
 
     fn start_transaction(&mut self) {
         let (session, destination) = (self.session, self.destination);
-        let attempts = self.buffer.take_attempts();
+        let unwritten = &session.shared.unwritten;
+        let mut attempts = self.buffer.take_attempts();
         log(destination, &attempts);
         let read = self.may_read().then(|| Read {
             destination,
             after: self.progress.cursor.clone(),
-            busy: self.buffer.busy(),
+            busy: unwritten.hold_back(destination, self.buffer.busy()),
             rows_max: match self.progress.failures {
                 0 => PAGE_ROWS,
                 _ => PROBE_ROWS,
@@ -223,10 +228,12 @@ impl Lane<'_> {
         });
         self.transactions.push(Box::pin(async move {
             let result = session.store.write_and_read(&attempts, read).await;
-            if result.is_err() {
-                session.shared.unwritten().extend(attempts);
+            if let Ok(written) = &result {
+                attempts.retain(|it| written.locked.contains(&it.seq));
+                log_locked(destination, &attempts);
             }
-            result
+            unwritten.add(destination, attempts);
+            result.map(|written| written.page)
         }));
     }
 
@@ -244,6 +251,16 @@ impl Lane<'_> {
         self.pass_found_rows &= page.cursor.is_some();
         self.progress.cursor = page.cursor;
         self.buffer.add(page.rows);
+    }
+}
+
+fn log_locked(destination: &str, attempts: &[Attempt]) {
+    if let [first, others @ ..] = attempts {
+        let (seq, others) = (first.seq, others.len());
+        warn!(
+            destination,
+            seq, others, "row is locked by another transaction; its group waits"
+        );
     }
 }
 

@@ -7,6 +7,7 @@
 //! Invariants:
 //!
 //! - A row is deleted only after its send was acknowledged, and only by its own `seq` and `id`.
+//! - A group is not read while one of its outcomes is unwritten, so a row that cannot be deleted is not sent again.
 //! - A group is always read from its oldest row. There is no cursor on `seq`, because rows commit out of order.
 //! - A row is sent only after the previous row of its group was acknowledged. With `id` as the deduplication id, a
 //!   FIFO destination therefore keeps the order even while two relays overlap.
@@ -24,6 +25,7 @@ mod relay;
 mod row;
 mod sender;
 mod session;
+mod unwritten;
 mod wire;
 
 pub use database::{Database, DatabaseError, DatabaseUrlError, TableName, TableNameError};

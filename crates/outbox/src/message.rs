@@ -1,14 +1,17 @@
-//! Converts a row to a message. Only what the endpoint cannot check is checked here.
+//! Converts a row to a message. Only what the endpoint cannot check, or reports unclearly, is checked here.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::row::Row;
+use crate::row::{Outcome, Row};
 
 /// The largest message that SQS and SNS accept, in bytes.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+/// The most attributes that SQS accepts.
+const ATTRIBUTES_MAX: usize = 10;
 
 /// An entry of a batch, which serializes as in `SendMessageBatch`.
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -46,13 +49,15 @@ pub(crate) enum InvalidRow {
     TooLarge(usize),
     #[error("body is null")]
     NoBody,
+    #[error("body is empty, but a message needs at least one character")]
+    EmptyBody,
     #[error("group_id is null, but a FIFO destination requires one")]
     NoGroup,
     #[error("attributes is not a JSON object")]
     Attributes,
     #[error(
         "attribute {0:?} is not a string, a number, or an object with DataType and either StringValue or a base64 \
-         BinaryValue"
+         BinaryValue, each a JSON string"
     )]
     Attribute(String),
 }
@@ -66,6 +71,7 @@ impl<'a> Message<'a> {
         id_attribute: Option<&str>,
     ) -> Result<Self, InvalidRow> {
         let body = match &row.body {
+            Some(body) if body.is_empty() => return Err(InvalidRow::EmptyBody),
             Some(body) => body,
             None if row.bytes > MESSAGE_BYTES_MAX => return Err(InvalidRow::TooLarge(row.bytes)),
             None => return Err(InvalidRow::NoBody),
@@ -90,6 +96,20 @@ impl<'a> Message<'a> {
         match message.bytes() {
             bytes if bytes > MESSAGE_BYTES_MAX => Err(InvalidRow::TooLarge(bytes)),
             _ => Ok(message),
+        }
+    }
+
+    /// Completes the endpoint's reason for a rejection, which cannot know that the relay added an attribute.
+    pub(crate) fn explain(&self, outcome: Outcome, id_attribute: Option<&str>) -> Outcome {
+        match (outcome, id_attribute) {
+            (Outcome::Failed(reason), Some(name))
+                if self.message_attributes.len() > ATTRIBUTES_MAX =>
+            {
+                Outcome::Failed(format!(
+                    "{reason} (the attribute {name} counts too; --id-attribute '' omits it)"
+                ))
+            }
+            (outcome, _) => outcome,
         }
     }
 

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_bench::SqsConnector;
@@ -18,9 +18,13 @@ use crate::dispatcher::{backoff, dispatch};
 use crate::metrics::{self, Metrics};
 use crate::sender::Sender;
 use crate::session::{Session, Settings, Shared};
+use crate::unwritten::Unwritten;
 
 /// The pause between measurements of the table for the metrics.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The pause between attempts to write the outcomes of locked rows.
+const REWRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The longest graceful shutdown. Docker kills a container after 10 s.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(8);
@@ -55,7 +59,7 @@ pub async fn relay(
     let shared = Arc::new(Shared {
         sender: Sender::new(endpoint, settings.id_attribute.clone()),
         metrics: Metrics::default(),
-        unwritten: Mutex::default(),
+        unwritten: Unwritten::default(),
         settings,
     });
     let (request_stop, stop) = watch::channel(false);
@@ -68,8 +72,8 @@ pub async fn relay(
     }
     request_stop.send_replace(true);
     let is_late = timeout(SHUTDOWN_LIMIT, sessions).await.is_err();
-    if is_late || !shared.unwritten().is_empty() {
-        warn!("the database is unavailable; the latest rows may be sent again");
+    if is_late || !shared.unwritten.is_empty() {
+        warn!("the database is unavailable or rows could not be deleted; they may be sent again");
     }
     Ok(())
 }
@@ -122,9 +126,7 @@ async fn connect(shared: &Arc<Shared>) -> Result<(Arc<Session>, Lock), DatabaseE
             "the table lacks the indexes of `hikyaku outbox --print-schema`, so a backlog will be slow"
         );
     }
-    let unwritten = shared.unwritten().clone();
-    store.write_and_read(&unwritten, None).await?;
-    shared.unwritten().clear();
+    shared.unwritten.write(&store).await?;
     let lock = Lock::new(database.connect().await?, table, failover_timeout);
     let session = Session {
         shared: Arc::clone(shared),
@@ -142,7 +144,7 @@ async fn run_session(
 ) -> Result<(), DatabaseError> {
     tokio::select! {
         acquired = acquire(session, &mut lock) => acquired?,
-        error = measure(session) => return Err(error),
+        error = maintain(session) => return Err(error),
         () = until_true(stop) => return Ok(()),
     }
     let metrics = &session.shared.metrics;
@@ -154,7 +156,7 @@ async fn run_session(
     let supervision = async {
         let stopping = async {
             tokio::select! {
-                error = measure(session) => return error,
+                error = maintain(session) => return error,
                 () = until_true(stop) => {}
             }
             stop_lanes.send_replace(true);
@@ -170,8 +172,12 @@ async fn run_session(
         stop_lanes.send_replace(true);
         pending::<Infallible>().await
     };
+    let relaying = async {
+        dispatch(session, &stop_lanes).await?;
+        session.shared.unwritten.write(&session.store).await
+    };
     let result = tokio::select! {
-        result = dispatch(session, &stop_lanes) => result,
+        result = relaying => result,
         never = supervision => match never {},
     };
     metrics.set_active(false);
@@ -187,6 +193,23 @@ async fn acquire(session: &Session, lock: &mut Lock) -> Result<(), DatabaseError
         sleep(lock.interval()).await;
         if lock.try_acquire(&session.lease).await? {
             return Ok(());
+        }
+    }
+}
+
+/// Does the periodic work, until the database fails.
+async fn maintain(session: &Session) -> DatabaseError {
+    tokio::select! {
+        error = measure(session) => error,
+        error = rewrite(session) => error,
+    }
+}
+
+async fn rewrite(session: &Session) -> DatabaseError {
+    loop {
+        sleep(REWRITE_INTERVAL).await;
+        if let Err(error) = session.shared.unwritten.write(&session.store).await {
+            return error;
         }
     }
 }

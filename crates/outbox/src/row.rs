@@ -29,5 +29,6 @@ pub(crate) enum Outcome {
 pub(crate) struct Attempt {
     pub(crate) seq: i64,
     pub(crate) id: String,
+    pub(crate) group: Option<String>,
     pub(crate) outcome: Outcome,
 }

@@ -64,8 +64,9 @@ impl Sender {
         if !messages.is_empty() {
             let (generation, mut client) = self.take_client();
             let sent = self.send_messages(&mut client, destination, &messages);
-            let positions = messages.iter().map(|message| message.position);
-            outcomes.extend(positions.zip(sent.await));
+            for (message, outcome) in messages.iter().zip(sent.await) {
+                outcomes.push((message.position, message.explain(outcome, id_attribute)));
+            }
             self.return_client(generation, client);
         }
         outcomes.sort_by_key(|(position, _)| *position);

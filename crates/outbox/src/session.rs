@@ -1,13 +1,13 @@
 //! The settings of a relay, and what its tasks share while it is connected.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::database::{Database, Lease, Store, TableName};
 use crate::metrics::Metrics;
-use crate::row::Attempt;
 use crate::sender::Sender;
+use crate::unwritten::Unwritten;
 
 /// What a relay does.
 #[derive(Debug)]
@@ -33,8 +33,7 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) sender: Sender,
     pub(crate) metrics: Metrics,
-    /// Outcomes that could not be written. Writing them after the reconnection avoids duplicates.
-    pub(crate) unwritten: Mutex<Vec<Attempt>>,
+    pub(crate) unwritten: Unwritten,
 }
 
 /// One connection to the database.
@@ -42,12 +41,4 @@ pub(crate) struct Session {
     pub(crate) shared: Arc<Shared>,
     pub(crate) store: Store,
     pub(crate) lease: Lease,
-}
-
-impl Shared {
-    pub(crate) fn unwritten(&self) -> MutexGuard<'_, Vec<Attempt>> {
-        self.unwritten
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
 }

@@ -19,6 +19,9 @@ use zeroize::Zeroizing;
 /// One for a busy destination, and one for the database connections and the other destinations.
 const THREADS: usize = 2;
 
+/// The longest name of a message attribute, in bytes.
+const ATTRIBUTE_NAME_MAX: usize = 256;
+
 #[derive(Debug, Args)]
 pub struct Outbox {
     /// The database, as `postgres://USER@HOST[:PORT]/DATABASE[?sslmode=MODE&sslrootcert=FILE]`. Pass the password in
@@ -46,7 +49,7 @@ pub struct Outbox {
     print_schema: bool,
 
     /// The message attribute that carries the row's id; empty for none.
-    #[arg(long, value_name = "NAME", default_value = "OutboxId")]
+    #[arg(long, value_name = "NAME", default_value = "OutboxId", value_parser = id_attribute)]
     id_attribute: String,
 
     /// The maximum number of concurrent requests per destination.
@@ -105,6 +108,21 @@ impl Outbox {
         // Does not wait for a name lookup that was abandoned.
         runtime.shutdown_background();
         result
+    }
+}
+
+/// Accepts the empty text and the names that SQS allows. Any other would make every row invalid.
+fn id_attribute(name: &str) -> Result<String, &'static str> {
+    let is_allowed = |it: char| it.is_alphanumeric() || matches!(it, '_' | '-' | '.');
+    let lowercase = name.to_ascii_lowercase();
+    if name.len() > ATTRIBUTE_NAME_MAX || !name.chars().all(is_allowed) {
+        Err("an attribute name has up to 256 bytes of letters, digits, `_`, `-` and `.`")
+    } else if name.starts_with('.') || name.ends_with('.') || name.contains("..") {
+        Err("an attribute name cannot start or end with a period, or have two in a row")
+    } else if lowercase.starts_with("aws.") || lowercase.starts_with("amazon.") {
+        Err("attribute names that start with `AWS.` or `Amazon.` are reserved")
+    } else {
+        Ok(name.to_owned())
     }
 }
 

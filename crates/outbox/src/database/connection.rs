@@ -18,6 +18,8 @@ use super::error::{DatabaseError, DatabaseUrlError, describe};
 use super::tls::{SslMode, TlsOptions};
 use super::url;
 
+const DEFAULT_PORT: u16 = 5432;
+
 /// The default of `connect_timeout`, which applies to each address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -68,7 +70,26 @@ impl Database {
         let tls = MakeRustlsConnect::new(self.tls.load()?);
         let connected = timeout(LOGIN_LIMIT, negotiate(config, self.tls.mode, &tls)).await;
         let connected = connected.map_err(|_| DatabaseError::Timeout(LOGIN_LIMIT))?;
-        connected.map_err(DatabaseError::Connect)
+        connected.map_err(|error| DatabaseError::Connect(self.addresses(), error))
+    }
+
+    /// The hosts and ports that the driver tries.
+    fn addresses(&self) -> String {
+        let name = |host: &Host| match host {
+            Host::Tcp(name) => name.clone(),
+            Host::Unix(directory) => directory.display().to_string(),
+        };
+        let hosts: Vec<String> = match self.config.get_hostaddrs() {
+            [] => self.config.get_hosts().iter().map(name).collect(),
+            addresses => addresses.iter().map(ToString::to_string).collect(),
+        };
+        let ports = self.config.get_ports();
+        let address = |(index, host): (usize, &String)| {
+            let port = ports.get(index).or(ports.first()).unwrap_or(&DEFAULT_PORT);
+            format!("{host} port {port}")
+        };
+        let addresses: Vec<_> = hosts.iter().enumerate().map(address).collect();
+        addresses.join(", ")
     }
 }
 

@@ -15,8 +15,8 @@ const TRANSIENT_CLASSES: [&str; 6] = ["08", "25", "40", "53", "55", "57"];
 #[derive(Debug, thiserror::Error)]
 pub enum DatabaseError {
     /// No connection, TLS session or login.
-    #[error("cannot connect to PostgreSQL: {}", describe(.0))]
-    Connect(tokio_postgres::Error),
+    #[error("cannot connect to PostgreSQL at {}: {}", .0, describe(.1))]
+    Connect(String, tokio_postgres::Error),
     /// A statement failed, or the connection broke.
     #[error("PostgreSQL: {}", describe(.0))]
     Query(tokio_postgres::Error),
@@ -29,6 +29,12 @@ pub enum DatabaseError {
     /// The table's advisory lock was released.
     #[error("lost the table's lock")]
     LockLost,
+    /// A sent row, given by its `seq`, is still in the table after its deletion.
+    #[error(
+        "DELETE did not remove the sent row with seq {0}: check for row-level security without a DELETE policy, and \
+         for a trigger or rule that suppresses it"
+    )]
+    NotDeleted(i64),
 }
 
 /// Why a connection URL is invalid. The URL is never shown.
@@ -62,12 +68,16 @@ pub enum DatabaseUrlError {
 }
 
 impl DatabaseError {
+    pub(super) fn is_lock_timeout(&self) -> bool {
+        matches!(self, Self::Query(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE))
+    }
+
     /// Whether the error can pass without a change of the settings or the schema.
     pub(crate) fn is_transient(&self) -> bool {
         let error = match self {
-            Self::Connect(error) | Self::Query(error) => error,
+            Self::Connect(_, error) | Self::Query(error) => error,
             Self::Timeout(_) | Self::LockLost => return true,
-            Self::File(..) => return false,
+            Self::File(..) | Self::NotDeleted(_) => return false,
         };
         if let Some(reported) = error.as_db_error() {
             let mut classes = TRANSIENT_CLASSES.iter();

@@ -24,6 +24,9 @@ pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED; \
     SET LOCAL jit = off; SET LOCAL max_parallel_workers_per_gather = 0; \
     SET LOCAL statement_timeout = '25s'; SET LOCAL idle_in_transaction_session_timeout = '30s'";
 
+/// Keeps a locked row from occupying the connection, which all destinations share.
+pub(super) const LIMIT_LOCK_WAITS: &str = "SET LOCAL lock_timeout = '50ms'";
+
 /// The statements for one table. Of a pair, the first starts at the beginning and the second after a cursor.
 #[derive(Debug)]
 pub(super) struct Statements {
@@ -40,6 +43,10 @@ pub(super) struct Statements {
     pub(super) ungrouped: String,
     /// Takes `seq` and `id` values. `id` guards against a `seq` that is reused after a failover or a truncation.
     pub(super) delete: String,
+    /// Takes the same values, and yields the rows that are still there.
+    pub(super) undeleted: String,
+    /// Takes `seq` values, and yields those that another transaction has locked.
+    pub(super) locked: String,
     /// Takes `seq`, `id` and `error` values.
     pub(super) record_errors: String,
     /// Yields the age of the oldest row and the number of failed rows.
@@ -48,6 +55,7 @@ pub(super) struct Statements {
 
 impl Statements {
     pub(super) fn new(table: &TableName) -> Self {
+        let sent = "seq = ANY($1) AND (id::text IN (SELECT unnest($2))) IS NOT FALSE";
         Self {
             check: format!(
                 "SELECT seq::bigint, id, destination, group_id, body, attributes, created_at, error \
@@ -64,8 +72,11 @@ impl Statements {
                  WHERE destination = $1 AND group_id IS NULL AND {PENDING} AND seq NOT IN (SELECT unnest($2)) \
                  ORDER BY group_id, seq LIMIT $3"
             )),
-            delete: format!(
-                "DELETE FROM {table} WHERE seq = ANY($1) AND (id::text IN (SELECT unnest($2))) IS NOT FALSE"
+            delete: format!("DELETE FROM {table} WHERE {sent}"),
+            undeleted: format!("SELECT seq::bigint FROM {table} WHERE {sent}"),
+            locked: format!(
+                "SELECT seq::bigint FROM {table} WHERE seq = ANY($1) \
+                 AND seq NOT IN (SELECT seq FROM {table} WHERE seq = ANY($1) FOR UPDATE SKIP LOCKED)"
             ),
             record_errors: format!(
                 "UPDATE {table} AS outbox SET error = attempt.error \

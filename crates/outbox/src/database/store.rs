@@ -1,5 +1,6 @@
 //! Reads and changes the table in short transactions, one at a time on one connection.
 
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use tokio_postgres::{Client, Error, Row as Record};
 
 use super::connection::Connection;
 use super::error::DatabaseError;
-use super::statements::{BEGIN, PAGE_BYTES, Statements};
+use super::statements::{BEGIN, LIMIT_LOCK_WAITS, PAGE_BYTES, Statements};
 use super::table::{RETRYING, TableName};
 use crate::buffer::Busy;
 use crate::row::{Attempt, Outcome, Row};
@@ -46,6 +47,13 @@ pub(crate) struct Page {
     /// The last group, if others may follow.
     pub(crate) cursor: Option<String>,
     pub(crate) has_more_ungrouped: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Commit {
+    pub(crate) page: Option<Page>,
+    /// The `seq` of each outcome that was not written, because another transaction has locked its row.
+    pub(crate) locked: HashSet<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -102,44 +110,89 @@ impl Store {
         })
     }
 
-    /// Deletes the sent rows and records the errors of the others, and then reads.
+    /// Deletes the sent rows and records the errors of the others, and then reads. If it meets a lock, it leaves out
+    /// the locked rows and the read.
     pub(crate) async fn write_and_read(
         &self,
         attempts: &[Attempt],
+        mut read: Option<Read<'_>>,
+    ) -> Result<Commit, DatabaseError> {
+        let mut attempts: Vec<_> = attempts.iter().collect();
+        let mut locked = HashSet::new();
+        let mut limits_waits = !attempts.is_empty();
+        loop {
+            match self
+                .try_write_and_read(&attempts, read.take(), limits_waits)
+                .await
+            {
+                Err(error) if limits_waits && error.is_lock_timeout() => {}
+                result => return result.map(|page| Commit { page, locked }),
+            }
+            let seqs: Vec<_> = attempts.iter().map(|it| it.seq).collect();
+            let parameters: &Parameters<'_> = &[(&seqs, Type::INT8_ARRAY)];
+            for record in self.query(&self.statements.locked, parameters).await? {
+                locked.insert(record.try_get::<_, i64>(0)?);
+            }
+            attempts.retain(|it| !locked.contains(&it.seq));
+            // Otherwise the lock has ended or was not on these rows, and waiting is all that helps.
+            limits_waits = attempts.len() < seqs.len();
+        }
+    }
+
+    async fn try_write_and_read(
+        &self,
+        attempts: &[&Attempt],
         read: Option<Read<'_>>,
+        limits_waits: bool,
     ) -> Result<Option<Page>, DatabaseError> {
         let connection = self.connection.lock().await;
         let client = &connection.client;
         let work = async {
+            let limit = async {
+                if limits_waits {
+                    client.batch_execute(LIMIT_LOCK_WAITS).await
+                } else {
+                    Ok(())
+                }
+            };
             let page = async {
                 match &read {
                     Some(read) => self.read(client, read).await.map(Some),
                     None => Ok(None),
                 }
             };
-            let (deleted, recorded, page) = tokio::join!(
+            let (limited, undeleted, recorded, page) = tokio::join!(
                 biased;
+                limit,
                 self.delete(client, attempts),
                 self.record_errors(client, attempts),
                 page
             );
-            deleted.and(recorded).and(page)
+            let undeleted = limited.and(undeleted)?;
+            recorded.and(page).map(|page| (undeleted, page))
         };
-        self.transaction(client, work).await
+        let (undeleted, page) = self.transaction(client, work).await?;
+        undeleted.map_or(Ok(page), |seq| Err(DatabaseError::NotDeleted(seq)))
     }
 
-    async fn delete(&self, client: &Client, attempts: &[Attempt]) -> Result<(), Error> {
+    /// Returns a row that is still there. The count of deleted rows would not do: the application may delete rows too.
+    async fn delete(&self, client: &Client, attempts: &[&Attempt]) -> Result<Option<i64>, Error> {
         let sent = attempts.iter().filter(|it| it.outcome == Outcome::Sent);
         let (seqs, ids): (Vec<_>, Vec<_>) = sent.map(|it| (it.seq, &it.id)).unzip();
         if seqs.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         let parameters: &Parameters<'_> = &[(&seqs, Type::INT8_ARRAY), (&ids, Type::TEXT_ARRAY)];
-        let deleted = client.execute_typed(&self.statements.delete, parameters);
-        deleted.await.map(drop)
+        let (deleted, undeleted) = tokio::join!(
+            biased;
+            client.execute_typed(&self.statements.delete, parameters),
+            client.query_typed(&self.statements.undeleted, parameters)
+        );
+        let undeleted = deleted.and(undeleted)?;
+        undeleted.first().map(|it| it.try_get(0)).transpose()
     }
 
-    async fn record_errors(&self, client: &Client, attempts: &[Attempt]) -> Result<(), Error> {
+    async fn record_errors(&self, client: &Client, attempts: &[&Attempt]) -> Result<(), Error> {
         let failed = attempts.iter();
         let failed = failed.filter_map(|it| Some((it.seq, &it.id, error_text(&it.outcome)?)));
         let (seqs, ids, errors): (Vec<_>, Vec<_>, Vec<_>) = failed.collect();
