@@ -15,7 +15,10 @@ use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
 use sha2::{Digest, Sha256};
 
+use queue_url::url;
+
 mod options;
+mod queue_url;
 mod tenancy;
 mod topics;
 mod upgrade;
@@ -141,12 +144,6 @@ fn in_order(numbers: &[u32]) -> bool {
         let of_group = numbers.iter().filter(|number| *number % 7 == group);
         of_group.is_sorted()
     })
-}
-
-async fn url(connection: &mut Connection, queue: &str) -> anyhow::Result<String> {
-    let asked = serde_json::json!({ "QueueName": queue });
-    let answer = connection.call("GetQueueUrl", &asked).await?;
-    Ok(answer["QueueUrl"].as_str().unwrap_or_default().to_owned())
 }
 
 /// The nodes of a fixture, not yet started. The volumes know their founders' addresses, where nothing is, as

@@ -353,9 +353,13 @@ async fn a_replay_waits_for_room_and_the_history_is_trimmed_afterwards() {
     queues.0.set_limit(ALICE, Limit::StoredBytes, Some(5)).await;
     sleep(REPORTED).await;
     queues.start_to_copies(json!({})).await;
-    sleep(Duration::from_secs(30)).await;
+    sleep(REPORTED).await;
     let replay = queues.describe("jobs").await["Replay"].take();
     assert_eq!(progress(&replay), json!(["Running", 0, 10]));
+    // The history ages out, which makes room for five bytes. The other copies still wait.
+    sleep(Duration::from_secs(25)).await;
+    let replay = queues.describe("jobs").await["Replay"].take();
+    assert_eq!(progress(&replay), json!(["Running", 5, 5]));
 
     queues.0.set_limit(ALICE, Limit::StoredBytes, None).await;
     assert_eq!(queues.ended("jobs").await["Status"], "Completed");
