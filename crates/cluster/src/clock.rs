@@ -1,6 +1,6 @@
 //! The log time of one group, and the time of day, as this node knows them.
 //!
-//! Log time is the only time that the state machines know: every log entry carries it, in milliseconds.
+//! Log time is the main clock of the state machines: every log entry carries it, in milliseconds.
 //! Visibility, delay, deduplication and retention are decided by it. It is time that has passed, and nothing
 //! else: it advances with the leader's own clock, which counts the machine's sleep, and no wall clock moves
 //! it. A follower remembers the last log time it heard, and when, so its estimate is at most the leader's. A
@@ -14,8 +14,8 @@
 //! the wall clocks show. Only the log time of a new group starts from the wall clocks.
 //!
 //! The time of day is log time plus an offset, which follows the median of the voters' wall clocks. Followers
-//! hear it from the leader. It is written into messages and dates for people to read. No decision depends on
-//! it.
+//! hear it from the leader. It is written into messages and dates for people to read. Only delays over 900 s
+//! and the age of histories depend on it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -42,7 +42,7 @@ pub(crate) async fn supervise(node: Arc<Node>, topics: Arc<Topics>) {
 
 /// Takes steps until the replay has ended, or another node leads its partition.
 async fn run(node: Arc<Node>, topics: Arc<Topics>, replay: RunningReplay) {
-    // The first page tells the rate.
+    // The rate is unknown until the first page is read.
     let mut page_max = 1;
     let (mut partitions, mut shared_at) = (1, None::<Instant>);
     while let Some(page) = node.read_history(replay, page_max).await {

@@ -1,4 +1,4 @@
-//! Runs the timers of a queue, and tells the leader when to.
+//! Runs the timers of a queue, and reports to the leader when they are due.
 //!
 //! A scheduled message that is due enters its own slice as a transfer, so it gets a new name and comes after all that is
 //! there.
