@@ -67,6 +67,8 @@ features! {
     7 SharedPartitions: "New queues share few partitions, about one per node, and avoid crowded ones.",
     8 Topics: "The metadata stores topics, subscriptions and signing certificates; partitions have outboxes.",
     9 QueueOptions: "Queues have priorities, expiry, backoff, long delays and a history; FIFO topics have an archive.",
+    10 Restore: "Records and messages can be restored from a backup.",
+    10 Encryption: "Tenants have data keys, and message bodies can be encrypted.",
 }
 
 impl FormatLevel {
@@ -94,6 +96,7 @@ impl FormatLevel {
             7 => Some("0.5.0"),
             8 => Some("0.7.0"),
             9 => Some("0.8.0"),
+            10 => Some("0.9.0"),
             _ => None,
         }
     }
