@@ -40,10 +40,11 @@ pub enum SecretError {
     /// A name is not valid in a certificate.
     #[error("cannot generate a certificate: {0}")]
     Certificate(#[from] rcgen::Error),
-    /// A new key would not decrypt the access keys on existing volumes.
+    /// A new key would not decrypt the access keys and messages on existing volumes.
     #[error(
         "the Secret {0} has no sealing.key, but the release has volumes that may need it: restore the key, delete the \
-         volume claims, or store a new key (openssl rand -hex 64), which invalidates all created access keys"
+         volume claims, or store a new key (openssl rand -hex 64), which invalidates all created access keys and \
+         makes the messages that the old key protects unreadable"
     )]
     SealingKeyLost(String),
 }

@@ -11,11 +11,12 @@ use super::{ConnectionArgs, block_on, note};
 use admin::Admin;
 use anyhow::Context;
 use clap::{Args, Subcommand, value_parser};
-use hikyaku_kubernetes::{Api, Release, SecretSpec, SecretSync};
+use hikyaku_kubernetes::{Api, Release, SecretSpec, SecretSync, check_export};
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::time::Duration;
-use std::{env, process};
+use std::{env, fs, process};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
@@ -58,6 +59,15 @@ enum Command {
     },
     /// Back up the generated Secrets once.
     AdoptSecrets(SecretArgs),
+    /// Fail unless the sealing key is the one that was exported for backups.
+    CheckExport {
+        /// The sealing key file.
+        #[arg(long)]
+        file: PathBuf,
+        /// The SHA-256 of the exported file, in hexadecimal.
+        #[arg(long)]
+        checksum: String,
+    },
     /// Wait until a terminating node may stop; decommission it first if the StatefulSet was scaled in.
     PreStop {
         /// The name of the node's pod.
@@ -120,6 +130,11 @@ impl Kubernetes {
                 let mut secrets = secrets.into_sync();
                 retry(RETRY_LIMIT, async || secrets.run(&release).await).await?;
                 Ok(())
+            }
+            Command::CheckExport { file, checksum } => {
+                let keys =
+                    fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
+                Ok(check_export(&keys, &checksum)?)
             }
             Command::PreStop { pod } => pre_stop::run(&release, &admin, &pod).await,
             Command::ScaleIn { replicas } => scale_in(&admin, replicas).await,
