@@ -351,3 +351,42 @@ tests:
           - exp_labels: {severity: warning, namespace: n, release: q}
             exp_annotations: {summary: q has dropped published messages that it could not deliver to a subscriber}
       - {alertname: HikyakuTopicDeliveriesDropped, eval_time: 30m, exp_alerts: []}
+
+  - name: backups succeed (fresh), stop (stale), never succeed (never), or were disabled (disabled)
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku:backup_max_age_seconds{namespace="n", release="fresh"}', values: 10800x240}
+      - {series: 'hikyaku:backup_max_age_seconds{namespace="n", release="stale"}', values: 10800x240}
+      - {series: 'hikyaku:backup_max_age_seconds{namespace="n", release="never"}', values: 10800x240}
+      - {series: 'hikyaku_backup_last_success_timestamp_seconds{namespace="n", release="fresh", pod="q-0"}', values: _x60 3600x119 10800x60}
+      - {series: 'hikyaku_backup_last_success_timestamp_seconds{namespace="n", release="fresh", pod="q-1"}', values: _x60 60x180}
+      - {series: 'hikyaku_backup_last_success_timestamp_seconds{namespace="n", release="stale", pod="q-0"}', values: 60x240}
+      - {series: 'hikyaku_backup_last_success_timestamp_seconds{namespace="n", release="disabled", pod="q-0"}', values: 60x240}
+    alert_rule_test:
+      - {alertname: HikyakuBackupTooOld, eval_time: 2h, exp_alerts: []}
+      - alertname: HikyakuBackupTooOld
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: never}
+            exp_annotations: {summary: never has no recent successful backup}
+      - alertname: HikyakuBackupTooOld
+        eval_time: 4h
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: never}
+            exp_annotations: {summary: never has no recent successful backup}
+          - exp_labels: {severity: warning, namespace: n, release: stale}
+            exp_annotations: {summary: stale has no recent successful backup}
+
+  - name: two pods cannot reach the key service, and one briefly lacks a key
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_condition{namespace="n", release="q", pod="q-0", kind="key_service_unreachable"}', values: 1x30}
+      - {series: 'hikyaku_condition{namespace="n", release="q", pod="q-1", kind="key_service_unreachable"}', values: 1x30}
+      - {series: 'hikyaku_condition{namespace="n", release="q", pod="q-1", kind="key_missing"}', values: 0x19 1 0x10}
+    alert_rule_test:
+      - alertname: HikyakuKeyUnavailable
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: n, release: q, kind: key_service_unreachable}
+            exp_annotations: {summary: "q cannot unwrap or create encryption keys: key_service_unreachable"}
+      - {alertname: HikyakuCondition, eval_time: 20m, exp_alerts: []}

@@ -30,6 +30,8 @@ VERSIONS = [f"1.{minor}" for minor in range(27, 38)]
 CUSTOM = ("cert-manager.io", "gateway.networking.k8s.io", "monitoring.coreos.com")
 # Renders that change only on purpose. No secret is made in them.
 GOLDEN = ("existing-secrets",)
+# The same for one template of a render: the value set, and the template.
+GOLDEN_TEMPLATES = {"backup-s3": "backup.yaml", "restore": "backup.yaml"}
 
 # Values that must be refused, with a part of the reason that is given.
 REFUSED = {
@@ -50,6 +52,14 @@ REFUSED = {
     "tls.clients.enabled=yes": "enabled",
     "fullnameOverride=Queues": "fullnameOverride",
     "traces.endpoint=collector:4317": "endpoint",
+    "backup.enabled=true,backup.volumeClaim=b": "queues-sealing-key -o 'jsonpath={.data.sealing\\.key}' | base64 -d",
+    "backup.sealingKeyChecksum=exported": "sealingKeyChecksum",
+    "backup.restore.enabled=true": "one location",
+    "backup.enabled=true,backup.volumeClaim=b,backup.s3.url=s3://b": "one location",
+    "backup.s3.url=https://b.example.com": "url",
+    "backup.keep=0": "keep",
+    "encryption.transit.address=vault:8200": "address",
+    "encryption.transit.address=https://vault": "needs a token",
 }
 
 
@@ -168,7 +178,46 @@ class Check:
                 message = f"two renders of {name} differ"
                 raise BrokenError(message)
             self.derived(HERE / "golden" / f"{name}.yaml", rendered)
+        for name, template in GOLDEN_TEMPLATES.items():
+            parts = [it for it in self.renders[name].split("---\n") if f"templates/{template}\n" in it]
+            self.derived(HERE / "golden" / f"{name}.yaml", "---\n".join(parts))
         return "golden renders equal"
+
+    def backups(self) -> str:
+        """The alert's limit exists only while backups are enabled, and no Job creates queues before a restore."""
+        rules = [(name, it["spec"]["groups"]) for name, it in self.objects() if it["kind"] == "PrometheusRule"]
+        limits = {name: it for name, groups in rules for group in groups for it in group["rules"] if "record" in it}
+        labels = {"namespace": "letters", "release": "queues"}
+        wanted = {"record": "hikyaku:backup_max_age_seconds", "expr": "vector(1209600)", "labels": labels}
+        if limits != {"backup-s3": wanted}:
+            message = f"the recorded limits are {limits}"
+            raise BrokenError(message)
+        if "templates/queues.yaml" in self.renders["restore"]:
+            message = "queues are applied during a restore"
+            raise BrokenError(message)
+        return "backup age limit recorded, no queues applied during a restore"
+
+    def transit(self) -> str:
+        """Nodes and routers get Transit's settings, files and port. By default, older images find no unknown key."""
+        objects = [it for name, it in self.objects() if name == "transit"]
+        named = {(it["kind"], it["metadata"]["name"]): it for it in objects}
+        settings = dict(
+            re.findall(r"^encryption\.(\S+) = (.*)$", named["ConfigMap", "queues"]["data"]["hikyaku.toml"], re.M)
+        )
+        files = {Path(json.loads(value)).name for key, value in settings.items() if key.endswith("_file")}
+        holds = {
+            "the settings": len(settings) == sum(it.startswith("encryption.") for it in exported.settings(self.binary)),
+            "the port": {"ports": [{"port": 8200}]} in named["NetworkPolicy", "queues"]["spec"]["egress"],
+            "the defaults": "encryption." not in self.renders["default"],
+        }
+        for workload in (("StatefulSet", "queues"), ("Deployment", "queues-router")):
+            sources = named[workload]["spec"]["template"]["spec"]["volumes"][0]["projected"]["sources"]
+            mounted = {item["path"] for it in sources if "secret" in it for item in it["secret"]["items"]}
+            holds[f"the files of {workload[1]}"] = files <= mounted
+        if wrong := [what for what, is_right in holds.items() if not is_right]:
+            message = f"wrong with Transit: {wrong}"
+            raise BrokenError(message)
+        return "Transit configured"
 
     def secrets(self) -> str:
         """No render has secret values, and no Role reaches a Secret that the chart does not generate."""
@@ -293,7 +342,7 @@ def main() -> int:
     failed = 0
     checks: list[Callable[[], str]] = [
         check.scripts, check.lint, check.refused, check.schemas, check.custom, check.policies,
-        check.secrets, check.config, check.network,
+        check.secrets, check.config, check.network, check.backups, check.transit,
         check.golden, check.alerts, check.metrics, check.settings, check.table,
     ]  # fmt: skip
     for one in checks:

@@ -82,6 +82,10 @@ begin_cluster() {
         say "a cluster is up"
     fi
     endpoint=${ENDPOINT:-http://127.0.0.1:$node_port}
+    recreate_namespace
+}
+
+recreate_namespace() {
     kubectl delete namespace "$namespace" --ignore-not-found >/dev/null
     kubectl create namespace "$namespace" >/dev/null
     kubectl label namespace "$namespace" pod-security.kubernetes.io/enforce=restricted >/dev/null

@@ -24,7 +24,7 @@ def settings(binary: Path) -> list[str]:
 
 
 def metrics(binary: Path) -> set[str]:
-    """Names of all metrics of a node that speaks TLS and has had a message."""
+    """Names of all metrics of a node that speaks TLS and has had a message and a backup."""
     with tempfile.TemporaryDirectory() as folder, serving(binary, Path(folder)) as (port, admin):
         authority = str(Path(folder, "tls.crt"))
         client = boto3.client(
@@ -37,6 +37,8 @@ def metrics(binary: Path) -> set[str]:
         )
         queue = client.create_queue(QueueName="one")["QueueUrl"]
         client.send_message(QueueUrl=queue, MessageBody="a letter")
+        backup = [str(binary), "backup", "create", f"{folder}/backups", f"--admin=localhost:{admin}"]
+        subprocess.run([*backup, f"--ca-file={authority}"], env={}, stdout=subprocess.DEVNULL, check=True, timeout=60)
         context = ssl.create_default_context(cafile=authority)
         pages = [f"https://localhost:{port}/metrics"]
         pages += [f"https://localhost:{admin}/metrics/{name}" for name in ("queues", "tenants")]

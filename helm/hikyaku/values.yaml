@@ -128,7 +128,7 @@ auth:
   accessKeyId: AKIDHIKYAKU
   # Existing Secret with its AWS_SECRET_ACCESS_KEY, at least 32 bytes. Generated if empty.
   accessKeySecret: ""
-  # Existing Secret with sealing.key (openssl rand -hex 64), which encrypts the keys from `hikyaku key create`.
+  # Existing Secret with sealing.key (openssl rand -hex 64), which protects messages and the keys from `hikyaku key create`.
   # Generated if empty.
   sealingKeySecret: ""
 
@@ -153,6 +153,68 @@ tls:
     # Issuer, such as {name: ISSUER, kind: ClusterIssuer}. If empty, a CA is created for the release.
     issuerRef: {}
 
+# Encryption of messages at rest, with a data key per tenant.
+encryption:
+  # Encrypt from the start in a new cluster. In an existing one, run `hikyaku encryption enable`.
+  onBootstrap: true
+  # The Transit engine of Vault or OpenBao, to wrap data keys with instead of the sealing key.
+  transit:
+    # Server URL, https://HOST[:PORT]. Transit is disabled if empty.
+    address: ""
+    # Existing Secret with token. A changed token is used without a restart.
+    tokenSecret: ""
+    # Existing Secret with ca.crt, if the server has a private CA.
+    caSecret: ""
+    # Mount path of the engine.
+    mount: transit
+    # A tenant's key is named by this prefix and the tenant's id.
+    keyPrefix: hikyaku-
+    # Vault namespace, if any.
+    namespace: ""
+
+# A CronJob that runs `hikyaku backup create` and then `prune`, to either s3.url or volumeClaim.
+backup:
+  enabled: false
+  # SHA-256 of the exported sealing key file; each Job checks it. Required unless auth.sealingKeySecret is set.
+  sealingKeyChecksum: ""
+  schedule: "17 * * * *"
+  # Time zone of the schedule, such as Europe/Berlin; that of the control plane if empty.
+  timeZone: ""
+  # Age of the last successful backup at which HikyakuBackupTooOld fires. Keep it above the schedule's interval.
+  maxAgeSeconds: 10800
+  # Time after which a backup Job is stopped.
+  timeoutSeconds: 21600
+  # Number of backups to keep.
+  keep: 24
+  # Also keep all backups younger than this, such as 7d.
+  keepWithin: ""
+  # Rate limit in MiB per second; the command's default if null.
+  mebibytesPerSecond: null
+  s3:
+    # Location, s3://BUCKET/PREFIX.
+    url: ""
+    region: ""
+    # URL of an S3-compatible store; Amazon S3 if empty.
+    endpoint: ""
+    # Existing Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave empty for web identity.
+    credentialsSecret: ""
+    # Existing Secret with ca.crt, if the store has a private CA.
+    caSecret: ""
+  # Existing PersistentVolumeClaim to store the backups in.
+  volumeClaim: ""
+  # Annotations of the Jobs' service account, such as eks.amazonaws.com/role-arn for web identity.
+  serviceAccountAnnotations: {}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {cpu: "2", memory: 2Gi}
+  # Fields to set in the pod spec, after those of controller.podSpec.
+  podSpec: {}
+  restore:
+    # Run a Job that restores from the location. Meanwhile no backups are taken, and `queues` and `topics` are not applied.
+    enabled: false
+    # Flags for `hikyaku backup restore`, such as [--backup=ID].
+    args: []
+
 networkPolicy:
   enabled: true
   # Sources allowed to reach the client port, as NetworkPolicy `from` entries; all if empty.
@@ -165,6 +227,10 @@ networkPolicy:
   apiServer: []
   # Egress rules that let the pods reach the endpoints of HTTP and HTTPS subscriptions, such as [{ports: [{port: 443}]}].
   webhooks: []
+  # Egress rules that let backup and restore Jobs reach S3. If empty, port 443 and that of backup.s3.endpoint at any address.
+  backup: []
+  # Egress rules that let the pods reach Transit. If empty, the port of encryption.transit.address at any address.
+  transit: []
 
 # Objects for the Prometheus Operator and the Grafana sidecar.
 monitoring:

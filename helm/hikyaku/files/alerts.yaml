@@ -55,7 +55,7 @@ groups:
       # While a node is down, all others report peer_unreachable; the alerts above name the cause.
       - alert: HikyakuCondition
         expr: |
-          hikyaku_condition{kind!="peer_unreachable"} == 1
+          hikyaku_condition{kind!~"peer_unreachable|key_missing|key_service_unreachable"} == 1
           or (hikyaku_condition{kind="peer_unreachable"} == 1
             unless on (namespace, release)
               sum by (namespace, release) (hikyaku_ready{component="node"}) < max by (namespace, release) (hikyaku_nodes))
@@ -63,6 +63,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pod }} reports the health condition {{ $labels.kind }}"
+      - alert: HikyakuKeyUnavailable
+        expr: max by (namespace, release, kind) (hikyaku_condition{kind=~"key_missing|key_service_unreachable"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.release }} cannot unwrap or create encryption keys: {{ $labels.kind }}"
       - alert: HikyakuPartitionWithoutLeader
         expr: max by (namespace, release, partition) (hikyaku_raft_leader) == 0
         for: 1m
@@ -199,3 +205,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} has been moving replicas for two hours"
+      # The chart records the limit while backups are enabled. The first backup is due two hours after that begins.
+      - alert: HikyakuBackupTooOld
+        expr: |
+          time() - max by (namespace, release) (last_over_time(hikyaku_backup_last_success_timestamp_seconds[1h]))
+            > max by (namespace, release) (hikyaku:backup_max_age_seconds)
+          or (max by (namespace, release) (hikyaku:backup_max_age_seconds and hikyaku:backup_max_age_seconds offset 2h)
+            unless on (namespace, release) last_over_time(hikyaku_backup_last_success_timestamp_seconds[1h]))
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.release }} has no recent successful backup"

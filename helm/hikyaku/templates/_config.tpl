@@ -25,6 +25,20 @@
 {{- $_ := set $keys "traces.endpoint" . }}
 {{- $_ := set $keys "traces.sample_ratio" $.Values.traces.sampleRatio }}
 {{- end }}
+{{- /* Defaults are left out, because images before 0.9.0 reject these keys. */}}
+{{- if not (dig "onBootstrap" true (.Values.encryption | default dict)) }}
+{{- $_ := set $keys "encryption.on_bootstrap" false }}
+{{- end }}
+{{- $transit := (.Values.encryption).transit | default dict }}
+{{- if $transit.address }}
+{{- if not (or $transit.tokenSecret (hasKey .Values.config "encryption.transit.token_file")) }}
+{{- fail "encryption.transit.address needs a token: set encryption.transit.tokenSecret, or encryption.transit.token_file in config" }}
+{{- end }}
+{{- range $key, $value := dict "address" $transit.address "mount" $transit.mount "key_prefix" $transit.keyPrefix "namespace" $transit.namespace
+  "token_file" (and $transit.tokenSecret "/etc/hikyaku/transit.token") "ca_file" (and $transit.caSecret "/etc/hikyaku/transit-ca.crt") }}
+{{- if $value }}{{ $_ := set $keys (print "encryption.transit." $key) $value }}{{ end }}
+{{- end }}
+{{- end }}
 {{- /* `merge` and `default` would treat 0, false and "" as unset. */}}
 {{- range $key, $value := .Values.config }}
 {{- $_ := set $keys $key $value }}

@@ -85,6 +85,11 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{/* The port of an HTTP or HTTPS URL; 443 for an empty one. */}}
+{{- define "hikyaku.portOf" -}}
+{{ regexFind ":[0-9]+$" (urlParse .).host | trimPrefix ":" | default (ternary "80" "443" (hasPrefix "http:" .)) }}
+{{- end }}
+
 {{/* The egress rules of all pods. */}}
 {{- define "hikyaku.egress" -}}
 - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
@@ -93,5 +98,12 @@ imagePullSecrets:
         matchLabels: {{- include "hikyaku.selector" (dict "root" .) | nindent 10 }}
 {{- with .Values.traces.endpoint }}
 - ports: [{port: {{ trimSuffix "/" . | splitList ":" | last }}}]
+{{- end }}
+{{- with ((.Values.encryption).transit).address }}
+{{- with $.Values.networkPolicy.transit }}
+{{ toYaml . }}
+{{- else }}
+- ports: [{port: {{ include "hikyaku.portOf" . }}}]
+{{- end }}
 {{- end }}
 {{- end }}

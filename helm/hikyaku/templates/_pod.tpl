@@ -144,6 +144,16 @@ volumes:
             name: {{ include "hikyaku.clientsSecret" $root }}
             items: [{key: tls.crt, path: clients.crt}, {key: tls.key, path: clients.key}]
         {{- end }}
+        {{- with (($values.encryption).transit).tokenSecret }}
+        - secret:
+            name: {{ . }}
+            items: [{key: token, path: transit.token}]
+        {{- end }}
+        {{- with (($values.encryption).transit).caSecret }}
+        - secret:
+            name: {{ . }}
+            items: [{key: ca.crt, path: transit-ca.crt}]
+        {{- end }}
   {{- with $values.extraVolumes }}
   {{- tpl (toYaml .) $root | nindent 2 }}
   {{- end }}

@@ -56,7 +56,16 @@ volumeMounts:
   - {name: operator, mountPath: /etc/hikyaku, readOnly: true}
 {{- end }}
 
-{{/* Its volumes; given root, and whether the Secrets are `optional` at startup. */}}
+{{/* An init container that waits until the cluster is reachable and has a leader. */}}
+{{- define "hikyaku.waitContainer" -}}
+- name: wait
+  args:
+    {{- include "hikyaku.kubernetesArgs" . | nindent 4 }}
+    - wait
+  {{- include "hikyaku.operator" . | nindent 2 }}
+{{- end }}
+
+{{/* The volumes of such containers; given root, and whether the Secrets are `optional` at startup. */}}
 {{- define "hikyaku.operatorVolumes" -}}
 {{- $optional := .optional | default false -}}
 - name: operator

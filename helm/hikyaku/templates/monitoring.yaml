@@ -62,7 +62,13 @@ metadata:
   name: {{ $name }}
   namespace: {{ $.Release.Namespace }}
   labels: {{- include "hikyaku.monitoringLabels" . | nindent 4 }}
-spec: {{- .Files.Get "files/alerts.yaml" | fromYaml | toYaml | nindent 2 }}
+{{- $rules := .Files.Get "files/alerts.yaml" | fromYaml }}
+{{- if (.Values.backup).enabled }}
+{{- $limit := dict "record" "hikyaku:backup_max_age_seconds" "expr" (printf "vector(%d)" (int .Values.backup.maxAgeSeconds))
+  "labels" (dict "namespace" .Release.Namespace "release" .Release.Name) }}
+{{- $_ := set $rules "groups" (append $rules.groups (dict "name" "hikyaku-backup" "rules" (list $limit))) }}
+{{- end }}
+spec: {{- toYaml $rules | nindent 2 }}
 {{- end }}
 {{- if .Values.monitoring.dashboards }}
 {{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}

@@ -1,4 +1,5 @@
-{{- if or .Values.queues .Values.topics }}
+{{- /* A restore does not overwrite queues, so they are applied only after it. */}}
+{{- if and (or .Values.queues .Values.topics) (not ((.Values.backup).restore).enabled) }}
 {{- $name := include "hikyaku.name" . }}
 {{- $file := include "hikyaku.queueFile" . }}
 {{- $job := include "hikyaku.queueJob" . }}
@@ -34,12 +35,7 @@ template:
   spec:
     restartPolicy: Never
     {{- include "hikyaku.toolPod" $pod | nindent 4 }}
-    initContainers:
-      - name: wait
-        args:
-          {{- include "hikyaku.kubernetesArgs" . | nindent 10 }}
-          - wait
-        {{- include "hikyaku.operator" . | nindent 8 }}
+    initContainers: {{- include "hikyaku.waitContainer" . | nindent 6 }}
     containers:
       - name: apply
         args: [apply, --file=/etc/queues/queues.toml]

@@ -1,0 +1,6 @@
+auth: {sealingKeySecret: sealing}
+backup:
+  enabled: true
+  volumeClaim: backups
+  restore: {enabled: true, args: [--skip-unreadable]}
+queues: {orders: {}}

@@ -1,0 +1,3 @@
+encryption:
+  onBootstrap: false
+  transit: {address: "https://vault.vault.svc:8200", tokenSecret: vault-token, caSecret: vault-ca, mount: keys, keyPrefix: letters-, namespace: shop}
