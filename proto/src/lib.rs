@@ -19,3 +19,6 @@ pub mod founding;
 #[expect(clippy::allow_attributes_without_reason, reason = "generated")]
 #[rustfmt::skip]
 pub mod node;
+
+/// Encodes and decodes the messages that are stored or nested as bytes.
+pub use prost::Message;

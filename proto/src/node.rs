@@ -892,6 +892,58 @@ pub struct Described {
     #[prost(bytes = "bytes", tag = "1")]
     pub descriptor: ::prost::bytes::Bytes,
 }
+/// A page of a partition's state, for a backup.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupSnapshotRequest {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    /// 0 takes a new snapshot
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
+    /// of the first page
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+    /// the snapshot is empty if no outbox item waits
+    #[prost(bool, tag = "4")]
+    pub only_with_outboxes: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupSnapshotResponse {
+    /// false: this node does not lead the partition
+    #[prost(bool, tag = "1")]
+    pub served: bool,
+    /// the applied index; 0: the snapshot is no longer held
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    #[prost(uint64, tag = "3")]
+    pub size: u64,
+    /// the machine's own encoding
+    #[prost(bytes = "bytes", tag = "4")]
+    pub data: ::prost::bytes::Bytes,
+}
+/// Stored bodies, for a backup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupBodiesRequest {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    /// the replica must have applied this much
+    #[prost(uint64, tag = "2")]
+    pub applied_index: u64,
+    /// the log index times 65,536, plus the ordinal
+    #[prost(uint64, repeated, tag = "3")]
+    pub names: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupBodiesResponse {
+    #[prost(bool, tag = "1")]
+    pub served: bool,
+    /// of the first names; empty: deleted or corrupted
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub bodies: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// positions of bodies that no replica could supply
+    #[prost(uint32, repeated, tag = "3")]
+    pub corrupted: ::prost::alloc::vec::Vec<u32>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Reason {
@@ -1365,6 +1417,54 @@ pub mod node_client {
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "NewerRecords"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn read_snapshot(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackupSnapshotRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BackupSnapshotResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/ReadSnapshot",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "ReadSnapshot"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn read_bodies(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackupBodiesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BackupBodiesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/ReadBodies",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "ReadBodies"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn delivered(
             &mut self,
             request: impl tonic::IntoRequest<super::DeliveredRequest>,
@@ -1540,6 +1640,20 @@ pub mod node_server {
             request: tonic::Request<super::NewerRecordsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::NewerRecordsResponse>,
+            tonic::Status,
+        >;
+        async fn read_snapshot(
+            &self,
+            request: tonic::Request<super::BackupSnapshotRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BackupSnapshotResponse>,
+            tonic::Status,
+        >;
+        async fn read_bodies(
+            &self,
+            request: tonic::Request<super::BackupBodiesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BackupBodiesResponse>,
             tonic::Status,
         >;
         async fn delivered(
@@ -2148,6 +2262,94 @@ pub mod node_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = NewerRecordsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/ReadSnapshot" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadSnapshotSvc<T: Node>(pub Arc<T>);
+                    impl<
+                        T: Node,
+                    > tonic::server::UnaryService<super::BackupSnapshotRequest>
+                    for ReadSnapshotSvc<T> {
+                        type Response = super::BackupSnapshotResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupSnapshotRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::read_snapshot(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadSnapshotSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/ReadBodies" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadBodiesSvc<T: Node>(pub Arc<T>);
+                    impl<T: Node> tonic::server::UnaryService<super::BackupBodiesRequest>
+                    for ReadBodiesSvc<T> {
+                        type Response = super::BackupBodiesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupBodiesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::read_bodies(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadBodiesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -31,6 +31,7 @@ mod state_machines;
 pub mod trace;
 mod usage;
 
+pub use api::backup::NoLeader;
 pub use api::inspection::{Page, Peeked, Position};
 pub use api::messages::{
     HandleError, Outgoing, ReceiveError, ReceiveRequest, Received, Redriven, SendFailure,
@@ -38,6 +39,7 @@ pub use api::messages::{
 pub use api::operating::OperateError;
 pub use api::queues::ControlError;
 pub use api::replays::{HistoryPage, ReplayStatus, RunningReplay};
+pub use api::restore::{Incoming, IncomingKind, RestoreMessagesError};
 pub use api::status::ClusterStatus;
 pub use api::tenant_limits::LimitUsage;
 pub use api::topics::{PublishError, TopicStatistics};
@@ -52,6 +54,7 @@ pub use founding::{
     KnownCluster, MemberAddress, find_cluster,
 };
 pub use health::{Condition, ConditionKind, Conditions};
+pub use journal::restore::{JournalSource, RestoredEntry};
 pub use journal::{
     InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,
     JournalError, JournalId, JournalPosition,
@@ -63,6 +66,7 @@ pub use limits::tenants::rates::{LimitExceeded, RequestClass, TenantLoad};
 pub use metadata::catalogue::Catalogue;
 pub use metadata::catalogue_store::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};
 pub use metadata::control_plane::{ControlPlane, ControlUnavailable};
+pub use metadata::held_snapshots::SnapshotPage;
 pub use node::leadership_transfer::TransferReport;
 pub use node::log_time_notes::{TimeNote, TimeNotes};
 pub use node::{Node, NodeParts, NodeSettings, StartError};
@@ -70,7 +74,7 @@ pub use partition::{PartitionHandle, PartitionLimits};
 pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
 pub use recovery::report::{RecordName, Rollback};
 pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};
-pub use relay::shared::{RelaySettings, Render, TopicCounts};
+pub use relay::shared::{Describe, RelaySettings, Render, TopicCounts};
 pub use router::queue_numbers::{AllQueueNumbers, QueueNumbers};
 pub use router::stored_bytes::TooManyBytes;
 pub use router::{CallError, Router};

@@ -104,6 +104,7 @@ impl Gateway {
         node.count_connections_with(move |tenant| connections.of_tenant(tenant));
         node.start_relays(RelaySettings {
             render,
+            describe: crate::topics::restored::describe,
             stored_bytes_max: self.config.limits.tenant_stored_bytes.map(Into::into),
             buffer_capacity: self.config.topics.backlog_messages,
         });

@@ -67,6 +67,10 @@ pub use command::replica::replica_damaged::ReplicaDamaged;
 pub use command::replica::replica_promoted::ReplicaPromoted;
 pub use command::replica::replica_removed::ReplicaRemoved;
 pub use command::replica::start_move::{StartMove, StartMoveError};
+pub use command::restore::error::RestoreError;
+pub use command::restore::queue::{FinishRestore, RestoreQueue};
+pub use command::restore::subscription::RestoreSubscription;
+pub use command::restore::tenant::RestoreTenant;
 pub use command::tenant::change_access_key::{ChangeAccessKey, ChangeAccessKeyError};
 pub use command::tenant::create_access_key::{
     CreateAccessKey, CreateAccessKeyError, CreateRestrictedKey,
@@ -121,6 +125,7 @@ pub use record::replicas::{
     DEFAULT_REPLICATION, GroupKey, MAX_REPLICATION, Member, MoveStepError, ReplicaId, Replicas,
     Role,
 };
+pub use record::restore_origin::RestoreOrigin;
 pub use record::sealed_secret::{
     SEALING_KEY_BYTES, SealedSecret, SealingKey, SealingKeys, StaysSealed,
 };

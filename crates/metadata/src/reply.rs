@@ -17,6 +17,7 @@ use crate::command::queue::set_attributes::SetAttributesError;
 use crate::command::queue::tag_queue::TagQueueError;
 use crate::command::queue::untag_queue::UntagQueueError;
 use crate::command::replica::start_move::StartMoveError;
+use crate::command::restore::error::RestoreError;
 use crate::command::tenant::change_access_key::ChangeAccessKeyError;
 use crate::command::tenant::create_access_key::CreateAccessKeyError;
 use crate::command::tenant::create_tenant::CreateTenantError;
@@ -113,6 +114,12 @@ pub enum Reply {
     TopicChanged(Result<u64, TopicError>),
     /// To `AddCertificate`.
     CertificateAdded(Result<(), TopicError>),
+    /// To `RestoreTenant` and `RestoreSubscription`.
+    RecordRestored(Result<(), RestoreError>),
+    /// To `RestoreQueue`.
+    QueueRestored(Result<QueueId, RestoreError>),
+    /// To `FinishRestore`.
+    RestoreFinished(Result<u64, RestoreError>),
 }
 
 versioned!(Reply, 1);
@@ -157,4 +164,7 @@ variants!(Reply, "reply", {
     40 => TopicCreated(result),
     41 => TopicChanged(result),
     42 => CertificateAdded(result),
+    43 => RecordRestored(result),
+    44 => QueueRestored(result),
+    45 => RestoreFinished(result),
 });

@@ -3,6 +3,7 @@
 //! The *head* of an entry carries its log time and its commands. The bodies of sent messages follow
 //! the head in the entry; the state machine never reads them.
 
+use crate::backup::Restore;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::descriptor::Descriptor;
@@ -137,6 +138,8 @@ pub enum Operation {
     Replay(ReplayStep),
     /// Reads the progress of a queue's replays. A leader with a current descriptor responds without a log entry.
     ReadReplays,
+    /// Adds messages of a backup.
+    Restore(Restore),
 }
 
 impl Operation {
@@ -158,6 +161,7 @@ impl Operation {
         let of_options = Feature::QueueOptions.level();
         match self {
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
+            Self::Restore(_) => Feature::Restore.level(),
             Self::Send { messages } if messages.iter().any(SendMessage::has_options) => of_options,
             Self::Deliver(it) if it.messages.iter().any(|(_, it)| it.has_options()) => of_options,
             Self::PutDescriptor(it) if it.extensions.required_level() >= of_options => {
@@ -181,6 +185,7 @@ impl Operation {
                     .map(|it| 40 + it.as_ref().map_or(0, String::len))
                     .sum()
             }
+            Self::Restore(restore) => 320 * restore.messages.len(),
             Self::Trim { taken } => 24 * taken.len(),
             Self::Replay(step) => 64 * step.items.len(),
             _ => 0,
@@ -229,6 +234,7 @@ impl Command {
                 messages.len()
             }
             Operation::Deliver(deliver) => deliver.messages.len(),
+            Operation::Restore(restore) => restore.messages.len(),
             _ => 0,
         }
     }
@@ -257,6 +263,7 @@ variants!(Operation {
     18 => RunTimers,
     19 => Replay(step),
     20 => ReadReplays,
+    21 => Restore(restore),
 });
 
 fields! { ChosenMessage { name, message_group } }

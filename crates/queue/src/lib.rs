@@ -12,6 +12,7 @@
 //! topics and replays to other partitions.
 
 mod applied;
+mod backup;
 mod codec;
 mod coded;
 mod command;
@@ -32,6 +33,7 @@ mod send_message;
 mod slice;
 
 pub use applied::Applied;
+pub use backup::{ExportedMessage, MessageState, Restore, RestoredAs, RestoredMessage};
 pub use codec::DecodeError;
 pub use command::{
     ChosenMessage, Command, LATEST_LOG_TIME, Operation, VisibilityChange, decode_head,

@@ -111,6 +111,11 @@ pub enum Reply {
     Outdated,
     /// A subscription has no room for the publish, or a replay for its step: no effect.
     BacklogFull(SubscriptionId),
+    /// The queue has all messages of the restore.
+    Restored {
+        /// The highest number that it has taken.
+        mark: u64,
+    },
     /// The queue has all items of the delivery.
     Delivered {
         /// How many of them it did not have before.
@@ -367,6 +372,7 @@ variants!(Reply {
     30 => Statistics(page),
     31 => TimersRun { has_more },
     32 => Replays(progress),
+    33 => Restored { mark },
     else Received, MoveBlocked
 });
 

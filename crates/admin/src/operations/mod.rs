@@ -3,8 +3,10 @@
 //! A row of the table has the name in audit events, the RPC of `admin.proto`, its permission, its retry rule and its handler. The gRPC service is
 //! generated from the table, and the console calls the same operations, so both go through [`AdminService::run`].
 
+mod backup;
 mod cluster;
 pub(crate) mod request;
+mod restore;
 mod sqs;
 mod tenants;
 #[cfg(test)]
@@ -85,6 +87,12 @@ operations! {
     Bootstrap: found(FoundRequest) -> FoundResponse, ManageCluster, Once, cluster::bootstrap;
     Recover: recover(RecoverRequest) -> RecoverResponse, ManageCluster, Once, cluster::recover;
     Stop: stop(StopRequest) -> StopReport, ManageCluster, Once, cluster::stop;
+    ReadSnapshot: read_snapshot(ReadSnapshotRequest) -> SnapshotPage, ManageCluster, Repeatable, backup::read_snapshot;
+    ReadBodies: read_bodies(ReadBodiesRequest) -> StoredBodies, ManageCluster, Repeatable, backup::read_bodies;
+    RecordBackup: record_backup(RecordBackupRequest) -> RecordBackupResponse, ManageCluster, Repeatable, backup::record;
+    RestoreRecords: restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse, ManageCluster, Repeatable, restore::records::restore;
+    RestoreMessages: restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse, ManageCluster, Repeatable, restore::messages::restore;
+    FinishRestore: finish_restore(FinishRestoreRequest) -> FinishRestoreResponse, ManageCluster, Repeatable, restore::records::finish;
     CreateTenant: create_tenant(CreateTenantRequest) -> CreateTenantResponse, ManageTenants, Change, tenants::create;
     ListTenants: list_tenants(ListTenantsRequest) -> ListTenantsResponse, ViewTenants, Repeatable, tenants::list;
     SetTenantState: set_tenant_state(SetTenantStateRequest) -> SetTenantStateResponse, ManageTenants, Change, tenants::set_state;

@@ -1,11 +1,13 @@
 //! The methods of [`Node`](crate::Node) that the gateway and the admin port call.
 
+pub mod backup;
 mod finalize;
 pub mod inspection;
 pub mod messages;
 pub mod operating;
 pub mod queues;
 pub mod replays;
+pub mod restore;
 pub mod status;
 pub mod storage_quota;
 pub mod tenant_limits;

@@ -135,6 +135,9 @@ impl Node {
         (publish, bodies): (Publish, Vec<Bytes>),
         awaits_delivery: bool,
     ) -> Result<Vec<Sent>, PublishError> {
+        if topic.is_restoring() {
+            return Err(CallError::Restoring.into());
+        }
         let request = Request {
             bodies,
             ..self.request(topic, partition, Operation::Publish(publish))

@@ -351,6 +351,7 @@ fn moved_at_most(called: &Result<Reply, CallError>, max: u8) -> u8 {
             CallError::QueueGone
             | CallError::Overloaded
             | CallError::DiskFull
+            | CallError::Restoring
             | CallError::MemoryFull,
         ) => 0,
         Err(CallError::NoRoom { .. } | CallError::Unavailable { no_effect: true }) => 0,

@@ -4,6 +4,7 @@
 //! log on disk until their retention ends. It stays on one partition, which gives it a single order.
 
 mod position;
+pub(crate) mod restore;
 
 pub use position::{InvalidJournalPosition, JournalPosition};
 

@@ -93,6 +93,12 @@ impl Catalogue {
         self.read().records.queues.by_key().get(&queue).cloned()
     }
 
+    /// Every record, with the revision of the copy.
+    pub(crate) fn records(&self) -> (u64, Vec<hikyaku_metadata::RecordChange>) {
+        let state = self.read();
+        (state.revision, state.records.all())
+    }
+
     /// Every queue except the internal and hidden ones. For metrics.
     pub fn all(&self) -> Vec<Arc<QueueRecord>> {
         self.read()

@@ -7,6 +7,7 @@ use hikyaku_raft::Peers;
 use crate::health::Conditions;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
+use crate::metadata::held_snapshots::HeldSnapshots;
 use crate::router::Router;
 
 /// Shared by the tasks of a node.
@@ -23,4 +24,6 @@ pub struct ClusterView {
     pub catalogue: Arc<Catalogue>,
     /// The faults that this process has detected.
     pub conditions: Arc<Conditions>,
+    /// The snapshots that backups are reading.
+    pub snapshots: HeldSnapshots,
 }

@@ -11,6 +11,8 @@ pub mod cluster_view;
 pub mod control_plane;
 mod crowded_partitions;
 pub mod dissemination;
+mod export;
+pub mod held_snapshots;
 pub mod inventory;
 mod lost_history;
 pub mod notifier;

@@ -393,6 +393,20 @@ impl NodeCalls for PeerRequestHandler {
         Box::pin(std::future::ready(self.view.newer_records_here(request)))
     }
 
+    fn read_snapshot(
+        &self,
+        request: wire::BackupSnapshotRequest,
+    ) -> BoxFuture<'_, wire::BackupSnapshotResponse> {
+        Box::pin(self.view.snapshot_here(request))
+    }
+
+    fn read_bodies(
+        &self,
+        request: wire::BackupBodiesRequest,
+    ) -> BoxFuture<'_, wire::BackupBodiesResponse> {
+        Box::pin(self.view.bodies_here(request))
+    }
+
     fn delivered(&self, request: wire::DeliveredRequest) -> BoxFuture<'_, wire::DeliveredResponse> {
         Box::pin(async move {
             let budget = Duration::from_millis(request.budget_ms).min(BUDGET_MAX);

@@ -89,6 +89,7 @@ impl Node {
         );
         let router = Arc::new(router);
         let view = Arc::new(ClusterView {
+            snapshots: Default::default(),
             node: settings.node,
             peers: parts.peers.clone(),
             router: Arc::clone(&router),
@@ -162,7 +163,7 @@ impl Node {
 
     /// Starts to deliver published messages from the partitions that this node leads. Only the first call has an effect.
     pub fn start_relays(&self, settings: RelaySettings) {
-        if self.raft.is_none() || !self.relays.claim_start() {
+        if !self.relays.claim_start(settings) || self.raft.is_none() {
             return;
         }
         let mut tasks = self.tasks.lock().expect("no panic under this lock");

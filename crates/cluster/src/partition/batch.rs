@@ -1,7 +1,9 @@
 //! Makes waiting commands into one log entry.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use hikyaku_queue::{Command, FormatLevel, encode_dated_head, encode_head, encode_head_with_level};
+use hikyaku_queue::{
+    Command, FormatLevel, Operation, encode_dated_head, encode_head, encode_head_with_level,
+};
 
 use super::call::Call;
 use super::waiting_calls::WaitingCalls;
@@ -46,11 +48,13 @@ impl Batch {
     /// Encodes the entry of these calls.
     pub fn new(calls: Vec<Call>, time: EntryTime) -> Self {
         let sent_at_ms = time.now_ms.saturating_add_signed(time.day_offset_ms);
-        let bodies = calls
-            .iter()
-            .flat_map(|call| &call.bodies)
-            .map(|body| stamp(body, sent_at_ms))
-            .collect();
+        let mut bodies = Vec::new();
+        for call in &calls {
+            match call.command.operation {
+                Operation::Restore(_) => bodies.extend_from_slice(&call.bodies),
+                _ => bodies.extend(call.bodies.iter().map(|body| stamp(body, sent_at_ms))),
+            }
+        }
         let commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
         let head = if let Some(level) = time.sets_level {
             encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
@@ -98,7 +102,7 @@ pub fn next_batch(
 }
 
 /// A stored body: its send time, then the caller's bytes.
-fn stamp(body: &Bytes, sent_at_ms: u64) -> Bytes {
+pub fn stamp(body: &[u8], sent_at_ms: u64) -> Bytes {
     let mut stored = BytesMut::with_capacity(SENT_AT_BYTES + body.len());
     stored.put_u64(sent_at_ms);
     stored.put_slice(body);

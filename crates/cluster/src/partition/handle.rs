@@ -309,7 +309,7 @@ fn stopped(no_effect: bool) -> SubmitError {
 }
 
 /// Admits bodies until they exceed a size; the first has any.
-pub(super) fn up_to(most_bytes: usize) -> impl FnMut(usize) -> Option<()> + Send + 'static {
+pub fn up_to(most_bytes: usize) -> impl FnMut(usize) -> Option<()> + Send + 'static {
     let mut left = Some(most_bytes);
     move |bytes| {
         let admitted = left.is_some().then_some(());

@@ -31,8 +31,10 @@ mod unconfirmed_deliveries;
 mod waiting_calls;
 
 pub use batch::DELIVERED_MAX;
+pub use batch::{stamp, unstamp};
 pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};
+pub use handle::up_to;
 pub use handle::{Delivered, NoRoom, PartitionHandle};
 pub use leader_task::{
     DescriptorSource, LeaderTask, LeaderTaskParts, MetadataUnreachable, PartitionLimits,

@@ -113,6 +113,9 @@ impl Lane<'_> {
 
     async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {
         let queue = self.queue(to.queue).await?;
+        if queue.is_restoring() {
+            return Err(CallError::Restoring.into());
+        }
         self.admit(&queue, &mut batch).await?;
         let bytes: usize = batch.iter().map(|(item, _)| weight(item)).sum();
         let share = u32::try_from(bytes).unwrap_or(WINDOW_BYTES);

@@ -1,11 +1,10 @@
 //! The state that the relays of a node share with partition leaders, publishers and the metrics.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{DeliveryCounts, Destination, Item, PartitionId, SendMessage};
+use hikyaku_queue::{DeliveryCounts, Destination, Item, Name, PartitionId, SendMessage};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::partition::PartitionHandle;
@@ -18,11 +17,18 @@ pub(super) const WINDOW_BYTES: u32 = 4 << 20;
 /// body, and the queue. `None` if the body cannot be decoded.
 pub type Render = fn(&Item, u64, &[u8], &QueueRecord) -> Option<(SendMessage, Vec<u8>)>;
 
+/// Reads the size and the group of a restored message or publication, and returns its body. The arguments are the body, its
+/// queue or topic, and the partition and name of its latest redrive. `None` if the body cannot be decoded.
+pub type Describe =
+    fn(Vec<u8>, &QueueRecord, Option<(PartitionId, Name)>) -> Option<(SendMessage, Vec<u8>)>;
+
 /// What the gateway supplies to the relays.
 #[derive(Clone, Copy, Debug)]
 pub struct RelaySettings {
     /// Knows the formats of bodies.
     pub render: Render,
+    /// The same, for restores.
+    pub describe: Describe,
     /// The configured limit on the stored bytes of each tenant.
     pub stored_bytes_max: Option<u64>,
     /// The most messages in the buffer of an HTTP subscription.
@@ -47,7 +53,7 @@ pub struct Relays {
     /// Notified while a partition that this node leads has a replay that needs steps.
     pub replays: Arc<Notify>,
     partitions: Vec<PartitionRelay>,
-    is_started: AtomicBool,
+    settings: OnceLock<RelaySettings>,
     counts: Mutex<TopicCounts>,
     /// For the quotas of queues that subscribe to the topics of other tenants.
     pub(super) stored_bytes: StoredBytes,
@@ -77,15 +83,20 @@ impl Relays {
         Self {
             partitions: (0..partitions).map(relay).collect(),
             replays: Arc::default(),
-            is_started: AtomicBool::new(false),
+            settings: OnceLock::new(),
             counts: Mutex::default(),
             stored_bytes: StoredBytes::default(),
         }
     }
 
     /// Whether the caller is the one to start the tasks.
-    pub fn claim_start(&self) -> bool {
-        !self.is_started.swap(true, Ordering::Relaxed)
+    pub fn claim_start(&self, settings: RelaySettings) -> bool {
+        self.settings.set(settings).is_ok()
+    }
+
+    /// What the gateway has supplied, once it has started.
+    pub fn settings(&self) -> Option<RelaySettings> {
+        self.settings.get().copied()
     }
 
     /// The relay of a partition of the cluster.

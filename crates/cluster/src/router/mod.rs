@@ -76,6 +76,9 @@ pub enum CallError {
         /// What the message needs.
         bytes: usize,
     },
+    /// A restore is adding the queue's messages. Try again later. No effect.
+    #[error("the queue or topic is being restored from a backup")]
+    Restoring,
     /// The queue was deleted.
     #[error("the queue was deleted")]
     QueueGone,

@@ -137,9 +137,19 @@ impl Metrics {
         self.messages.write(&mut page, node);
         topics::write(&mut page, node);
         write_audit(&mut page, node);
+        write_backup(&mut page, node);
         write_membership(&mut page, node);
         write_partitions(&mut page, node);
         page
+    }
+}
+
+fn write_backup(page: &mut String, node: &Node) {
+    if let Some(at_ms) = node.last_backup_ms() {
+        write_metrics! { page;
+            gauge hikyaku_backup_last_success_timestamp_seconds "When the latest complete backup of the cluster ended." =>
+                at_ms / 1_000;
+        }
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod plans;
 pub(crate) mod queue_access;
 pub(crate) mod records;
 pub(crate) mod render;
+pub(crate) mod restored;
 pub(crate) mod signer;
 mod signing_key;
 

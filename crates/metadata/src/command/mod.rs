@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 pub(crate) mod move_task;
 pub(crate) mod queue;
 pub(crate) mod replica;
+pub(crate) mod restore;
 pub(crate) mod tenant;
 pub(crate) mod topic;
 
@@ -13,6 +14,10 @@ use hikyaku_queue::QueueId;
 
 use crate::codec::{DecodeError, Reader};
 use crate::coded::variants;
+use crate::command::restore::error::RestoreError;
+use crate::command::restore::queue::{FinishRestore, RestoreQueue};
+use crate::command::restore::subscription::RestoreSubscription;
+use crate::command::restore::tenant::RestoreTenant;
 use crate::reply::Reply;
 use crate::state::ClusterState;
 use crate::{
@@ -198,6 +203,14 @@ commands! {
     48 ChangeSubscription -> TopicChanged(Result<u64, TopicError>),
     /// Adds a signing certificate.
     49 AddCertificate -> CertificateAdded(Result<(), TopicError>),
+    /// Restores a tenant.
+    50 RestoreTenant -> RecordRestored(Result<(), RestoreError>),
+    /// Creates a queue or topic of a backup.
+    51 RestoreQueue -> QueueRestored(Result<QueueId, RestoreError>),
+    /// Restores a subscription.
+    52 RestoreSubscription -> RecordRestored(Result<(), RestoreError>),
+    /// Ends the restore of a queue or topic.
+    53 FinishRestore -> RestoreFinished(Result<u64, RestoreError>),
 }
 
 /// For callers that choose the command at run time.
@@ -222,7 +235,11 @@ impl Command {
 
     /// Whether it may take a queue id.
     pub fn takes_queue_id(&self) -> bool {
-        self.new_queue().is_some() || matches!(self, Self::CreateTopic(_) | Self::Subscribe(_))
+        self.new_queue().is_some()
+            || matches!(
+                self,
+                Self::CreateTopic(_) | Self::Subscribe(_) | Self::RestoreQueue(_)
+            )
     }
 
     /// Whether the reply is kept for retries. The other commands can be applied twice without harm.

@@ -12,6 +12,7 @@ pub(crate) mod plan;
 pub(crate) mod queue;
 pub(crate) mod redrive_permission;
 pub(crate) mod replicas;
+pub(crate) mod restore_origin;
 pub(crate) mod sealed_secret;
 pub(crate) mod subscription;
 pub(crate) mod tenant;

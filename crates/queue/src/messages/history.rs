@@ -96,6 +96,11 @@ impl History {
         self.names.names_after(name).map(|(name, _)| name)
     }
 
+    /// All names in order, with their stamps.
+    pub fn stamped(&self) -> impl Iterator<Item = (PackedName, u64)> {
+        self.names.names()
+    }
+
     pub fn stored_bytes(&self) -> u64 {
         self.sizes.total()
     }

@@ -63,6 +63,7 @@ pub(crate) fn apply(
         | Operation::RunTimers
         | Operation::Replay(_)
         | Operation::ReadReplays
+        | Operation::Restore(_)
         | Operation::Publish(_)
         | Operation::Deliver(_)
         | Operation::Trim { .. }

@@ -57,6 +57,24 @@ pub struct Item {
 }
 
 impl Item {
+    /// An item of a backup, which is only rendered: it has no body in this cluster, and no topic.
+    pub fn detached(
+        number: u64,
+        subscription: SubscriptionId,
+        format: u8,
+        purpose: Purpose,
+    ) -> Self {
+        Self {
+            number,
+            body: PackedName::BEFORE_ALL,
+            topic: QueueId(0),
+            subscription,
+            size_bytes: 0,
+            format,
+            purpose,
+        }
+    }
+
     /// The name under which the log has its body.
     pub fn body(&self) -> Name {
         self.body.name()

@@ -9,6 +9,7 @@
 //! the estimate of memory follow every change of a slice.
 
 mod agenda;
+mod backup;
 mod checkpoint;
 mod chosen;
 mod dead_letters;
@@ -170,6 +171,7 @@ impl Partition {
             Operation::ReadReplays => without_effect(Reply::Replays(self.replays(command.queue))),
             Operation::RunTimers => self.run_timers(&command),
             Operation::Replay(step) => self.replay(command.queue, step),
+            Operation::Restore(restore) => self.restore(command.queue, restore, first_ordinal),
             _ => self.apply_on_slice(&command, first_ordinal),
         }
     }

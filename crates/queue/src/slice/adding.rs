@@ -153,7 +153,7 @@ impl Slice {
     }
 
     /// Where a new message of a priority goes.
-    fn for_priority(&mut self, priority: Priority, now: u64) -> &mut Messages {
+    pub(super) fn for_priority(&mut self, priority: Priority, now: u64) -> &mut Messages {
         let is_special =
             priority != Priority::DEFAULT && matches!(self.messages, Messages::Standard(_));
         match &mut self.option_state {

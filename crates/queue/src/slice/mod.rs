@@ -5,6 +5,7 @@
 //! `timers.rs`.
 
 mod adding;
+mod backup;
 mod checkpoint;
 pub(crate) mod counts;
 pub(crate) mod dead_lettering;

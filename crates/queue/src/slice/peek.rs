@@ -224,7 +224,7 @@ impl Slice {
         page
     }
 
-    fn peeked(&self, (head, name, (waits_for, visible_at)): Found, now: u64) -> Peeked {
+    pub(super) fn peeked(&self, (head, name, (waits_for, visible_at)): Found, now: u64) -> Peeked {
         let messages = self.with(name);
         let tracked = messages.tracked().get(name);
         let receive_count = tracked.map_or(0, |tracked| tracked.receive_count);

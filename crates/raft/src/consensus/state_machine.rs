@@ -125,6 +125,19 @@ impl<M: Machine> HostedMachine<M> {
         }
     }
 
+    /// Reads the whole state, which takes long. Blocks.
+    pub fn encoding<R>(&self, read: impl FnOnce(&M) -> R) -> R {
+        self.while_encoding(|state| read(&state.machine))
+    }
+
+    fn while_encoding<R>(&self, work: impl FnOnce(&mut HostedState<M>) -> R) -> R {
+        self.is_encoding.send_replace(true);
+        let _long = self.short_waits.write();
+        let result = work(&mut self.lock());
+        self.is_encoding.send_replace(false);
+        result
+    }
+
     fn put(&self, generation: u64, checkpoint: Option<&Checkpoint>) -> io::Result<()> {
         let mut fresh = HostedState {
             machine: (self.make)(),
@@ -271,11 +284,7 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
 
     fn checkpoint(&self) -> Option<Checkpoint> {
         let history_from = self.history().first_index();
-        self.is_encoding.send_replace(true);
-        let _long = self.short_waits.write();
-        let checkpoint = self.lock().checkpoint(history_from);
-        self.is_encoding.send_replace(false);
-        checkpoint
+        self.while_encoding(|state| state.checkpoint(history_from))
     }
 
     fn lacks_space(&self) -> &AtomicBool {

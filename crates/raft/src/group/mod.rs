@@ -367,6 +367,15 @@ impl<M: Machine> Group<M> {
         self.hosted.with_machine(read)
     }
 
+    /// Reads from the machine on a blocking thread, for work that takes as long as a checkpoint. Apply waits meanwhile.
+    pub async fn encode_with<R: Send + 'static>(
+        &self,
+        read: impl FnOnce(&M) -> R + Send + 'static,
+    ) -> R {
+        let hosted = Arc::clone(&self.hosted);
+        on_disk(self.core.work, move || hosted.encoding(read)).await
+    }
+
     /// Waits while a checkpoint is encoded. [`Group::with_machine`] blocks its whole task meanwhile, so a task that also
     /// serves other groups calls this first.
     pub async fn wait_for_encoding(&self) {

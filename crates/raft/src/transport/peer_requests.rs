@@ -126,6 +126,12 @@ node_requests! {
     /// Names the records of this node's catalogue copy that are newer than a revision.
     newer_records(NewerRecordsRequest) -> NewerRecordsResponse, large;
 
+    /// Reads a page of a partition's state; this node should lead the partition.
+    read_snapshot(BackupSnapshotRequest) -> BackupSnapshotResponse, large;
+
+    /// Reads stored bodies of a partition.
+    read_bodies(BackupBodiesRequest) -> BackupBodiesResponse, large;
+
     /// Waits until all partitions of a queue obey a version of its descriptor; this node should lead the metadata.
     delivered(DeliveredRequest) -> DeliveredResponse;
 

@@ -184,6 +184,18 @@ impl NodeCalls for NoCalls {
     ) -> BoxFuture<'_, wire::NewerRecordsResponse> {
         Box::pin(async { wire::NewerRecordsResponse::default() })
     }
+    fn read_snapshot(
+        &self,
+        _: wire::BackupSnapshotRequest,
+    ) -> BoxFuture<'_, wire::BackupSnapshotResponse> {
+        Box::pin(async { wire::BackupSnapshotResponse::default() })
+    }
+    fn read_bodies(
+        &self,
+        _: wire::BackupBodiesRequest,
+    ) -> BoxFuture<'_, wire::BackupBodiesResponse> {
+        Box::pin(async { wire::BackupBodiesResponse::default() })
+    }
     fn delivered(&self, _: wire::DeliveredRequest) -> BoxFuture<'_, wire::DeliveredResponse> {
         Box::pin(async { wire::DeliveredResponse::default() })
     }

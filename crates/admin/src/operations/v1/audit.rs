@@ -14,7 +14,7 @@ use crate::service::Call;
 const DEFAULT_RANGE_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The operations that have an RPC of their own and no declaration in `hikyaku-admin-api`.
-const RPC_OPERATIONS: [&str; 11] = [
+const RPC_OPERATIONS: [&str; 17] = [
     "ClusterStatus",
     "SetNodeState",
     "SetReplication",
@@ -22,6 +22,12 @@ const RPC_OPERATIONS: [&str; 11] = [
     "Bootstrap",
     "Recover",
     "Stop",
+    "ReadSnapshot",
+    "ReadBodies",
+    "RecordBackup",
+    "RestoreRecords",
+    "RestoreMessages",
+    "FinishRestore",
     "SetTenantState",
     "CreateAccessKey",
     "ListAccessKeys",

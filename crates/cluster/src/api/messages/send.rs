@@ -42,6 +42,9 @@ impl Node {
         if messages.is_empty() {
             return Vec::new();
         }
+        if queue.is_restoring() {
+            return vec![Err(SendFailure::Call(CallError::Restoring)); count];
+        }
         if !queue.is_fifo() {
             let (_, request) = self.send_request(queue, whole(messages));
             return match self.send_anywhere(queue, request).await {

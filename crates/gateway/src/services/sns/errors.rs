@@ -88,6 +88,11 @@ pub(super) fn of_call(error: CallError) -> SnsError {
             "The service has no room for new messages.",
         )
         .into(),
+        CallError::Restoring => AwsError::new(
+            CommonCode::ServiceUnavailable,
+            format!("Try again later: {error}."),
+        )
+        .into(),
         CallError::QueueGone => SnsError::no_topic(Action::Publish),
     }
 }

@@ -32,6 +32,10 @@ pub(crate) fn of_call(error: CallError) -> SqsError {
         CallError::Overloaded | CallError::NoRoom { .. } => SqsError::throttled(),
         CallError::DiskFull => disk_full(),
         CallError::MemoryFull => memory_full(),
+        CallError::Restoring => SqsError::new(
+            ErrorCode::ServiceUnavailable,
+            format!("Try again later: {error}."),
+        ),
         CallError::QueueGone => SqsError::queue_does_not_exist(),
     }
 }
@@ -72,7 +76,7 @@ fn of_batch(mut calls: impl Iterator<Item = Option<CallError>>) -> Option<SqsErr
 fn is_without_effect(error: CallError) -> bool {
     match error {
         CallError::Unavailable { no_effect } => no_effect,
-        CallError::Overloaded | CallError::NoRoom { .. } => true,
+        CallError::Overloaded | CallError::NoRoom { .. } | CallError::Restoring => true,
         CallError::DiskFull | CallError::MemoryFull | CallError::QueueGone => true,
     }
 }
@@ -84,6 +88,7 @@ pub(crate) fn of_entry_call(error: CallError) -> SqsError {
         | CallError::Overloaded
         | CallError::NoRoom { .. }
         | CallError::MemoryFull
+        | CallError::Restoring
         | CallError::DiskFull => SqsError::internal(),
         CallError::QueueGone => SqsError::queue_does_not_exist(),
     }

@@ -73,7 +73,7 @@ pub enum Hint {
 }
 
 impl Hint {
-    const NONE: Self = Self::Avoid(Vec::new());
+    pub(crate) const NONE: Self = Self::Avoid(Vec::new());
 }
 
 /// The queue of that name.
@@ -160,14 +160,20 @@ impl CreateQueue {
         {
             return Err(CreateQueueError::TooManyQueues { limit });
         }
-        let queue = state.next_queue_id();
-        let spread = self.spread(queue, width, hint, state);
-        let record = self.record(queue, spread, state.time_of_day());
+        let record = self.place(width, hint, state);
+        let queue = record.descriptor.id;
         state.add(record);
         Ok(Created {
             queue,
             existed: false,
         })
+    }
+
+    /// The record of the new queue, with its id and partitions.
+    pub(crate) fn place(self, width: u32, hint: Hint, state: &mut ClusterState) -> QueueRecord {
+        let queue = state.next_queue_id();
+        let spread = self.spread(queue, width, hint, state);
+        self.record(queue, spread, state.time_of_day())
     }
 
     fn compare(&self, record: &QueueRecord) -> Result<Created, CreateQueueError> {
@@ -219,7 +225,7 @@ impl CreateQueue {
 
     /// The number of partitions. Message groups need no more than there are nodes to lead them: each further partition
     /// makes the entries smaller, so that a message costs more.
-    fn width(&self, cluster: &ClusterRecord, formats: FormatLevel) -> u32 {
+    pub(crate) fn width(&self, cluster: &ClusterRecord, formats: FormatLevel) -> u32 {
         let asked = self.attributes.spread_width.unwrap_or(0);
         let width = first_width(self.kind(), asked);
         if !self.fifo || !formats.supports(Feature::FifoWidthByNodes) {

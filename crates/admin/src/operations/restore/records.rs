@@ -1,0 +1,170 @@
+//! Restores catalogue records, and opens restored queues.
+
+use std::fmt::Display;
+
+use futures_util::future::try_join_all;
+use hikyaku_cluster::{AuditRule, ControlError, ControlUnavailable, Node};
+use hikyaku_metadata::{
+    AddCertificate, CreateToken, FinishRestore, RecordChange, RecordKind, RestoreQueue,
+    RestoreSubscription, RestoreTenant, SetPlan, TenantId, TokenError, Update,
+};
+use hikyaku_proto::admin as wire;
+use hikyaku_queue::QueueId;
+use std::sync::Arc;
+use tonic::Status;
+
+use super::target::finalized_node;
+use crate::operations::request::unavailable;
+use crate::service::Call;
+
+/// The most records or queues in one request.
+const RECORDS_MAX: usize = 256;
+
+/// The longest id of a backup, in bytes.
+const BACKUP_ID_MAX: usize = 64;
+
+pub(in crate::operations) async fn restore(
+    call: &mut Call<'_>,
+    request: wire::RestoreRecordsRequest,
+) -> Result<wire::RestoreRecordsResponse, Status> {
+    let node = finalized_node(call).await?;
+    if request.records.len() > RECORDS_MAX || request.backup.len() > BACKUP_ID_MAX {
+        return Err(Status::invalid_argument(
+            "too many records, or an invalid backup id",
+        ));
+    }
+    let records: Vec<_> = request
+        .records
+        .iter()
+        .map(decode)
+        .collect::<Result<_, _>>()?;
+    call.audit.record("backup", &request.backup);
+    call.audit.record("records", records.len());
+    if request.dry_run {
+        call.audit.record("dry_run", true);
+    }
+    call.audit.begin(AuditRule::Stored).await?;
+    let (node, request, service) = (&*node, &request, call.service);
+    let results = try_join_all(records.into_iter().map(|record| async move {
+        if !request.dry_run {
+            return restore_one(node, record, request)
+                .await
+                .map_err(unavailable);
+        }
+        let RecordChange::Tenant(Update::Put(tenant)) = record else {
+            return Ok(wire::RestoredRecord::default());
+        };
+        let opened = tenant.keys.iter().try_for_each(|(id, key)| {
+            let sealing = service.sealing.as_ref();
+            let sealing =
+                sealing.ok_or("it has access keys, and the cluster has no sealing key")?;
+            let opened = sealing.open(tenant.tenant, id, &key.sealed);
+            opened
+                .map(drop)
+                .map_err(|error| format!("access key {id}: {error}"))
+        });
+        Ok(outcome(opened.map(|()| 0)))
+    }));
+    Ok(wire::RestoreRecordsResponse {
+        results: results.await?,
+    })
+}
+
+fn decode(record: &wire::SavedRecord) -> Result<RecordChange, Status> {
+    let kind = RecordKind::try_from(record.kind);
+    let decoded = kind.and_then(|kind| RecordChange::decode(kind, &[], Some(&record.value)));
+    decoded.map_err(|error| Status::invalid_argument(format!("cannot decode a record: {error}")))
+}
+
+async fn restore_one(
+    node: &Node,
+    record: RecordChange,
+    request: &wire::RestoreRecordsRequest,
+) -> Result<wire::RestoredRecord, ControlUnavailable> {
+    let control = node.control();
+    Ok(match record {
+        RecordChange::Plan(Update::Put(plan)) => {
+            let (name, limits) = (plan.name.clone(), Some(plan.limits));
+            match node.catalogue().plan(&name) {
+                Some(_) => wire::RestoredRecord::default(),
+                None => outcome(control.execute(SetPlan { name, limits }).await?.map(|_| 0)),
+            }
+        }
+        RecordChange::Tenant(Update::Put(tenant)) => {
+            let restore = RestoreTenant {
+                record: Box::new(Arc::unwrap_or_clone(tenant)),
+                merges: request.merges,
+                revives: request.revives,
+            };
+            outcome(control.execute(restore).await?.map(|()| 0))
+        }
+        RecordChange::Token(Update::Put(token)) => {
+            let create = CreateToken {
+                name: token.name.clone(),
+                role: token.role,
+                digest: token.digest,
+                expires_at_ms: token.expires_at_ms,
+            };
+            match control.execute(create).await? {
+                Err(TokenError::NameTaken) => wire::RestoredRecord::default(),
+                created => outcome(created.map(|()| 0)),
+            }
+        }
+        RecordChange::Certificate(Update::Put(certificate)) => {
+            let record = Arc::unwrap_or_clone(certificate);
+            outcome(
+                control
+                    .execute(AddCertificate { record })
+                    .await?
+                    .map(|()| 0),
+            )
+        }
+        RecordChange::Queue(Update::Put(queue)) if queue.tenant != TenantId::SYSTEM => {
+            let restore = RestoreQueue::new(&queue, request.backup.clone());
+            outcome(control.execute(restore).await?.map(|it| it.0))
+        }
+        RecordChange::Subscription(Update::Put(subscription)) => {
+            let record = Arc::unwrap_or_clone(subscription);
+            outcome(
+                control
+                    .execute(RestoreSubscription { record })
+                    .await?
+                    .map(|()| 0),
+            )
+        }
+        _ => outcome(Err("this kind of record cannot be restored")),
+    })
+}
+
+fn outcome(result: Result<u64, impl Display>) -> wire::RestoredRecord {
+    let (queue, error) = match result {
+        Ok(queue) => (queue, String::new()),
+        Err(error) => (0, error.to_string()),
+    };
+    wire::RestoredRecord { queue, error }
+}
+
+pub(in crate::operations) async fn finish(
+    call: &mut Call<'_>,
+    request: wire::FinishRestoreRequest,
+) -> Result<wire::FinishRestoreResponse, Status> {
+    let node = finalized_node(call).await?;
+    if request.queues.len().max(request.paused.len()) > RECORDS_MAX {
+        return Err(Status::invalid_argument("too many queues"));
+    }
+    call.audit.record("queues", request.queues.len());
+    call.audit.begin(AuditRule::Buffered).await?;
+    let finished = try_join_all(request.queues.iter().map(|queue| {
+        node.finish_restore(FinishRestore {
+            queue: QueueId(*queue),
+            is_paused: request.paused.contains(queue),
+        })
+    }));
+    match finished.await {
+        Ok(_) => Ok(wire::FinishRestoreResponse {}),
+        Err(ControlError::Unavailable(error)) => Err(unavailable(error)),
+        Err(ControlError::Refused(error)) => Err(Status::failed_precondition(format!(
+            "cannot open a restored queue: {error}"
+        ))),
+    }
+}

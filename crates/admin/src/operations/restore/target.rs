@@ -1,0 +1,20 @@
+//! The cluster that a restore writes to.
+
+use std::sync::Arc;
+
+use hikyaku_cluster::Node;
+use hikyaku_metadata::RestoreError;
+use tonic::Status;
+
+use crate::service::Call;
+
+/// This node, if its cluster can be restored into.
+pub(super) async fn finalized_node(call: &Call<'_>) -> Result<Arc<Node>, Status> {
+    let node = call.service.node()?;
+    match node.supports_restore().await {
+        true => Ok(node),
+        false => Err(Status::failed_precondition(
+            RestoreError::NotFinalized.to_string(),
+        )),
+    }
+}

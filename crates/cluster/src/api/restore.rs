@@ -1,0 +1,183 @@
+//! Adds the messages of a backup to the queues that a restore has created.
+//!
+//! A message goes to the same partition on every attempt, whose high-water mark skips it if it is already there.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use hikyaku_metadata::{Feature, FinishRestore, QueueRecord, RestoreError};
+use hikyaku_queue::{
+    Item, MessageState, Name, Operation, PartitionId, Reply, Restore, RestoredAs, RestoredMessage,
+};
+
+use super::messages::unexpected;
+use super::queues::ControlError;
+use crate::node::Node;
+use crate::partition::{DELIVERED_MAX, stamp, unstamp};
+use crate::router::{CallError, Request};
+
+/// About the most bytes of bodies in one command.
+const COMMAND_BYTES: usize = 512 << 10;
+
+/// A message of a backup.
+#[derive(Clone, Debug)]
+pub struct Incoming {
+    /// Its position among the messages of its queue, from 1.
+    pub number: u64,
+    /// What it was.
+    pub kind: IncomingKind,
+    /// Its body as it was stored.
+    pub body: Bytes,
+}
+
+/// What a message of a backup was.
+#[derive(Clone, Debug)]
+pub enum IncomingKind {
+    /// A message in a queue.
+    Waiting {
+        /// What the queue knew of it.
+        state: MessageState,
+        /// The time of its send, if that is not the one stored with the body.
+        sent_at_ms: Option<u64>,
+        /// The partition and the name of its latest redrive.
+        redriven: Option<(PartitionId, Name)>,
+    },
+    /// A message of a history, with its time of day.
+    History(u64),
+    /// An outbox item, with the `SequenceNumber` of its publish.
+    Item(Item, u64),
+}
+
+/// Why messages were not restored.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum RestoreMessagesError {
+    /// A message can never be read here. Nothing of the batch was added.
+    #[error("message {0} cannot be read: {1}")]
+    Unreadable(u64, String),
+    /// The batch may succeed later.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A partition did not accept its messages.
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
+/// A message that is ready for its partition: its number, its part of the command, and its body with the time of sending.
+pub(crate) type Prepared = (u64, RestoredMessage, Bytes);
+
+impl Node {
+    /// Whether the cluster's format level allows a restore. No command of a restore may be proposed otherwise.
+    pub async fn supports_restore(&self) -> bool {
+        self.wait_for_level(Feature::Restore.level()).await
+    }
+
+    /// Adds consecutive messages to a queue. Returns how many were skipped as unreadable.
+    pub async fn restore_messages(
+        &self,
+        queue: &QueueRecord,
+        messages: Vec<Incoming>,
+        skips_unreadable: bool,
+    ) -> Result<u32, RestoreMessagesError> {
+        let (mut parts, mut skipped) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        for message in messages {
+            let prepared = match self.prepare(queue, message).await {
+                Err(RestoreMessagesError::Unreadable(..)) if skips_unreadable => {
+                    skipped += 1;
+                    continue;
+                }
+                prepared => prepared?,
+            };
+            let partition = match queue.is_fifo() {
+                true => self.partition_for(queue, prepared.1.message.message_group.as_deref()),
+                false => queue.descriptor.spread[0],
+            };
+            parts.entry(partition).or_default().push(prepared);
+            tokio::task::consume_budget().await;
+        }
+        let parts = parts.into_iter();
+        try_join_all(parts.map(|(to, part)| self.restore_into(queue, to, part))).await?;
+        Ok(skipped)
+    }
+
+    async fn prepare(
+        &self,
+        queue: &QueueRecord,
+        message: Incoming,
+    ) -> Result<Prepared, RestoreMessagesError> {
+        let starting = || RestoreMessagesError::Unavailable("the node is starting".to_owned());
+        let formats = self.relays().settings().ok_or_else(starting)?;
+        let number = message.number;
+        let undecodable =
+            || RestoreMessagesError::Unreadable(number, "its format is unknown".to_owned());
+        let (stamp_ms, body) = unstamp(message.body).ok_or_else(undecodable)?;
+        let (decoded, kind, sent_at_ms) = match message.kind {
+            IncomingKind::Waiting {
+                state,
+                sent_at_ms,
+                redriven,
+            } => {
+                let decoded = (formats.describe)(body.into(), queue, redriven);
+                (decoded, RestoredAs::Waiting(state), sent_at_ms)
+            }
+            IncomingKind::History(at_ms) => {
+                let decoded = (formats.describe)(body.into(), queue, None);
+                (decoded, RestoredAs::History { at_ms }, None)
+            }
+            IncomingKind::Item(item, sequence) => {
+                let decoded = (formats.render)(&item, sequence, &body, queue);
+                (decoded, RestoredAs::Delivery, Some(self.clock().wall_ms()))
+            }
+        };
+        let (message, body) = decoded.ok_or_else(undecodable)?;
+        let body = stamp(&body, sent_at_ms.unwrap_or(stamp_ms));
+        Ok((number, RestoredMessage { message, kind }, body))
+    }
+
+    /// Adds messages to one partition of a queue, in order. Returns its high-water mark.
+    pub(crate) async fn restore_into(
+        &self,
+        queue: &QueueRecord,
+        partition: PartitionId,
+        messages: Vec<Prepared>,
+    ) -> Result<u64, CallError> {
+        let bytes_max = COMMAND_BYTES.min(self.view().peers.batch_bytes() / 2);
+        let mut rest = messages.into_iter().peekable();
+        loop {
+            let (mut messages, mut bodies, mut bytes) = (Vec::new(), Vec::new(), 0);
+            while let Some((number, message, body)) = rest.next_if(|(.., body)| {
+                bodies.is_empty()
+                    || (bodies.len() < DELIVERED_MAX && bytes + body.len() <= bytes_max)
+            }) {
+                bytes += body.len();
+                messages.push((number, message));
+                bodies.push(body);
+            }
+            let request = Request {
+                bodies,
+                ..self.request(queue, partition, Operation::Restore(Restore { messages }))
+            };
+            match self.router().call(&request).await?.reply {
+                Reply::Restored { mark } if rest.peek().is_none() => return Ok(mark),
+                Reply::Restored { .. } => {}
+                reply => return Err(unexpected(&reply)),
+            }
+        }
+    }
+
+    /// The highest number that a partition of the queue has taken.
+    pub async fn restore_mark(&self, queue: &QueueRecord) -> Result<u64, CallError> {
+        let spread = queue.descriptor.spread.iter();
+        let marks = try_join_all(spread.map(|it| self.restore_into(queue, *it, Vec::new())));
+        Ok(marks.await?.into_iter().max().unwrap_or(0))
+    }
+
+    /// Opens a restored queue. Returns when every partition knows.
+    pub async fn finish_restore(
+        &self,
+        finish: FinishRestore,
+    ) -> Result<(), ControlError<RestoreError>> {
+        let version = self.execute(finish).await?;
+        Ok(self.control().wait_delivered(finish.queue, version).await?)
+    }
+}

@@ -1,0 +1,43 @@
+//! Reads from the body of a restored message what its partition needs to know.
+
+use hikyaku_metadata::{BUFFER_PREFIX, QueueRecord};
+use hikyaku_queue::{MessageId, MessageOptions, Name, PartitionId, SendMessage};
+use hikyaku_sns::publication::Publication;
+use hikyaku_sqs::message::stored::StoredMessage;
+
+use super::render::size_bytes;
+
+/// See [`hikyaku_cluster::Describe`]. A redriven message gets the id that its consumers have seen.
+pub(crate) fn describe(
+    body: Vec<u8>,
+    queue: &QueueRecord,
+    redriven: Option<(PartitionId, Name)>,
+) -> Option<(SendMessage, Vec<u8>)> {
+    if queue.topic_name().is_some() {
+        let publication = Publication::decode(&body)?;
+        let published = publication.message();
+        let size = u32::try_from(published.size_bytes).unwrap_or(u32::MAX);
+        let message = message(publication.id().0, size, published.message_group);
+        return Some((message, body));
+    }
+    let mut stored = StoredMessage::decode(&body).ok()?;
+    let group = stored.message_group.as_deref();
+    let group = group.filter(|_| !queue.name.starts_with(BUFFER_PREFIX));
+    let message = message(stored.id.0, size_bytes(&stored), group);
+    let Some((partition, name)) = redriven else {
+        return Some((message, body));
+    };
+    stored.id.0 = message.id.redriven(partition, name).0;
+    Some((message, stored.encode()))
+}
+
+fn message(id: [u8; 16], size_bytes: u32, group: Option<&str>) -> SendMessage {
+    SendMessage {
+        id: MessageId(id),
+        size_bytes,
+        delay_ms: None,
+        message_group: group.map(str::to_owned),
+        deduplication_id: None,
+        options: MessageOptions::default(),
+    }
+}

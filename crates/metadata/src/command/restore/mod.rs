@@ -1,0 +1,6 @@
+//! The commands that restore the records of a backup. Each can be repeated, and none replaces a record.
+
+pub(crate) mod error;
+pub(crate) mod queue;
+pub(crate) mod subscription;
+pub(crate) mod tenant;

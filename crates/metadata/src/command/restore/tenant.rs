@@ -1,0 +1,100 @@
+//! RestoreTenant: adds a tenant of a backup, or what an existing one lacks of it.
+
+use hikyaku_queue::Feature;
+
+use super::error::RestoreError;
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::{Coded, fields};
+use crate::command::tenant::create_tenant::CreateTenantError;
+use crate::record::tenant::{DEFAULT_TENANT_NAME, TENANTS_MAX, TenantRecord, TenantState, is_name};
+use crate::record::tenant_id::TenantId;
+use crate::record::tenant_settings::TenantSettings;
+use crate::state::ClusterState;
+
+/// Restores a tenant. One that exists keeps all that it has, and gets the data keys that it lacks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RestoreTenant {
+    /// The record of the backup.
+    pub record: Box<TenantRecord>,
+    /// Whether an existing tenant also gets the access keys that it lacks, and the settings if it has none.
+    pub merges: bool,
+    /// Whether it replaces the record of a deleted tenant.
+    pub revives: bool,
+}
+
+impl RestoreTenant {
+    pub(crate) fn apply(self, state: &mut ClusterState) -> Result<(), RestoreError> {
+        if !state.formats.supports(Feature::Restore) {
+            return Err(RestoreError::NotFinalized);
+        }
+        let saved = *self.record;
+        let record = match state.tenant(saved.tenant) {
+            Some(_) if saved.state.is_gone() => return Ok(()),
+            Some(it) if !it.state.is_gone() => merged(it.clone(), saved, self.merges),
+            Some(it) if it.state == TenantState::Deleting || !self.revives => {
+                return Err(RestoreError::TenantDeleted(saved.tenant));
+            }
+            Some(_) | None => admitted(saved, state)?,
+        };
+        let mut owners = record.keys.keys().filter_map(|key| state.owner_of_key(key));
+        if let Some(other) = owners.find(|it| it.tenant != record.tenant) {
+            return Err(RestoreError::KeyTaken(other.tenant));
+        }
+        if state.tenant(record.tenant) != Some(&record) {
+            state.put_tenant(record);
+        }
+        Ok(())
+    }
+}
+
+fn merged(mut record: TenantRecord, saved: TenantRecord, merges: bool) -> TenantRecord {
+    if merges {
+        for (id, key) in saved.keys {
+            record.keys.entry(id).or_insert(key);
+        }
+        if record.settings == TenantSettings::default() {
+            record.settings = saved.settings;
+        }
+    }
+    record
+}
+
+/// The record of a tenant that the cluster does not have. A deleted one only keeps its id from being used again.
+fn admitted(
+    mut record: TenantRecord,
+    state: &ClusterState,
+) -> Result<TenantRecord, CreateTenantError> {
+    let is_default = record.tenant == TenantId::DEFAULT;
+    if !is_name(&record.name) || is_default != (record.name == DEFAULT_TENANT_NAME) {
+        return Err(CreateTenantError::InvalidName);
+    }
+    let is_in_use = record.state.is_gone() && state.names.contains_key(&record.tenant);
+    if record.tenant == TenantId::SYSTEM
+        || is_in_use
+        || (is_default && record.state != TenantState::Active)
+    {
+        return Err(CreateTenantError::IdTaken);
+    }
+    if record.state.is_gone() {
+        record.state = TenantState::Deleted;
+        record.keys.clear();
+        return Ok(record);
+    }
+    match state.tenants.named(&record.name) {
+        Some(owner) if owner != record.tenant => Err(CreateTenantError::NameTaken(owner)),
+        _ if state.tenants.living_count() >= TENANTS_MAX => Err(CreateTenantError::TooMany),
+        _ => Ok(record),
+    }
+}
+
+impl Coded for Box<TenantRecord> {
+    fn write(&self, writer: &mut Writer) {
+        TenantRecord::write(self, writer, true);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        TenantRecord::read(reader, true).map(Self::new)
+    }
+}
+
+fields! { RestoreTenant { record, merges, revives } }

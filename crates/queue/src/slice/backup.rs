@@ -1,0 +1,162 @@
+//! Lists the messages of a slice for a backup, and adds restored ones.
+
+use std::sync::Arc;
+
+use super::Slice;
+use crate::backup::{ExportedMessage, MessageState};
+use crate::ids::PackedName;
+use crate::messages::scheduled::{Clock, Moment, Scheduled};
+use crate::messages::tracked::{STAMP_MS, TrackedMessage};
+use crate::messages::transferred::Transferred;
+use crate::send_message::SendMessage;
+use crate::slice::dead_lettering::{CarriedOptions, RemovedMessage};
+use crate::slice::messages::Messages;
+use crate::slice::peek::{Found, WaitsFor};
+
+impl Slice {
+    /// Every message by name, then the scheduled ones. `day` converts a log time to the time of day.
+    pub fn export(
+        &self,
+        now: u64,
+        day: impl Fn(u64) -> u64 + Copy,
+    ) -> impl Iterator<Item = ExportedMessage> {
+        let found = self.by_priority().flat_map(|messages| match messages {
+            Messages::Standard(it) => it.waiting(None, usize::MAX, now),
+            Messages::Fifo(it) => it.waiting(None, usize::MAX, now),
+        });
+        let mut found: Vec<Found> = found.collect();
+        found.sort_unstable_by_key(|(_, name, _)| *name);
+        let waiting = found.into_iter().map(move |it| self.exported(it, now, day));
+        let scheduled = self.scheduled().into_iter();
+        let scheduled = scheduled.flat_map(|it| it.after(PackedName::BEFORE_ALL));
+        waiting.chain(scheduled.map(move |(name, it)| export_scheduled(name, it, day)))
+    }
+
+    fn exported(&self, found: Found, now: u64, day: impl Fn(u64) -> u64) -> ExportedMessage {
+        let (name, peeked) = (found.1, self.peeked(found, now));
+        let messages = self.with(name);
+        let transferred = messages.transferred().get(name);
+        let first_before = transferred.filter(|it| it.receive_count > 0);
+        let first_received_at = first_before.map(|it| it.first_received_at);
+        let due_at = peeked.visible_at;
+        let origin = peeked.origin.as_deref();
+        ExportedMessage {
+            body: peeked.body(),
+            sent_at_ms: origin.and_then(|it| it.sent_at).map(&day),
+            redriven: origin.and_then(|it| it.redriven),
+            state: MessageState {
+                priority: transferred.map_or(messages.priority(), Transferred::priority),
+                due_at_ms: due_at
+                    .filter(|_| peeked.waits_for == WaitsFor::Delay)
+                    .map(&day),
+                is_scheduled: false,
+                expires_at_ms: peeked.expires_at.map(&day),
+                receive_count: peeked.receive_count,
+                first_received_at_ms: first_received_at.or(peeked.first_received_at).map(&day),
+                dead_letter_source: origin
+                    .and_then(|it| it.source.as_deref())
+                    .map(str::to_owned),
+                is_expired: origin.is_some_and(|it| it.is_expired),
+            },
+        }
+    }
+
+    /// Adds a restored message. Its retention starts now, and its earlier receives do not count towards the queue's limit.
+    /// `log` converts a time of day to log time.
+    pub fn restore(
+        &mut self,
+        name: PackedName,
+        (message, state): (&SendMessage, &MessageState),
+        moment: Moment,
+        log: impl Fn(u64) -> u64,
+    ) {
+        let (now, group) = (moment.now, message.message_group.as_deref());
+        let expires_at_ms = self.options().on_expiry.and(state.expires_at_ms);
+        if let Some(due) = state.due_at_ms.filter(|_| state.is_scheduled) {
+            let ttl_seconds = expires_at_ms.map_or(0, |at| at.saturating_sub(due) / 1_000);
+            let scheduled = Scheduled {
+                clock: Clock::Day,
+                due,
+                size_bytes: message.size_bytes,
+                ttl_seconds: u32::try_from(ttl_seconds).unwrap_or(u32::MAX),
+                priority: state.priority,
+            };
+            let options = self.option_state.get_or_insert_default();
+            return options.scheduled.insert(name, scheduled, group);
+        }
+        let left = |at_ms: u64| at_ms.saturating_sub(moment.day_ms);
+        let expires_at = expires_at_ms.map(|at_ms| now.saturating_add(left(at_ms)));
+        let messages = self.for_priority(state.priority, now);
+        if state.receive_count > 0 || state.dead_letter_source.is_some() {
+            let first = state.first_received_at_ms.map_or(now, log).min(now);
+            add_with_past(messages, name, (message, state), (now, first));
+        } else {
+            let (delay_ms, bytes) = (state.due_at_ms.map_or(0, left), message.size_bytes);
+            match messages {
+                Messages::Standard(it) => {
+                    return it.send(name, now, delay_ms, group, bytes, expires_at);
+                }
+                Messages::Fifo(it) => it.send(name, now, group.unwrap_or_default(), bytes),
+            }
+        }
+        if let Some(at) = expires_at {
+            messages.expiries_mut().insert(name, at);
+        }
+    }
+}
+
+/// Adds a message that was received or is a dead letter, as if it came from another queue.
+fn add_with_past(
+    messages: &mut Messages,
+    name: PackedName,
+    (message, state): (&SendMessage, &MessageState),
+    (now, first_received_at): (u64, u64),
+) {
+    let stamp = match messages {
+        Messages::Standard(_) => now.next_multiple_of(STAMP_MS),
+        Messages::Fifo(_) => now,
+    };
+    let transferred = Transferred::new(name, stamp, 0, first_received_at, state.receive_count)
+        .with_options(state.priority, state.is_expired);
+    let left = RemovedMessage {
+        name,
+        tracked: TrackedMessage::unread(stamp, now).received_before(state.receive_count),
+        message_group: message.message_group.as_deref().map(Arc::from),
+        bytes: message.size_bytes,
+        transferred: None,
+        options: CarriedOptions::default(),
+    };
+    let source = state
+        .dead_letter_source
+        .as_deref()
+        .unwrap_or_default()
+        .into();
+    match messages {
+        Messages::Standard(it) => it.accept_dead_letter(name, now, &left, transferred, &source),
+        Messages::Fifo(it) => it.accept(name, now, &left, transferred, &source),
+    }
+}
+
+fn export_scheduled(
+    name: PackedName,
+    message: Scheduled,
+    day: impl Fn(u64) -> u64,
+) -> ExportedMessage {
+    let due_at_ms = match message.clock {
+        Clock::Log => day(message.due),
+        Clock::Day => message.due,
+    };
+    let ttl_ms = u64::from(message.ttl_seconds) * 1_000;
+    ExportedMessage {
+        body: name.name(),
+        sent_at_ms: None,
+        redriven: None,
+        state: MessageState {
+            priority: message.priority,
+            due_at_ms: Some(due_at_ms),
+            is_scheduled: true,
+            expires_at_ms: (ttl_ms > 0).then(|| due_at_ms.saturating_add(ttl_ms)),
+            ..MessageState::default()
+        },
+    }
+}
