@@ -101,6 +101,8 @@ enum Command {
     Usage(operator::usage::Usage),
     /// Show the audit log, oldest record first.
     Audit(operator::audit::Audit),
+    /// Create, verify, restore and prune backups.
+    Backup(operator::backup::Backup),
     /// Shut down one node gracefully; an alias of `node stop`.
     Drain(operator::stop::Drain),
     /// Modify the data directory of a stopped node.
@@ -178,6 +180,7 @@ fn main() -> ExitCode {
         Command::Token(token) => token.run(),
         Command::Usage(usage) => usage.run(),
         Command::Audit(audit) => audit.run(),
+        Command::Backup(backup) => backup.run(),
         Command::Drain(drain) => drain.run(),
         Command::Volume(volume) => volume.run(),
         Command::Kubernetes(kubernetes) => kubernetes.run(),

@@ -257,6 +257,27 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         DEV,
         "hikyaku audit --from 1h --action DeleteTenant\nhikyaku audit -o jsonl > audit.jsonl",
     ),
+    ("backup create", DEV, "hikyaku backup create backups"),
+    (
+        "backup list",
+        DEV,
+        "hikyaku backup create backups\nhikyaku backup list backups",
+    ),
+    (
+        "backup verify",
+        DEV,
+        "hikyaku backup create backups\nhikyaku backup verify backups --all",
+    ),
+    (
+        "backup restore",
+        "skip=\"needs a backup\"",
+        "hikyaku backup restore s3://backups/hikyaku\nhikyaku backup restore backups --tenant acme --queue orders --as orders-restored",
+    ),
+    (
+        "backup prune",
+        DEV,
+        "hikyaku backup create backups\nhikyaku backup prune backups --keep 3 --keep-within 14d",
+    ),
     ("drain", CLUSTER, "hikyaku drain --timeout 20"),
     (
         "volume new-cluster",

@@ -7,6 +7,7 @@
 mod address;
 pub mod apply;
 pub mod audit;
+pub mod backup;
 mod blocked;
 mod channel;
 pub mod chaos;

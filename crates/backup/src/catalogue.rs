@@ -1,0 +1,68 @@
+//! The catalogue of a cluster or of a backup.
+
+use hikyaku_metadata::{RecordChange, RecordKind, Records};
+use hikyaku_proto::{Message, admin as wire};
+
+use crate::cluster::{Cluster, snapshot};
+use crate::error::{BackupError, Result};
+use crate::manifest::Manifest;
+use crate::pace::Pace;
+use crate::repository::Repository;
+
+/// The catalogue of a running cluster.
+pub(crate) struct Catalogue {
+    /// The cluster's id, in hexadecimal.
+    pub cluster: String,
+    pub partitions: u32,
+    pub format_level: u32,
+    pub records: Records,
+}
+
+pub(crate) async fn of_cluster(
+    cluster: &mut impl Cluster,
+    pace: &mut Pace<'_>,
+) -> Result<Catalogue> {
+    let whole = snapshot(cluster, wire::ReadSnapshotRequest::default(), pace).await?;
+    let mut records = Records::default();
+    add(
+        &mut records,
+        wire::SavedRecords::decode(whole.data).map_err(undecodable)?,
+    )?;
+    Ok(Catalogue {
+        cluster: hex::encode(whole.cluster_id),
+        partitions: whole.partitions,
+        format_level: whole.format_level,
+        records,
+    })
+}
+
+pub(crate) async fn of_backup(repository: &Repository, manifest: &Manifest) -> Result<Records> {
+    let mut records = Records::default();
+    for object in &manifest.catalogue {
+        add(&mut records, repository.message(*object).await?)?;
+    }
+    Ok(records)
+}
+
+fn add(records: &mut Records, saved: wire::SavedRecords) -> Result<()> {
+    for record in saved.records {
+        let kind = RecordKind::try_from(record.kind).map_err(undecodable)?;
+        records.apply(RecordChange::decode(kind, &[], Some(&record.value)).map_err(undecodable)?);
+    }
+    Ok(())
+}
+
+pub(crate) fn saved(record: &RecordChange) -> wire::SavedRecord {
+    let encoded = record.encode();
+    wire::SavedRecord {
+        kind: encoded.kind as u32,
+        value: encoded.value.unwrap_or_default().into(),
+    }
+}
+
+/// Intact bytes that cannot be decoded are from a later release.
+pub(crate) fn undecodable(error: impl std::fmt::Display) -> BackupError {
+    BackupError::Invalid(format!(
+        "cannot decode the cluster's state ({error}); use a hikyaku at least as new as the cluster that wrote it"
+    ))
+}

@@ -1,0 +1,375 @@
+//! Takes a backup of a running cluster.
+//!
+//! A partition's snapshot is atomic, and its bodies are read afterwards; one that is gone by then was deleted or delivered.
+//! Between partitions, messages move only from outboxes to buffers to queues. The stages copy them in that order, so a
+//! message that moves is seen at least once, and the high-water marks of its destination remove the second copy. Nothing in
+//! the cluster is suspended or pinned.
+
+mod bodies;
+mod lists;
+mod messages;
+pub(crate) mod pack_index;
+mod writer;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use hikyaku_metadata::{BUFFER_PREFIX, RecordChange, Records, TenantId, Update, is_hidden_name};
+use hikyaku_proto::admin as wire;
+use hikyaku_queue::{Destination, Partition, PartitionId, QueueId};
+
+use crate::catalogue::{self, Catalogue, undecodable};
+use crate::cluster::{Cluster, snapshot};
+use crate::error::{BackupError, Result, some_of};
+use crate::lease::{Holder, Lease};
+use crate::manifest::{Backup, Contents, FORMAT, Manifest, Section, SectionKind};
+use crate::pace::Pace;
+use crate::repository::{Inventory, Repository, absent};
+use bodies::{BodyReader, StoredBodies};
+use lists::{Lists, write_catalogue};
+use writer::Writer;
+
+/// How to take a backup.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CreateOptions {
+    /// Whether to write every object again, which also replaces altered ones.
+    pub is_full: bool,
+}
+
+/// A new backup.
+#[derive(Clone, Debug)]
+pub struct Created {
+    /// The backup.
+    pub backup: Backup,
+    /// The bytes that were added to the location.
+    pub written_bytes: u64,
+    /// What the operator should know.
+    pub warnings: Vec<String>,
+}
+
+/// A backup in progress.
+struct Run<'a, 'b, 'c, C> {
+    cluster: &'a mut C,
+    pace: &'a mut Pace<'b>,
+    writer: Writer<'a, 'c>,
+    /// The catalogue at the start.
+    catalogue: Catalogue,
+    manifest: Manifest,
+    /// The snapshots of the first stage that have outbox items.
+    outboxes: Vec<(Partition, StoredBodies)>,
+    /// For each outbox, by destination and source: the highest number that its queue had taken when it was copied.
+    marks: BTreeMap<(Destination, PartitionId), u64>,
+}
+
+/// Takes a backup. It reuses what an interrupted one has written.
+///
+/// # Errors
+/// If the cluster or the store fails. No backup is added then.
+pub async fn create(
+    repository: &Repository,
+    cluster: &mut impl Cluster,
+    options: CreateOptions,
+    pace: &mut Pace<'_>,
+) -> Result<Created> {
+    let started_at_ms = now_ms();
+    let catalogue = catalogue::of_cluster(cluster, pace).await?;
+    let mut lease = Lease::take(repository, Holder::Create).await?;
+    let created = async {
+        if lease.is_contested().await? {
+            pace.step("waiting for prune", 0, 0);
+            lease.wait_for_others().await?;
+        }
+        let inventory = match options.is_full {
+            true => Inventory::new(),
+            false => repository.inventory().await?,
+        };
+        let run = Run {
+            cluster,
+            pace,
+            writer: Writer {
+                repository,
+                lease: &mut lease,
+                inventory,
+                packs: BTreeSet::new(),
+                written_bytes: 0,
+            },
+            manifest: Manifest {
+                format: FORMAT,
+                cluster: catalogue.cluster.clone(),
+                started_at_ms,
+                ..Manifest::default()
+            },
+            catalogue,
+            outboxes: Vec::new(),
+            marks: BTreeMap::new(),
+        };
+        run.run().await
+    };
+    let created = created.await;
+    lease.release().await;
+    created
+}
+
+impl<C: Cluster> Run<'_, '_, '_, C> {
+    async fn run(mut self) -> Result<Created> {
+        let partitions = self.catalogue.partitions;
+        for partition in 0..partitions {
+            self.pace.step(
+                "undelivered publishes",
+                partition as usize,
+                partitions as usize,
+            );
+            self.copy_outboxes(partition).await?;
+        }
+        let queues = self.catalogue.records.queues.values();
+        let buffers: Vec<_> = queues
+            .filter(|it| it.name.starts_with(BUFFER_PREFIX))
+            .collect();
+        let hosts: BTreeSet<_> = buffers
+            .iter()
+            .flat_map(|it| it.descriptor.visited())
+            .collect();
+        let buffers: BTreeSet<_> = buffers.iter().map(|it| it.descriptor.id).collect();
+        for (done, partition) in hosts.iter().enumerate() {
+            self.pace.step("HTTP subscriptions", done, hosts.len());
+            self.copy_queues(partition.0, |it| buffers.contains(it))
+                .await?;
+        }
+        for partition in 0..partitions {
+            self.pace
+                .step("partitions", partition as usize, partitions as usize);
+            self.copy_queues(partition, |it| !buffers.contains(it))
+                .await?;
+        }
+        self.list_outboxes().await?;
+        self.finish().await
+    }
+
+    /// `None` if `only_with_outboxes` and it has none.
+    async fn state(
+        &mut self,
+        partition: u32,
+        only_with_outboxes: bool,
+    ) -> Result<Option<Partition>> {
+        self.writer.keep_lease().await?;
+        let request = wire::ReadSnapshotRequest {
+            partition: Some(partition),
+            only_with_outboxes,
+            ..Default::default()
+        };
+        let whole = snapshot(self.cluster, request, self.pace).await?;
+        self.check_cluster(&hex::encode(&whole.cluster_id))?;
+        let is_omitted = only_with_outboxes && whole.data.is_empty();
+        (!is_omitted)
+            .then(|| Partition::decode(&whole.data))
+            .transpose()
+            .map_err(undecodable)
+    }
+
+    fn check_cluster(&self, cluster: &str) -> Result<()> {
+        let mixed =
+            || BackupError::Cluster("the admin addresses belong to different clusters".to_owned());
+        (cluster == self.catalogue.cluster)
+            .then_some(())
+            .ok_or_else(mixed)
+    }
+
+    async fn store_bodies(&mut self, state: &Partition, names: Vec<u64>) -> Result<StoredBodies> {
+        let partition = state.id().0;
+        let mut reader = BodyReader {
+            cluster: self.cluster,
+            pace: self.pace,
+            partition,
+            version: state.applied().index,
+        };
+        let folder = pack_index::folder(&self.catalogue.cluster, partition);
+        let stored = StoredBodies::store(names, &folder, &mut reader, &mut self.writer).await?;
+        self.manifest.contents.corrupted += stored.corrupted;
+        Ok(stored)
+    }
+
+    async fn copy_outboxes(&mut self, partition: u32) -> Result<()> {
+        let Some(state) = self.state(partition, true).await? else {
+            return Ok(());
+        };
+        let mut names = Vec::new();
+        for (to, ..) in state.outboxes().ends() {
+            names.extend(messages::items(&state, to, 0).map(|it| it.name));
+            self.marks.insert((to, state.id()), 0);
+        }
+        let bodies = self.store_bodies(&state, names).await?;
+        self.outboxes.push((state, bodies));
+        Ok(())
+    }
+
+    async fn copy_queues(
+        &mut self,
+        partition: u32,
+        is_wanted: impl Fn(&QueueId) -> bool,
+    ) -> Result<()> {
+        let Some(state) = self.state(partition, false).await? else {
+            return Ok(());
+        };
+        for ((to, source), mark) in &mut self.marks {
+            if to.partition == state.id() && is_wanted(&to.queue) {
+                *mark = state.high_water_mark(to.queue, *source);
+            }
+        }
+        let queues: Vec<_> = state.queues().filter(is_wanted).collect();
+        let all = queues
+            .iter()
+            .flat_map(|it| messages::waiting(&state, *it).chain(messages::history(&state, *it)));
+        let bodies = self
+            .store_bodies(&state, all.map(|it| it.name).collect())
+            .await?;
+
+        let history = queues.iter().flat_map(|it| messages::history(&state, *it));
+        self.manifest.contents.history += self
+            .list(SectionKind::History, partition, history, &bodies)
+            .await?;
+        let owner = |queue: &QueueId| self.catalogue.records.queues.get(queue).map(|it| it.tenant);
+        let (journals, queues): (Vec<_>, Vec<_>) = queues
+            .into_iter()
+            .partition(|it| owner(it) == Some(TenantId::SYSTEM));
+        let waiting = |queues: Vec<QueueId>| {
+            queues
+                .into_iter()
+                .flat_map(|it| messages::waiting(&state, it))
+        };
+        self.list(SectionKind::Messages, partition, waiting(journals), &bodies)
+            .await?;
+        self.manifest.contents.messages += self
+            .list(SectionKind::Messages, partition, waiting(queues), &bodies)
+            .await?;
+        Ok(())
+    }
+
+    /// Lists the outbox items that their queues had not taken when they were copied.
+    async fn list_outboxes(&mut self) -> Result<()> {
+        let marks = std::mem::take(&mut self.marks);
+        for (state, bodies) in std::mem::take(&mut self.outboxes) {
+            let destinations = state.outboxes().ends().map(|(to, ..)| to);
+            let items =
+                destinations.flat_map(|to| messages::items(&state, to, marks[&(to, state.id())]));
+            self.manifest.contents.messages += self
+                .list(SectionKind::Outboxes, state.id().0, items, &bodies)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Adds a section with those messages whose bodies are stored. Returns how many it has.
+    async fn list(
+        &mut self,
+        kind: SectionKind,
+        partition: u32,
+        messages: impl Iterator<Item = wire::SavedMessage>,
+        bodies: &StoredBodies,
+    ) -> Result<u64> {
+        let mut lists = Lists::default();
+        for message in messages {
+            if let Some(place) = bodies.find(message.name) {
+                lists.push(message, place, &mut self.writer).await?;
+            }
+        }
+        let count = lists.messages;
+        let lists = lists.finish(&mut self.writer).await?;
+        if count > 0 {
+            self.manifest.sections.push(Section {
+                kind,
+                partition,
+                lists,
+            });
+        }
+        Ok(count)
+    }
+
+    /// The catalogue is read last, so that it has the queue and the data key of every message.
+    async fn finish(self) -> Result<Created> {
+        self.pace.step("catalogue", 0, 0);
+        let mut last = catalogue::of_cluster(self.cluster, self.pace).await?;
+        self.check_cluster(&last.cluster)?;
+        let mut warnings = omit_unfinished(&self.catalogue.records, &mut last.records);
+        let records: Vec<_> = last.records.all().iter().map(catalogue::saved).collect();
+        let (mut manifest, mut writer) = (self.manifest, self.writer);
+        count(&last.records, &mut manifest.contents);
+        manifest.catalogue = write_catalogue(&records, &mut writer).await?;
+        manifest.packs = writer.packs.iter().copied().collect();
+        manifest.format_level = last.format_level;
+        manifest.finished_at_ms = now_ms();
+        let (id, bytes) = manifest.encode();
+        let backup = Backup { id, manifest };
+
+        writer.keep_lease().await?;
+        let lost = absent(&backup, &writer.repository.inventory().await?);
+        if !lost.is_empty() {
+            let text = format!(
+                "objects changed during the backup ({}); run it again",
+                some_of(&lost)
+            );
+            return Err(BackupError::Store(text));
+        }
+        writer.file(&Backup::path(&backup.id), bytes).await?;
+        if backup.manifest.contents.corrupted == 0 {
+            let request = wire::RecordBackupRequest {
+                backup: backup.id.clone(),
+            };
+            if let Err(error) = self.cluster.record_backup(request).await {
+                warnings.push(format!(
+                    "the backup is complete, but the metric of its age was not updated: {error}"
+                ));
+            }
+        }
+        Ok(Created {
+            backup,
+            written_bytes: writer.written_bytes,
+            warnings,
+        })
+    }
+}
+
+/// Removes the queues whose restore had not finished when the backup began: a part of their messages must not pass for all.
+fn omit_unfinished(first: &Records, last: &mut Records) -> Vec<String> {
+    let is_unfinished = |queue: &&hikyaku_metadata::QueueRecord| {
+        let before = first.queues.get(&queue.descriptor.id);
+        queue.restore_origin().is_some() && before.is_none_or(|it| it.is_restoring())
+    };
+    let unfinished = last.queues.values().filter(is_unfinished);
+    let (ids, names): (Vec<_>, Vec<_>) = unfinished
+        .map(|it| (it.descriptor.id, it.name.clone()))
+        .unzip();
+    ids.into_iter()
+        .for_each(|id| last.apply(RecordChange::Queue(Update::Remove(id))));
+    let warning = || {
+        format!(
+            "left out, because their restore is unfinished: {}",
+            some_of(&names)
+        )
+    };
+    (!names.is_empty()).then(warning).into_iter().collect()
+}
+
+fn count(records: &Records, contents: &mut Contents) {
+    let tenants = || records.tenants.values().filter(|it| !it.state.is_gone());
+    contents.tenants = tenants().count() as u64;
+    let keys: BTreeSet<_> = tenants()
+        .flat_map(|it| it.keys.values())
+        .map(|it| it.sealed.key)
+        .collect();
+    contents.sealing_keys = keys.iter().map(|it| format!("{it:08x}")).collect();
+    for queue in records
+        .queues
+        .values()
+        .filter(|it| it.tenant != TenantId::SYSTEM)
+    {
+        contents.queues += u64::from(!is_hidden_name(&queue.name));
+        contents.topics += u64::from(queue.topic_name().is_some());
+    }
+}
+
+fn now_ms() -> u64 {
+    let since_epoch = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,195 @@
+//! Where backups are kept: a directory, or a prefix in an S3-compatible bucket.
+
+use std::fmt;
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::local::LocalFileSystem;
+use object_store::path::Path;
+use object_store::prefix::PrefixStore;
+use object_store::{ClientConfigKey, ObjectStore};
+
+use crate::error::{BackupError, Result};
+
+/// How long one request to S3 may take: a pack at about 20 KiB per second.
+const REQUEST_LIMIT: Duration = Duration::from_secs(240);
+
+/// A directory, or `s3://BUCKET[/PREFIX]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Location {
+    /// A local or mounted directory.
+    Directory(PathBuf),
+    /// A bucket and a prefix in it. The `AWS_*` variables give the endpoint and the credentials.
+    S3(String, Path),
+}
+
+impl FromStr for Location {
+    type Err = String;
+
+    fn from_str(text: &str) -> std::result::Result<Self, String> {
+        const EXPECTED: &str = "expected a directory or s3://BUCKET[/PREFIX]";
+        let Some((scheme, rest)) = text.split_once("://") else {
+            let is_mistyped = text.is_empty() || text.to_ascii_lowercase().starts_with("s3:");
+            return (!is_mistyped)
+                .then(|| Self::Directory(text.into()))
+                .ok_or(EXPECTED.to_owned());
+        };
+        if !scheme.eq_ignore_ascii_case("s3") {
+            return Err(format!(
+                "{EXPECTED}; set an S3 endpoint with AWS_ENDPOINT_URL"
+            ));
+        }
+        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+        if bucket.is_empty() || !bucket.bytes().all(is_allowed) {
+            return Err(format!(
+                "{EXPECTED}, with a bucket of letters, digits, `.`, `_` and `-`"
+            ));
+        }
+        let prefix = Path::parse(prefix).map_err(|error| format!("invalid prefix: {error}"))?;
+        Ok(Self::S3(bucket.to_owned(), prefix))
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Directory(path) => path.display().fmt(formatter),
+            Self::S3(bucket, prefix) => write!(formatter, "s3://{bucket}/{prefix}"),
+        }
+    }
+}
+
+impl Location {
+    /// With `creates`, a missing directory is created, readable only by its owner.
+    pub(crate) fn open(&self, creates: bool) -> Result<Arc<dyn ObjectStore>> {
+        match self {
+            Self::Directory(path) => {
+                if creates {
+                    let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
+                    created
+                        .map_err(|it| BackupError::Store(format!("cannot create {self}: {it}")))?;
+                }
+                if !path.is_dir() {
+                    return Err(BackupError::Store(format!("{self} is not a directory")));
+                }
+                Ok(Arc::new(
+                    LocalFileSystem::new_with_prefix(path)?.with_fsync(true),
+                ))
+            }
+            Self::S3(bucket, prefix) => {
+                let builder = s3_builder(std::env::vars_os().filter_map(|(name, value)| {
+                    Some((name.into_string().ok()?, value.into_string().ok()?))
+                }))?;
+                // It fails only if a provider is installed already.
+                rustls::crypto::ring::default_provider()
+                    .install_default()
+                    .ok();
+                let store = builder.with_bucket_name(bucket).build()?;
+                Ok(Arc::new(PrefixStore::new(store, prefix.clone())))
+            }
+        }
+    }
+}
+
+/// Without credentials, the library would contact the instance metadata service. That needs an explicit setting.
+fn s3_builder(variables: impl Iterator<Item = (String, String)>) -> Result<AmazonS3Builder> {
+    use AmazonS3ConfigKey as Key;
+    let limit = format!("{}s", REQUEST_LIMIT.as_secs());
+    let mut builder =
+        AmazonS3Builder::new().with_config(Key::Client(ClientConfigKey::Timeout), limit);
+    let mut uses_instance = false;
+    for (name, value) in variables {
+        // Secrets that were made from files often end with a line break.
+        let value = value.trim_start_matches('\u{feff}').trim();
+        uses_instance |= name == "AWS_EC2_METADATA_DISABLED" && value.eq_ignore_ascii_case("false");
+        if name.starts_with("AWS_")
+            && !value.is_empty()
+            && let Ok(key) = name.to_ascii_lowercase().parse()
+        {
+            builder = builder.with_config(key, value);
+        }
+    }
+    let has = |key| builder.get_config_value(&key).is_some();
+    let has_credentials = (has(Key::AccessKeyId) && has(Key::SecretAccessKey))
+        || (has(Key::WebIdentityTokenFile) && has(Key::RoleArn))
+        || has(Key::ContainerCredentialsRelativeUri)
+        || (has(Key::ContainerCredentialsFullUri) && has(Key::ContainerAuthorizationTokenFile));
+    if !has_credentials && !uses_instance {
+        return Err(BackupError::Store(
+            "no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_EC2_METADATA_DISABLED=false \
+             for the role of an EC2 instance"
+                .to_owned(),
+        ));
+    }
+    let endpoint = builder.get_config_value(&Key::S3Endpoint);
+    match endpoint.or_else(|| builder.get_config_value(&Key::Endpoint)) {
+        Some(url) if url.starts_with("http://") => Ok(builder.with_allow_http(true)),
+        Some(url) if !url.starts_with("https://") => Err(BackupError::Store(
+            "AWS_ENDPOINT_URL must begin with https:// or http://".to_owned(),
+        )),
+        Some(_) | None => Ok(builder),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn builder(variables: &[(&str, &str)]) -> Result<AmazonS3Builder> {
+        s3_builder(
+            variables
+                .iter()
+                .map(|(name, value)| (name.to_string(), value.to_string())),
+        )
+    }
+
+    #[test]
+    fn a_mistyped_url_is_not_taken_for_a_directory() {
+        for text in [
+            "",
+            "s3:/bucket",
+            "S3:bucket",
+            "s3://",
+            "s3://a b/c",
+            "https://host/bucket",
+            "s3://b/x/../y",
+        ] {
+            assert!(text.parse::<Location>().is_err(), "{text}");
+        }
+        assert_eq!(
+            "s3://b/x/y/".parse(),
+            Ok(Location::S3("b".to_owned(), "x/y".into()))
+        );
+        assert_eq!("./s3".parse(), Ok(Location::Directory("./s3".into())));
+    }
+
+    #[test]
+    fn incomplete_credentials_do_not_fall_back_to_instance_metadata() {
+        for variables in [
+            &[][..],
+            &[("AWS_ACCESS_KEY_ID", "")],
+            &[("AWS_ROLE_ARN", "arn")],
+        ] {
+            let error = builder(variables).unwrap_err().to_string();
+            assert!(error.contains("no S3 credentials"), "{error}");
+        }
+    }
+
+    #[test]
+    fn credentials_lose_their_line_breaks() {
+        let variables = [
+            ("AWS_ACCESS_KEY_ID", "\u{feff}id\r\n"),
+            ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ];
+        let id = builder(&variables)
+            .unwrap()
+            .get_config_value(&AmazonS3ConfigKey::AccessKeyId);
+        assert_eq!(id.as_deref(), Some("id"));
+    }
+}

@@ -1,0 +1,142 @@
+//! Deletes old backups, and then the objects that no remaining backup needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::try_join_all;
+use object_store::path::Path;
+use serde::Serialize;
+
+use crate::create::pack_index::{INDEXES, pack_of};
+use crate::error::{BackupError, Result};
+use crate::lease::{Holder, Lease};
+use crate::manifest::Backup;
+use crate::repository::{Repository, absent};
+
+/// How many objects are deleted at once.
+const CONCURRENT_DELETES: usize = 16;
+
+/// The backups to keep. It applies to each cluster separately, so that a new cluster's backups never displace those of
+/// the cluster that it replaces.
+#[derive(Clone, Debug, Default)]
+pub struct Retention {
+    /// The latest ones. A damaged or incomplete backup does not count.
+    pub last: usize,
+    /// Those that began at or after this time, in ms since the epoch.
+    pub since_ms: Option<u64>,
+    /// Only backups of this cluster are deleted.
+    pub cluster: Option<String>,
+}
+
+/// What was deleted, or would be.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Pruned {
+    /// The ids of the deleted backups.
+    pub deleted: Vec<String>,
+    /// How many backups remain.
+    pub kept: usize,
+    /// The size of the deleted objects.
+    pub freed_bytes: u64,
+    /// Whether the objects were left for a later run, because a backup is in progress.
+    pub is_deferred: bool,
+}
+
+/// Deletes the backups that the retention does not keep.
+///
+/// # Errors
+/// If the store fails, or a manifest is damaged: the objects that it needs are then unknown.
+pub async fn prune(
+    repository: &Repository,
+    retention: &Retention,
+    dry_run: bool,
+) -> Result<Pruned> {
+    if dry_run {
+        return Ok(survey(repository, retention).await?.0);
+    }
+    if repository.list(crate::manifest::BACKUPS).await?.is_empty() {
+        return Err(repository.no_backups());
+    }
+    let mut lease = Lease::take(repository, Holder::Prune).await?;
+    let pruned = delete(repository, retention, &mut lease).await;
+    lease.release().await;
+    pruned
+}
+
+async fn delete(
+    repository: &Repository,
+    retention: &Retention,
+    lease: &mut Lease<'_>,
+) -> Result<Pruned> {
+    let is_deferred = lease.is_contested().await?;
+    let (pruned, unused) = survey(repository, retention).await?;
+    for id in &pruned.deleted {
+        repository.delete(&Backup::path(id)).await?;
+    }
+    if is_deferred {
+        return Ok(Pruned {
+            freed_bytes: 0,
+            is_deferred,
+            ..pruned
+        });
+    }
+    for paths in unused.chunks(CONCURRENT_DELETES) {
+        if !lease.renew().await? {
+            let text = "stopped after a stall, during which a backup may have begun; run the command again";
+            return Err(BackupError::Invalid(text.to_owned()));
+        }
+        try_join_all(paths.iter().map(|it| repository.delete(it))).await?;
+    }
+    Ok(pruned)
+}
+
+/// The backups to delete, and the files that the others do not need.
+async fn survey(repository: &Repository, retention: &Retention) -> Result<(Pruned, Vec<Path>)> {
+    let (backups, damaged) = repository.backups().await?;
+    if let Some((_, damage)) = damaged.first() {
+        return Err(BackupError::Invalid(format!(
+            "{damage}, so the objects that it needs are unknown; repair or delete that file first"
+        )));
+    }
+    let is_selected = |it: &Backup| {
+        retention
+            .cluster
+            .as_ref()
+            .is_none_or(|id| *id == it.manifest.cluster)
+    };
+    if !backups.iter().any(is_selected) {
+        return Err(match &retention.cluster {
+            Some(id) => BackupError::Invalid(format!("there is no backup of cluster {id:?}")),
+            None => repository.no_backups(),
+        });
+    }
+    let inventory = repository.inventory().await?;
+    let (mut pruned, mut needed) = (Pruned::default(), BTreeSet::new());
+    let mut intact = BTreeMap::<&str, usize>::new();
+    for backup in backups.iter().rev() {
+        let manifest = &backup.manifest;
+        let newer = intact.entry(&manifest.cluster).or_default();
+        let is_recent = retention
+            .since_ms
+            .is_some_and(|it| manifest.started_at_ms >= it);
+        if *newer >= retention.last && !is_recent && is_selected(backup) {
+            pruned.deleted.insert(0, backup.id.clone());
+            continue;
+        }
+        *newer +=
+            usize::from(manifest.contents.corrupted == 0 && absent(backup, &inventory).is_empty());
+        pruned.kept += 1;
+        needed.extend(manifest.objects().map(|it| it.sha256));
+    }
+    let indexes = repository
+        .list(INDEXES)
+        .await?
+        .into_iter()
+        .map(|it| it.location);
+    let mut unused: Vec<_> = indexes
+        .filter(|it| pack_of(it).is_some_and(|it| !needed.contains(&it)))
+        .collect();
+    for (digest, size) in inventory.into_iter().filter(|(it, _)| !needed.contains(it)) {
+        pruned.freed_bytes += size;
+        unused.push(digest.path());
+    }
+    Ok((pruned, unused))
+}

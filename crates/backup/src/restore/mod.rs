@@ -1,0 +1,231 @@
+//! Restores a backup, or a part of it, into a running cluster.
+//!
+//! All checks come before the first change. Queues are created paused and closed to senders, filled, and then opened. Each
+//! keeps the id of its backup, so running the same restore again continues it.
+
+mod messages;
+pub(crate) mod plan;
+mod reader;
+mod records;
+
+use hikyaku_metadata::{Feature, FormatLevel, Records, RestoreError, TenantId, is_hidden_name};
+use hikyaku_proto::admin as wire;
+use serde::Serialize;
+
+use crate::catalogue;
+use crate::cluster::Cluster;
+use crate::error::{BackupError, Result, some_of};
+use crate::manifest::Backup;
+use crate::pace::Pace;
+use crate::repository::{Repository, absent};
+use messages::{Counts, Target, Transfer};
+use plan::{Plan, Selection, Sides, take_later_keys};
+use reader::Reader;
+use records::RecordWriter;
+
+/// How to restore.
+#[derive(Clone, Debug, Default)]
+pub struct RestoreOptions {
+    /// What to restore.
+    pub selection: Selection,
+    /// Whether to leave out what exists in the cluster, instead of failing.
+    pub skips_existing: bool,
+    /// Whether to leave out what is damaged or cannot be decrypted, instead of failing.
+    pub skips_unreadable: bool,
+    /// Whether to run only the checks.
+    pub dry_run: bool,
+}
+
+/// What was restored. The counts include what an interrupted run had done for the same queues.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Restored {
+    /// The id of the backup.
+    pub backup: String,
+    /// Tenants that were created or already existed.
+    pub tenants: u64,
+    /// Queues.
+    pub queues: u64,
+    /// Topics.
+    pub topics: u64,
+    /// Subscriptions.
+    pub subscriptions: u64,
+    /// Messages of queues, and undelivered publishes.
+    pub messages: u64,
+    /// Messages of histories and archives.
+    pub history: u64,
+    /// Queues and topics that an earlier run had finished.
+    pub already_restored: u64,
+    /// Messages that were left out as unreadable.
+    pub unreadable: u64,
+    /// What else was left out, and what the operator should know.
+    pub warnings: Vec<String>,
+}
+
+/// Restores a backup, or continues an interrupted restore of it.
+///
+/// # Errors
+/// If something exists, a key is missing, an object is damaged, or the cluster or the store fails.
+pub async fn restore(
+    repository: &Repository,
+    backup: &Backup,
+    cluster: &mut impl Cluster,
+    options: &RestoreOptions,
+    pace: &mut Pace<'_>,
+) -> Result<Restored> {
+    let manifest = &backup.manifest;
+    pace.step("checks", 0, 0);
+    let inventory = repository.inventory().await?;
+    let damaged = absent(backup, &inventory);
+    if options.selection == Selection::Everything
+        && !options.skips_unreadable
+        && !damaged.is_empty()
+    {
+        return Err(BackupError::Invalid(format!(
+            "nothing was restored, because the backup is damaged: {}. Choose another with --backup, or restore the rest \
+             with --skip-unreadable",
+            some_of(&damaged)
+        )));
+    }
+    let (saved, warning) = saved_records(repository, backup).await?;
+    let target = catalogue::of_cluster(cluster, pace).await?;
+    if manifest.format_level > target.format_level.max(Feature::Restore.level().0) {
+        let text = format!(
+            "the backup needs format level {}; upgrade and finalize the cluster",
+            manifest.format_level
+        );
+        return Err(BackupError::Invalid(text));
+    }
+    let sides = Sides {
+        backup: &backup.id,
+        saved: &saved,
+        target: &target.records,
+        is_same_cluster: target.cluster == manifest.cluster,
+    };
+    let mut plan = Plan::new(&sides, &options.selection)?;
+    plan.check_conflicts(options.skips_existing)?;
+    plan.warnings.extend(warning);
+    let request = wire::RestoreRecordsRequest {
+        backup: backup.id.clone(),
+        merges: plan.merges,
+        revives: matches!(options.selection, Selection::Tenant(_)),
+        ..Default::default()
+    };
+    if !FormatLevel(target.format_level).supports(Feature::Restore) {
+        // A new cluster is finalized within seconds, which the node waits for.
+        let check = wire::RestoreRecordsRequest {
+            dry_run: true,
+            ..request.clone()
+        };
+        let checked = cluster.restore_records(check).await;
+        checked.map_err(|_| BackupError::Invalid(RestoreError::NotFinalized.to_string()))?;
+    }
+    let mut records = RecordWriter { cluster, request };
+    records
+        .check_keys(&mut plan, options.skips_unreadable)
+        .await?;
+    if options.dry_run {
+        return Ok(summary(backup, plan, Counts::default()));
+    }
+
+    pace.step("records", 0, 0);
+    records.write_tenants(&plan, &sides).await?;
+    let mut targets = records.write_queues(&plan).await?;
+    let journals = saved
+        .queues
+        .values()
+        .filter(|it| plan.is_whole && it.tenant == TenantId::SYSTEM);
+    targets.extend(journals.map(|it| (it.descriptor.id.0, Target::Journal(it.name.clone()))));
+    let mut transfer = Transfer {
+        cluster: records.cluster,
+        pace,
+        reader: Reader::new(repository, manifest, inventory, options.skips_unreadable),
+        targets,
+        source: hex::decode(&manifest.cluster).unwrap_or_default().into(),
+        counts: Counts::default(),
+    };
+    transfer.run(manifest).await.map_err(unfinished)?;
+    let Transfer {
+        targets,
+        counts,
+        reader,
+        ..
+    } = transfer;
+    plan.warnings.extend(
+        reader
+            .skipped
+            .iter()
+            .flatten()
+            .map(|it| format!("skipped: {it}")),
+    );
+    records.finish(&plan, &targets).await.map_err(unfinished)?;
+    Ok(summary(backup, plan, counts))
+}
+
+/// The catalogue of a backup, with the keys of its cluster's latest one. Returns a warning if that is damaged.
+async fn saved_records(
+    repository: &Repository,
+    backup: &Backup,
+) -> Result<(Records, Option<String>)> {
+    let mut saved = catalogue::of_backup(repository, &backup.manifest).await?;
+    let later = async {
+        let (mut all, _) = repository.backups().await?;
+        all.retain(|it| it.manifest.cluster == backup.manifest.cluster);
+        match all.last().filter(|it| it.id != backup.id) {
+            Some(latest) => catalogue::of_backup(repository, &latest.manifest).await,
+            None => Ok(Records::default()),
+        }
+    };
+    match later.await {
+        Ok(later) => take_later_keys(&mut saved, &later),
+        Err(error @ BackupError::Store(_)) => return Err(error),
+        Err(error) => {
+            let warning = format!(
+                "keys that were revoked since may be valid again; the latest backup is unreadable: {error}"
+            );
+            return Ok((saved, Some(warning)));
+        }
+    }
+    Ok((saved, None))
+}
+
+fn unfinished(error: BackupError) -> BackupError {
+    BackupError::Invalid(format!(
+        "{error}. The restore is unfinished, and its queues stay closed; run the same command again to continue, with \
+         --skip-unreadable to leave out what is damaged or cannot be decrypted"
+    ))
+}
+
+fn summary(backup: &Backup, plan: Plan, counts: Counts) -> Restored {
+    let mut warnings: Vec<_> = plan
+        .conflicts
+        .iter()
+        .map(|it| format!("skipped: {it}"))
+        .collect();
+    warnings.extend(plan.warnings);
+    let corrupted = backup.manifest.contents.corrupted;
+    if corrupted > 0 {
+        warnings.push(format!(
+            "the backup lacks {corrupted} messages that were corrupted in its cluster"
+        ));
+    }
+    Restored {
+        backup: backup.id.clone(),
+        tenants: plan.tenants.iter().filter(|it| !it.state.is_gone()).count() as u64,
+        queues: plan
+            .queues
+            .iter()
+            .filter(|it| !is_hidden_name(&it.name))
+            .count() as u64,
+        topics: plan
+            .queues
+            .iter()
+            .filter(|it| it.topic_name().is_some())
+            .count() as u64,
+        subscriptions: plan.subscriptions.len() as u64,
+        messages: counts.messages.saturating_sub(counts.unreadable),
+        history: counts.history,
+        already_restored: plan.finished,
+        unreadable: counts.unreadable,
+        warnings,
+    }
+}

@@ -1,0 +1,340 @@
+//! Decides which records of a backup a restore creates, from the two catalogues.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hikyaku_metadata::{
+    BUFFER_PREFIX, DEFAULT_TENANT_NAME, Endpoint, QueueRecord, RecordChange, Records,
+    SubscriptionRecord, TenantId, TenantRecord, Update, is_hidden_name,
+};
+use hikyaku_queue::QueueId;
+
+use crate::error::{BackupError, Result, some_of};
+
+/// What to restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Selection {
+    /// All that the backup has.
+    #[default]
+    Everything,
+    /// A tenant, by its id or name in the backup, with its queues and topics.
+    Tenant(String),
+    /// One queue.
+    Queue {
+        /// Its owner.
+        tenant: String,
+        /// Its name in the backup.
+        name: String,
+        /// Its name in the cluster, if that is another.
+        new_name: Option<String>,
+    },
+}
+
+/// The backup and the cluster.
+pub(super) struct Sides<'a> {
+    pub backup: &'a str,
+    pub saved: &'a Records,
+    pub target: &'a Records,
+    pub is_same_cluster: bool,
+}
+
+/// The records to restore, as the backup has them.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    pub tenants: Vec<TenantRecord>,
+    /// Queues, topics and buffers that are new or unfinished.
+    pub queues: Vec<QueueRecord>,
+    /// Those of them that an earlier run has created.
+    pub resumed: BTreeSet<QueueId>,
+    pub subscriptions: Vec<SubscriptionRecord>,
+    /// Whether existing tenants get the access keys that they lack. In their own cluster, those were revoked.
+    pub merges: bool,
+    /// Whether usage and the audit log, all plans, and the tokens of no tenant are restored.
+    pub is_whole: bool,
+    /// Queues and topics that an earlier run has finished.
+    pub finished: u64,
+    /// What exists in the cluster, and so cannot be restored.
+    pub conflicts: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+impl Plan {
+    pub fn new(sides: &Sides<'_>, selection: &Selection) -> Result<Self> {
+        let only = match selection {
+            Selection::Everything => None,
+            Selection::Tenant(tenant) | Selection::Queue { tenant, .. } => {
+                Some(find_tenant(sides.saved, tenant)?)
+            }
+        };
+        let mut plan = Self {
+            merges: !sides.is_same_cluster && !matches!(selection, Selection::Queue { .. }),
+            is_whole: only.is_none() && !sides.is_same_cluster,
+            ..Self::default()
+        };
+        let excluded = plan.add_tenants(sides, only, matches!(selection, Selection::Tenant(_)));
+        let is_restored = |tenant: TenantId| {
+            let is_gone = sides
+                .saved
+                .tenants
+                .get(&tenant)
+                .is_some_and(|it| it.state.is_gone());
+            tenant != TenantId::SYSTEM
+                && only.is_none_or(|it| it == tenant)
+                && !is_gone
+                && !excluded.contains(&tenant)
+        };
+        let existing = by_name(sides.target);
+        if let (Selection::Queue { name, new_name, .. }, Some(tenant)) = (selection, only) {
+            let queue = renamed(sides.saved, tenant, name, new_name.as_deref())?;
+            if is_restored(tenant) {
+                plan.add_queue(queue, sides.backup, &existing);
+            }
+            return Ok(plan);
+        }
+        for queue in sides.saved.queues.values() {
+            if is_restored(queue.tenant) && !queue.name.starts_with(BUFFER_PREFIX) {
+                plan.add_queue(queue.clone(), sides.backup, &existing);
+            }
+        }
+        plan.add_subscriptions(sides, is_restored, &existing);
+        Ok(plan)
+    }
+
+    /// Returns the tenants that conflict with those of the cluster.
+    fn add_tenants(
+        &mut self,
+        sides: &Sides<'_>,
+        only: Option<TenantId>,
+        revives: bool,
+    ) -> BTreeSet<TenantId> {
+        let living = sides
+            .target
+            .tenants
+            .values()
+            .filter(|it| !it.state.is_gone());
+        let named: BTreeMap<_, _> = living.map(|it| (&it.name, it.tenant)).collect();
+        let mut excluded = BTreeSet::new();
+        for saved in sides
+            .saved
+            .tenants
+            .values()
+            .filter(|it| only.is_none_or(|only| only == it.tenant))
+        {
+            let (id, name) = (saved.tenant, &saved.name);
+            let existing = sides.target.tenants.get(&id);
+            let is_alive = existing.is_some_and(|it| !it.state.is_gone());
+            let conflict = match named.get(name) {
+                _ if saved.state.is_gone() || is_alive => None,
+                Some(other) => Some(format!(
+                    "tenant {name} has the id {other} in the cluster, and {id} in the backup"
+                )),
+                None if existing.is_some() && !revives => Some(format!(
+                    "tenant {name} is deleted in the cluster (--tenant {id} without --queue restores it)"
+                )),
+                None => None,
+            };
+            if let Some(conflict) = conflict {
+                self.conflicts.push(conflict);
+                excluded.insert(id);
+            } else if !saved.state.is_gone() || existing.is_none() {
+                let mut record = saved.clone();
+                if is_alive && !self.merges {
+                    record.keys.clear();
+                }
+                self.tenants.push(record);
+            }
+        }
+        excluded
+    }
+
+    fn add_queue(&mut self, queue: QueueRecord, backup: &str, existing: &ByName<'_>) {
+        let id = queue.descriptor.id;
+        let Some(found) = existing.get(&(queue.tenant, queue.name.as_str())) else {
+            return self.queues.push(queue);
+        };
+        match found.restore_origin() {
+            Some(origin) if (origin.backup.as_str(), origin.queue) == (backup, id) => {
+                if origin.is_complete {
+                    self.finished += u64::from(!queue.name.starts_with(BUFFER_PREFIX));
+                } else {
+                    self.resumed.insert(id);
+                    self.queues.push(queue);
+                }
+            }
+            Some(origin) if !origin.is_complete => self.conflicts.push(format!(
+                "{} is partly restored from another backup (--backup {} finishes it)",
+                describe(&queue),
+                origin.backup
+            )),
+            Some(_) | None => self.conflicts.push(format!("{} exists", describe(&queue))),
+        }
+    }
+
+    /// A subscription comes with its topic, if its owner is restored or exists; that of a URL needs its buffer too.
+    fn add_subscriptions(
+        &mut self,
+        sides: &Sides<'_>,
+        is_restored: impl Fn(TenantId) -> bool,
+        existing: &ByName<'_>,
+    ) {
+        let topics: BTreeSet<_> = self.queues.iter().map(|it| it.descriptor.id).collect();
+        let saved_queues = by_name(sides.saved);
+        let is_alive = |tenant| {
+            sides
+                .target
+                .tenants
+                .get(&tenant)
+                .is_some_and(|it| !it.state.is_gone())
+        };
+        for record in sides.saved.subscriptions.values() {
+            let Some(topic) = sides.saved.queues.get(&record.key.topic) else {
+                continue;
+            };
+            let what = || format!("subscription {} of {}", record.key.id, describe(topic));
+            if !topics.contains(&record.key.topic) {
+                if is_restored(record.owner) && !is_restored(topic.tenant) {
+                    self.warnings
+                        .push(format!("{} is left out, because its topic is", what()));
+                }
+                continue;
+            }
+            let is_url = matches!(record.endpoint, Endpoint::Url(_));
+            if !is_restored(record.owner) && (is_url || !is_alive(record.owner)) {
+                self.warnings.push(format!(
+                    "{} is left out, because its owner {} is",
+                    what(),
+                    record.owner
+                ));
+                continue;
+            }
+            let buffer = format!("{BUFFER_PREFIX}{}", record.key.id);
+            if let Some(buffer) = saved_queues.get(&(record.owner, buffer.as_str())) {
+                self.add_queue((*buffer).clone(), sides.backup, existing);
+            }
+            if record.replay().is_some() {
+                self.warnings.push(format!(
+                    "{} had a replay; start it again if it had not finished",
+                    what()
+                ));
+            }
+            self.subscriptions.push(record.clone());
+        }
+    }
+
+    /// Leaves out tenants with all that they own.
+    pub fn exclude(&mut self, tenants: &BTreeSet<TenantId>) {
+        self.tenants.retain(|it| !tenants.contains(&it.tenant));
+        self.queues.retain(|it| !tenants.contains(&it.tenant));
+        let queues: BTreeSet<_> = self.queues.iter().map(|it| it.descriptor.id).collect();
+        let (kept, dropped): (_, Vec<_>) = std::mem::take(&mut self.subscriptions)
+            .into_iter()
+            .partition(|it| !tenants.contains(&it.owner) && queues.contains(&it.key.topic));
+        self.subscriptions = kept;
+        let buffers: BTreeSet<_> = dropped
+            .iter()
+            .map(|it| format!("{BUFFER_PREFIX}{}", it.key.id))
+            .collect();
+        self.queues.retain(|it| !buffers.contains(&it.name));
+    }
+
+    /// Fails if something exists, unless that is to be skipped.
+    pub fn check_conflicts(&self, skips_existing: bool) -> Result<()> {
+        if skips_existing || self.conflicts.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::Invalid(format!(
+            "nothing was restored, because a restore replaces nothing: {}. Delete these, leave them out with \
+             --skip-existing, or restore one queue under another name with --as",
+            some_of(&self.conflicts)
+        )))
+    }
+}
+
+/// Gives the tenants of a backup the keys that they have in a later one: secrets are sealed again after a rotation, and
+/// a revoked key must not come back. A tenant that was deleted since keeps its own.
+pub(super) fn take_later_keys(saved: &mut Records, later: &Records) {
+    for later in later.tenants.values().filter(|it| !it.state.is_gone()) {
+        let Some(mut record) = saved.tenants.get(&later.tenant).cloned() else {
+            continue;
+        };
+        record.keys = record
+            .keys
+            .keys()
+            .filter_map(|id| Some((id.clone(), later.keys.get(id)?.clone())))
+            .collect();
+        saved.apply(RecordChange::Tenant(Update::Put(Arc::new(record))));
+    }
+}
+
+type ByName<'a> = BTreeMap<(TenantId, &'a str), &'a QueueRecord>;
+
+fn by_name(records: &Records) -> ByName<'_> {
+    records
+        .queues
+        .values()
+        .map(|it| ((it.tenant, it.name.as_str()), it))
+        .collect()
+}
+
+pub(super) fn describe(queue: &QueueRecord) -> String {
+    match queue.topic_name() {
+        Some(name) => format!("topic {name} of tenant {}", queue.tenant),
+        None => format!("queue {} of tenant {}", queue.name, queue.tenant),
+    }
+}
+
+fn find_tenant(saved: &Records, meant: &str) -> Result<TenantId> {
+    let mut living = saved.tenants.values().filter(|it| !it.state.is_gone());
+    let id = TenantId::parse(meant)
+        .ok()
+        .or((meant == DEFAULT_TENANT_NAME).then_some(TenantId::DEFAULT));
+    let with_record = living
+        .find(|it| it.name == meant || Some(it.tenant) == id)
+        .map(|it| it.tenant);
+    // A tenant of the configuration has queues, but no record.
+    let without = id.filter(|id| {
+        *id != TenantId::SYSTEM
+            && saved.tenants.get(id).is_none()
+            && saved.queues.values().any(|it| it.tenant == *id)
+    });
+    with_record.or(without).ok_or_else(|| {
+        BackupError::Invalid(format!(
+            "the backup has no tenant {meant:?}, or it was deleted before the backup"
+        ))
+    })
+}
+
+fn renamed(
+    saved: &Records,
+    tenant: TenantId,
+    name: &str,
+    new_name: Option<&str>,
+) -> Result<QueueRecord> {
+    let mut queues = saved.queues.values();
+    let found = queues.find(|it| it.tenant == tenant && it.name == name && !is_hidden_name(name));
+    let missing = || {
+        BackupError::Invalid(format!(
+            "the backup has no queue {name:?} of tenant {tenant}"
+        ))
+    };
+    let mut queue = found.ok_or_else(missing)?.clone();
+    let Some(new_name) = new_name else {
+        return Ok(queue);
+    };
+    let (stem, ending) = match queue.is_fifo() {
+        true => (
+            new_name.strip_suffix(".fifo"),
+            ", and that of a FIFO queue ends with .fifo",
+        ),
+        false => (Some(new_name), ""),
+    };
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    if new_name.len() > 80 || !stem.is_some_and(|it| !it.is_empty() && it.bytes().all(is_allowed)) {
+        let text = format!(
+            "--as: the name of a queue has 1 to 80 letters, digits, hyphens and underscores{ending}"
+        );
+        return Err(BackupError::Invalid(text));
+    }
+    new_name.clone_into(&mut queue.name);
+    Ok(queue)
+}

@@ -1,0 +1,262 @@
+//! Creates the records of a plan in the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hikyaku_metadata::{DEFAULT_PLAN_NAME, RecordChange, TenantRecord, TokenRole, Update};
+use hikyaku_proto::admin as wire;
+use hikyaku_queue::QueueId;
+
+use super::messages::Target;
+use super::plan::{Plan, Sides, describe};
+use crate::catalogue;
+use crate::cluster::{Cluster, incomplete_response};
+use crate::error::{BackupError, Result, some_of};
+
+/// The most records, and about the most bytes, in one request.
+const REQUEST_RECORDS: usize = 256;
+const REQUEST_BYTES: usize = 2 << 20;
+
+/// Writes records to a cluster.
+pub(super) struct RecordWriter<'a, C> {
+    pub cluster: &'a mut C,
+    /// A request without records.
+    pub request: wire::RestoreRecordsRequest,
+}
+
+impl<C: Cluster> RecordWriter<'_, C> {
+    async fn send(
+        &mut self,
+        records: impl Iterator<Item = RecordChange>,
+        dry_run: bool,
+    ) -> Result<Vec<wire::RestoredRecord>> {
+        let mut rest = records.map(|it| catalogue::saved(&it)).peekable();
+        let mut results = Vec::new();
+        while rest.peek().is_some() {
+            let (mut request, mut bytes) = (self.request.clone(), 0);
+            request.dry_run = dry_run;
+            while let Some(record) =
+                rest.next_if(|_| request.records.len() < REQUEST_RECORDS && bytes < REQUEST_BYTES)
+            {
+                bytes += record.value.len();
+                request.records.push(record);
+            }
+            let count = request.records.len();
+            let response = self.cluster.restore_records(request).await?;
+            if response.results.len() != count {
+                return Err(incomplete_response());
+            }
+            results.extend(response.results);
+        }
+        Ok(results)
+    }
+
+    /// Restores records, each given with its description. Returns the ids of queues.
+    async fn write(
+        &mut self,
+        records: impl Iterator<Item = (String, RecordChange)>,
+    ) -> Result<Vec<u64>> {
+        let (names, records): (Vec<_>, Vec<_>) = records.unzip();
+        let results = self.send(records.into_iter(), false).await?;
+        let failed = names
+            .iter()
+            .zip(&results)
+            .filter(|(_, it)| !it.error.is_empty());
+        let failed: Vec<_> = failed
+            .map(|(name, it)| format!("{name}: {}", it.error))
+            .collect();
+        match failed.is_empty() {
+            true => Ok(results.into_iter().map(|it| it.queue).collect()),
+            false => Err(BackupError::Cluster(format!(
+                "cannot restore {}",
+                some_of(&failed)
+            ))),
+        }
+    }
+
+    /// Checks that the cluster can decrypt the keys of the plan's tenants. With `skips`, a tenant loses the access keys
+    /// that it cannot, or else is left out.
+    pub async fn check_keys(&mut self, plan: &mut Plan, skips: bool) -> Result<()> {
+        let results = self.send(plan.tenants.iter().map(tenant), true).await?;
+        let failed = plan
+            .tenants
+            .iter_mut()
+            .zip(results)
+            .filter(|(_, it)| !it.error.is_empty());
+        let mut failed: Vec<_> = failed.map(|(record, it)| (record, it.error)).collect();
+        if !skips && !failed.is_empty() {
+            let each: Vec<_> = failed
+                .iter()
+                .map(|(it, error)| format!("tenant {}: {error}", it.name))
+                .collect();
+            return Err(BackupError::Invalid(format!(
+                "nothing was restored, because the cluster lacks a key: {}. Give the nodes the key that the backup was \
+                 taken with, or leave out what they cannot decrypt with --skip-unreadable",
+                some_of(&each)
+            )));
+        }
+        failed
+            .iter_mut()
+            .for_each(|(record, _)| record.keys.clear());
+        let results = self
+            .send(failed.iter().map(|(it, _)| tenant(it)), true)
+            .await?;
+        let mut excluded = BTreeSet::new();
+        for ((record, error), again) in failed.into_iter().zip(results) {
+            let name = &record.name;
+            plan.warnings.push(if again.error.is_empty() {
+                format!("tenant {name} is restored without its access keys: {error}")
+            } else {
+                excluded.insert(record.tenant);
+                format!("tenant {name} is left out: {}", again.error)
+            });
+        }
+        plan.exclude(&excluded);
+        Ok(())
+    }
+
+    /// Restores plans, tenants, tokens and signing certificates.
+    pub async fn write_tenants(&mut self, plan: &Plan, sides: &Sides<'_>) -> Result<()> {
+        let used: BTreeSet<_> = plan
+            .tenants
+            .iter()
+            .filter_map(|it| it.settings.plan.as_deref())
+            .collect();
+        // A plan named `default` would change the limits of the cluster's other tenants.
+        let plans = sides.saved.plans.by_key().iter();
+        let plans = plans.filter(|(name, _)| {
+            plan.is_whole || (used.contains(name.as_str()) && *name != DEFAULT_PLAN_NAME)
+        });
+        self.write(plans.map(|(name, it)| (format!("plan {name}"), RecordChange::Plan(put(it)))))
+            .await?;
+        self.write(
+            plan.tenants
+                .iter()
+                .map(|it| (format!("tenant {}", it.name), tenant(it))),
+        )
+        .await?;
+
+        let is_new = |it: &&TenantRecord| {
+            sides
+                .target
+                .tenants
+                .get(&it.tenant)
+                .is_none_or(|it| it.state.is_gone())
+        };
+        let owners = plan
+            .tenants
+            .iter()
+            .filter(|it| !it.state.is_gone() && (plan.merges || is_new(it)));
+        let owners: BTreeSet<_> = owners.map(|it| it.tenant).collect();
+        let tokens = sides
+            .saved
+            .tokens
+            .by_key()
+            .iter()
+            .filter(|(_, it)| match it.role {
+                TokenRole::Tenant(owner) => {
+                    owners.contains(&owner)
+                        || (plan.is_whole && sides.saved.tenants.get(&owner).is_none())
+                }
+                _ => plan.is_whole,
+            });
+        self.write(
+            tokens.map(|(name, it)| (format!("token {name}"), RecordChange::Token(put(it)))),
+        )
+        .await?;
+
+        let certificates = sides.saved.certificates.by_key().iter();
+        let certificates =
+            certificates.filter(|(id, _)| sides.target.certificates.get(id).is_none());
+        let named = |(id, it)| {
+            (
+                format!("certificate {id}"),
+                RecordChange::Certificate(put(it)),
+            )
+        };
+        self.write(certificates.map(named)).await.map(drop)
+    }
+
+    /// Creates the queues, topics and subscriptions. Returns the target of each queue of the backup.
+    pub async fn write_queues(&mut self, plan: &Plan) -> Result<BTreeMap<u64, Target>> {
+        let queues = plan.queues.iter().map(|it| {
+            (
+                describe(it),
+                RecordChange::Queue(put(&Arc::new(it.clone()))),
+            )
+        });
+        let old_ids = plan.queues.iter().map(|it| it.descriptor.id);
+        let ids: BTreeMap<_, _> = old_ids.zip(self.write(queues).await?).collect();
+        let subscriptions = plan.subscriptions.iter().map(|saved| {
+            let mut record = saved.clone();
+            record.key.topic = QueueId(ids[&saved.key.topic]);
+            (
+                format!("subscription {}", record.key.id),
+                RecordChange::Subscription(put(&Arc::new(record))),
+            )
+        });
+        self.write(subscriptions).await?;
+
+        let mut marks = BTreeMap::new();
+        let resumed: Vec<_> = plan
+            .resumed
+            .iter()
+            .filter_map(|it| ids.get(it).copied())
+            .collect();
+        for queues in resumed.chunks(REQUEST_RECORDS) {
+            let empty = |queue: &u64| wire::RestoredBatch {
+                queue: *queue,
+                ..Default::default()
+            };
+            let batches = queues.iter().map(empty).collect();
+            let response = self
+                .cluster
+                .restore_messages(wire::RestoreMessagesRequest { batches })
+                .await?;
+            marks.extend(
+                queues
+                    .iter()
+                    .copied()
+                    .zip(response.progress.iter().map(|it| it.mark)),
+            );
+        }
+        let target = |id| Target::Queue {
+            id,
+            mark: marks.get(&id).copied().unwrap_or(0),
+        };
+        Ok(ids
+            .into_iter()
+            .map(|(old, id)| (old.0, target(id)))
+            .collect())
+    }
+
+    /// Opens the queues, and then the topics: a repeated restore finds a buffer only through its unfinished topic.
+    pub async fn finish(&mut self, plan: &Plan, targets: &BTreeMap<u64, Target>) -> Result<()> {
+        let (topics, queues): (Vec<_>, Vec<_>) =
+            plan.queues.iter().partition(|it| it.topic_name().is_some());
+        for records in queues
+            .chunks(REQUEST_RECORDS)
+            .chain(topics.chunks(REQUEST_RECORDS))
+        {
+            let mut request = wire::FinishRestoreRequest::default();
+            for record in records {
+                if let Target::Queue { id, .. } = targets[&record.descriptor.id.0] {
+                    request.queues.push(id);
+                    request
+                        .paused
+                        .extend(record.descriptor.paused.queue.then_some(id));
+                }
+            }
+            self.cluster.finish_restore(request).await?;
+        }
+        Ok(())
+    }
+}
+
+fn put<R: hikyaku_metadata::Record>(record: &Arc<R>) -> Update<R> {
+    Update::Put(Arc::clone(record))
+}
+
+fn tenant(record: &TenantRecord) -> RecordChange {
+    RecordChange::Tenant(Update::Put(Arc::new(record.clone())))
+}
