@@ -1,0 +1,149 @@
+"""Backups to SeaweedFS, and encryption with the sealing key and with Vault. Start it with `run`."""
+
+import json
+import shutil
+import unittest
+from collections.abc import Callable
+
+from client import AccessKey, ResponseError
+from servers import Cluster, Servers, Store, Vault, eventually, files_with
+from workload import ATTRIBUTES, MARKER, Workload, body, depth
+
+# The least that the manual says a token needs.
+POLICY = """
+path "transit/encrypt/hikyaku-*" { capabilities = ["create", "update"] }
+path "transit/decrypt/hikyaku-*" { capabilities = ["update"] }
+"""
+
+
+class Tenant:
+    """A tenant with an access key, and a queue that holds one message."""
+
+    def __init__(self, cluster: Cluster, name: str) -> None:
+        self.name = name
+        self.id = cluster.command("tenant", "create", name).json()["tenant"]
+        created = cluster.command("key", "create", name).json()
+        self.key = AccessKey(created["access_key_id"], created["secret"])
+        self.url = cluster.client(self.key).sqs("CreateQueue", QueueName="letters")["QueueUrl"]
+        self.send(cluster)
+
+    def send(self, cluster: Cluster) -> None:
+        message = {"MessageBody": body(self.name), "MessageAttributes": ATTRIBUTES}
+        cluster.client(self.key).sqs("SendMessage", QueueUrl=self.url, **message)
+
+    def receive(self, cluster: Cluster) -> list[tuple[str, str]]:
+        """The bodies with their receive counts."""
+        messages = cluster.client(self.key).receive(self.url, WaitTimeSeconds=1)
+        return [(it["Body"], it["Attributes"]["ApproximateReceiveCount"]) for it in messages]
+
+
+class Backups(unittest.TestCase):
+    servers: Servers
+    store: Store
+    vault: Vault
+    transit: list[str]
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.servers = Servers()
+        cls.addClassCleanup(cls.servers.close)
+        cls.store, cls.vault = Store(cls.servers), Vault(cls.servers)
+        cls.vault.call("PUT", "sys/policies/acl/hikyaku", policy=POLICY)
+        token = cls.vault.call("POST", "auth/token/create", policies=["hikyaku"])["auth"]["client_token"]
+        token_file = cls.servers.file("transit.token", f"\ufeff{token}\r\n")
+        cls.transit = [
+            f"--encryption-transit-address=http://127.0.0.1:{cls.vault.port}",
+            f"--encryption-transit-token-file={token_file}",
+        ]
+
+    def assert_encrypted(self, cluster: Cluster) -> None:
+        cluster.kill()
+        self.assertEqual(files_with(MARKER, cluster.directory), [])
+
+    def assert_key_unavailable(self, request: Callable[[], object]) -> None:
+        with self.assertRaisesRegex(ResponseError, "^503 .*ServiceUnavailable.*encryption key"):
+            request()
+
+    def assert_first_delivery(self, tenant: Tenant, cluster: Cluster) -> None:
+        self.assertEqual(eventually("a message", lambda: tenant.receive(cluster)), [(body(tenant.name), "1")])
+
+    def wait_for_problem(self, cluster: Cluster, kind: str) -> None:
+        def is_reported() -> bool:
+            status = cluster.command("cluster", "status")
+            return status.wait() == 3 and kind in json.dumps(json.loads(status.output())["troubles"])
+
+        eventually(f"{kind} in the status", is_reported)
+
+    def test_a_backup_survives_a_killed_leader_and_restores_into_one_node_and_five(self) -> None:
+        with Cluster(self.servers, 3) as cluster:
+            workload = Workload(cluster)
+            workload.fill(3000)
+            workload.back_up_and_kill_a_leader(self.store, "killed", "--rate=1")
+            self.assert_encrypted(cluster)
+        location = self.store.location("killed")
+        self.assertEqual(self.store.objects_with(MARKER, "killed"), [])
+        for size in (1, 5):
+            with self.subTest(nodes=size), Cluster(self.servers, size) as cluster:
+                cluster.command("backup", "verify", location).succeed()
+                cluster.command("backup", "restore", location).succeed()
+                workload.check_restored(cluster)
+                self.assert_encrypted(cluster)
+
+    def test_without_encryption_the_marker_is_found_in_the_volume_and_the_backup(self) -> None:
+        with Cluster(self.servers, 1, "--encryption-on-bootstrap=false") as cluster:
+            Tenant(cluster, "plain")
+            cluster.command("backup", "create", self.store.location("plain")).succeed()
+            cluster.kill()
+            self.assertTrue(files_with(MARKER, cluster.directory))
+        self.assertTrue(self.store.objects_with(MARKER, "plain"))
+
+    def test_an_unreachable_vault_fails_requests_and_raises_no_receive_count(self) -> None:
+        with Cluster(self.servers, 1, *self.transit) as cluster:
+            tenant = Tenant(cluster, "waiting")
+            # A restart empties the cache of data keys.
+            cluster.kill()
+            with self.vault.unreachable():
+                cluster.start()
+                self.assert_key_unavailable(lambda: tenant.receive(cluster))
+                self.assert_key_unavailable(lambda: tenant.send(cluster))
+                self.wait_for_problem(cluster, "key_service_unreachable")
+                self.assertEqual(depth(cluster.client(tenant.key), tenant.url), 1)
+            self.assert_first_delivery(tenant, cluster)
+            eventually("a healthy status", lambda: cluster.command("cluster", "status").wait() == 0)
+
+    def test_an_erased_tenant_is_unreadable_in_backups_and_volumes_and_the_other_restores(self) -> None:
+        location = self.store.location("erased")
+        copy = Cluster(self.servers, 1, *self.transit)
+        with Cluster(self.servers, 1, *self.transit) as cluster:
+            erased, kept = Tenant(cluster, "erased"), Tenant(cluster, "kept")
+            cluster.command("backup", "create", location).succeed()
+            self.assert_encrypted(cluster)
+            shutil.copytree(cluster.nodes[0].volume, copy.nodes[0].volume)
+            cluster.start()
+            (key,) = cluster.command("tenant", "delete", erased.name, "--yes").json()["erasure"]["transit_keys"]
+            self.vault.call("POST", f"{key}/config", deletion_allowed=True)
+            self.vault.call("DELETE", key)
+            self.assert_first_delivery(kept, cluster)
+        self.assertEqual(self.store.objects_with(MARKER, "erased"), [])
+
+        with copy:
+            self.assert_key_unavailable(lambda: erased.receive(copy))
+            peek = copy.command("peek", "letters", f"--tenant={erased.id}")
+            self.assertNotEqual(peek.wait(), 0, peek.output())
+            self.wait_for_problem(copy, "key_missing")
+            self.assert_first_delivery(kept, copy)
+
+        with Cluster(self.servers, 1, *self.transit) as cluster:
+            for flags in ([], [f"--tenant={erased.id}"]):
+                restore = cluster.command("backup", "restore", location, *flags)
+                self.assertNotEqual(restore.wait(), 0, restore.output())
+                self.assertIn(erased.id, restore.log())
+            cluster.command("backup", "restore", location, "--skip-unreadable").succeed()
+            self.assert_first_delivery(kept, cluster)
+            with self.assertRaisesRegex(ResponseError, "^403"):
+                erased.receive(cluster)
+        self.assertNotIn(key.rpartition("/")[2], self.vault.call("LIST", "transit/keys")["data"]["keys"])
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
