@@ -20,6 +20,7 @@ mod power;
 mod recovery;
 mod released;
 mod resources;
+mod restored_records;
 mod roles;
 mod sdk;
 mod sled;

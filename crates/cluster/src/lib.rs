@@ -57,7 +57,7 @@ pub use health::{Condition, ConditionKind, Conditions};
 pub use journal::restore::{JournalSource, RestoredEntry};
 pub use journal::{
     InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,
-    JournalError, JournalId, JournalPosition,
+    JournalError, JournalId, JournalPosition, PositionMap, RestoredJournal,
 };
 pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 pub use limits::refusals::{Refusals, Shortage};

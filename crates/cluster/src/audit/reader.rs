@@ -3,6 +3,8 @@
 //! A request is listed where its first record is. A page reads on past its end for the outcomes of its intents, and the
 //! next page skips those. An outcome that was stored more than [`WINDOW_MS`] after its request began is beyond that
 //! search, and is listed again under the same id.
+//!
+//! The logs of restored clusters are read first, each to its end, and then this cluster's own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,7 +15,8 @@ use hikyaku_metadata::Feature;
 
 use super::record::{AuditRecord, decode_entry};
 use super::writer::JOURNAL;
-use crate::journal::{InvalidJournalPosition, JournalError, JournalPosition};
+use crate::clock::millis;
+use crate::journal::{InvalidJournalPosition, JournalError, JournalPosition, RestoredJournal};
 use crate::node::Node;
 
 /// How far the time of an append may be from the start of its request before the record counts as late, in ms. It
@@ -38,7 +41,7 @@ pub struct AuditQuery {
     pub limit: usize,
 }
 
-/// Records in the order in which they were stored.
+/// Records in the order in which they were stored, cluster by cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuditPage {
     /// There may be none although more follow.
@@ -53,6 +56,8 @@ pub struct AuditCursor {
     after: JournalPosition,
     /// How many records of the next entry were read.
     skip: usize,
+    /// In a restored log: its cluster, and the start of the range in ms, at which the following logs are entered.
+    restored: Option<(u128, u64)>,
 }
 
 /// Why the audit log could not be read.
@@ -64,6 +69,9 @@ pub enum AuditReadError {
     /// An entry has an unknown format.
     #[error("this release cannot decode the audit records at position {0}")]
     Undecodable(JournalPosition),
+    /// The cursor is in a restored log that this cluster does not have.
+    #[error("the cursor is from another cluster")]
+    ForeignCursor,
 }
 
 /// A page while it is read.
@@ -148,22 +156,84 @@ impl Node {
     pub async fn read_audit_log(
         &self,
         query: &AuditQuery,
-        is_wanted: impl Fn(&AuditRecord) -> bool,
+        is_wanted: impl Fn(&AuditRecord) -> bool + Sync,
     ) -> Result<AuditPage, AuditReadError> {
         if self.wait_for_level(Feature::Journals.level()).await {
             self.audit_buffer().flush().await;
         }
-        let mut cursor = match query.cursor {
-            Some(cursor) => cursor,
-            None => {
-                let from_ms = query.range_ms.start.saturating_sub(WINDOW_MS);
-                let after = self.journal_seek(JOURNAL, from_ms).await?;
-                AuditCursor { after, skip: 0 }
+        let mut query = query.clone();
+        let mut restored = self.restored_logs(query.cursor).await?;
+        if let Some((_, start_ms)) = query.cursor.and_then(|it| it.restored) {
+            query.range_ms.start = query.range_ms.start.max(start_ms);
+        }
+        // The retention of a restored log begins with its restore.
+        let oldest_ms = self
+            .clock()
+            .wall_ms()
+            .saturating_sub(millis(JOURNAL.retention));
+        let mut records = Vec::new();
+        loop {
+            let log = restored.next();
+            let mut part = query.clone();
+            part.limit -= records.len();
+            if log.is_some() {
+                part.range_ms.start = part.range_ms.start.max(oldest_ms);
             }
+            let page = self.read_log(log.as_ref(), &part, &is_wanted).await?;
+            records.extend(page.records);
+            if page.next.is_some() || log.is_none() {
+                let next = page.next;
+                return Ok(AuditPage { records, next });
+            }
+            query.cursor = None;
+        }
+    }
+
+    /// The restored logs that are still to be read at a cursor.
+    async fn restored_logs(
+        &self,
+        cursor: Option<AuditCursor>,
+    ) -> Result<std::vec::IntoIter<RestoredJournal<'_>>, AuditReadError> {
+        let Some(cursor) = cursor else {
+            return Ok(self.restored_journals(JOURNAL).into_iter());
+        };
+        let Some((cluster, _)) = cursor.restored else {
+            return Ok(Vec::new().into_iter());
+        };
+        // The cursor may come from a node with a newer catalogue.
+        self.read_barrier().await.map_err(JournalError::from)?;
+        let mut logs = self.restored_journals(JOURNAL);
+        let current = logs.iter().position(|it| it.cluster() == cluster);
+        let current = current.ok_or(AuditReadError::ForeignCursor)?;
+        Ok(logs.split_off(current).into_iter())
+    }
+
+    /// A page of a restored log, or else of this cluster's own.
+    async fn read_log(
+        &self,
+        restored: Option<&RestoredJournal<'_>>,
+        query: &AuditQuery,
+        is_wanted: impl Fn(&AuditRecord) -> bool,
+    ) -> Result<AuditPage, AuditReadError> {
+        let from_ms = query.range_ms.start.saturating_sub(WINDOW_MS);
+        let mut cursor = match (query.cursor, restored) {
+            (Some(cursor), _) => cursor,
+            (None, Some(log)) => AuditCursor {
+                after: log.seek(from_ms).await?,
+                skip: 0,
+                restored: Some((log.cluster(), query.range_ms.start)),
+            },
+            (None, None) => AuditCursor {
+                after: self.journal_seek(JOURNAL, from_ms).await?,
+                ..AuditCursor::default()
+            },
         };
         let mut scan = Scan::new(query, is_wanted);
         for reads in 1..=READS_MAX {
-            let entries = self.journal_read(JOURNAL, cursor.after, usize::MAX).await?;
+            let entries = match restored {
+                Some(log) => log.read(cursor.after, usize::MAX).await?,
+                None => self.journal_read(JOURNAL, cursor.after, usize::MAX).await?,
+            };
             if entries.is_empty() {
                 break;
             }
@@ -188,7 +258,11 @@ impl Node {
 
 impl fmt::Display for AuditCursor {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}-{}", self.after, self.skip)
+        write!(formatter, "{}-{}", self.after, self.skip)?;
+        match self.restored {
+            Some((cluster, start_ms)) => write!(formatter, "-{cluster:x}-{start_ms}"),
+            None => Ok(()),
+        }
     }
 }
 
@@ -196,10 +270,20 @@ impl FromStr for AuditCursor {
     type Err = InvalidJournalPosition;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (after, skip) = text.split_once('-').ok_or(InvalidJournalPosition)?;
+        let parts: Vec<&str> = text.splitn(4, '-').collect();
+        let (after, skip, restored) = match parts[..] {
+            [after, skip] => (after, skip, None),
+            [after, skip, cluster, start_ms] => {
+                let cluster = u128::from_str_radix(cluster, 16).ok();
+                let restored = cluster.zip(start_ms.parse().ok());
+                (after, skip, Some(restored.ok_or(InvalidJournalPosition)?))
+            }
+            _ => return Err(InvalidJournalPosition),
+        };
         Ok(Self {
             after: after.parse()?,
             skip: skip.parse().map_err(|_| InvalidJournalPosition)?,
+            restored,
         })
     }
 }
@@ -257,6 +341,20 @@ mod tests {
             assert_eq!(list(&journal, 0..1, limit), ["a-", "b?", "c+", "d-", "e+"]);
         }
         assert_eq!(list(&journal, 1..u64::MAX, 9), [""; 0]);
+    }
+
+    #[test]
+    fn cursors_keep_their_text() {
+        for text in ["0000000007ffff-2", "0000000007ffff-2-ab-1000"] {
+            assert_eq!(text.parse::<AuditCursor>().unwrap().to_string(), text);
+        }
+        for end in ["", "-2-ab", "-2-x-1", "-2-ab-", "-2-ab-1-1"] {
+            assert!(
+                format!("0000000007ffff{end}")
+                    .parse::<AuditCursor>()
+                    .is_err()
+            );
+        }
     }
 
     #[test]

@@ -2,11 +2,17 @@
 //!
 //! A journal is a standard queue of [`TenantId::SYSTEM`] that is only sent to and peeked at, so its entries stay in the
 //! log on disk until their retention ends. It stays on one partition, which gives it a single order.
+//!
+//! The journals of another cluster are restored beside this cluster's own, and never merged into them: positions and times
+//! only have an order within one cluster.
 
+mod origin;
 mod position;
 pub(crate) mod restore;
+mod restored;
 
-pub use position::{InvalidJournalPosition, JournalPosition};
+pub use position::{InvalidJournalPosition, JournalPosition, PositionMap};
+pub use restored::RestoredJournal;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,6 +71,9 @@ pub enum JournalError {
     /// A leader did not respond in time, or has no space. An append may have taken effect.
     #[error("the metadata or the partition that stores the records is unavailable")]
     Unavailable,
+    /// An entry from a backup is corrupted or from a newer release.
+    #[error("cannot decode a restored usage or audit entry")]
+    Undecodable,
 }
 
 impl From<ControlUnavailable> for JournalError {
@@ -89,9 +98,12 @@ impl Node {
                 && bytes <= JOURNAL_APPEND_BYTES_MAX,
             "an append fits into one command"
         );
-        let queue = match self.find_journal(journal).await? {
+        let queue = match self.find_journal(journal.name).await? {
             Some(queue) => queue,
-            None => self.create_journal(journal).await?,
+            None => {
+                let created = self.create_journal(journal.name, journal.retention, BTreeMap::new());
+                created.await?
+            }
         };
         let message = |body: Bytes| Outgoing {
             id: MessageId([0; 16]),
@@ -120,7 +132,7 @@ impl Node {
         after: JournalPosition,
         limit: usize,
     ) -> Result<Vec<JournalEntry>, JournalError> {
-        let Some(queue) = self.find_journal(journal).await? else {
+        let Some(queue) = self.find_journal(journal.name).await? else {
             return Ok(Vec::new());
         };
         self.journal_barrier(&queue).await?;
@@ -134,29 +146,37 @@ impl Node {
         journal: JournalId,
         at_ms: u64,
     ) -> Result<JournalPosition, JournalError> {
-        let Some(queue) = self.find_journal(journal).await? else {
+        let Some(queue) = self.find_journal(journal.name).await? else {
             return Ok(JournalPosition::default());
         };
         self.journal_barrier(&queue).await?;
-        // Entries up to the log index `low` are earlier, and those after `high` are not. An index has one time.
-        let (mut low, mut high) = (0, JournalPosition::INDEX_MAX);
+        // An index has one time.
+        let index = self.journal_search(&queue, 0, |entry| entry.at_ms < at_ms);
+        Ok(JournalPosition::end_of(index.await?))
+    }
+
+    /// The last log index after `start` whose first entry is earlier than what is sought, or else `start`.
+    async fn journal_search(
+        &self,
+        queue: &QueueRecord,
+        start: u64,
+        is_earlier: impl Fn(&JournalEntry) -> bool,
+    ) -> Result<u64, JournalError> {
+        let (mut low, mut high) = (start, JournalPosition::INDEX_MAX);
         while low < high {
             // The end of the log is unknown, so the steps grow until one overshoots.
-            let middle = low + ((high - low) / 2).min(low * 16);
-            let next = self.journal_entries(&queue, JournalPosition::end_of(middle), 1);
-            match next.await?.first().filter(|entry| entry.at_ms < at_ms) {
+            let middle = low + ((high - low) / 2).min((low - start) * 16);
+            let next = self.journal_entries(queue, JournalPosition::end_of(middle), 1);
+            match next.await?.first().filter(|entry| is_earlier(entry)) {
                 Some(earlier) => low = earlier.position.index(),
                 None => high = middle,
             }
         }
-        Ok(JournalPosition::end_of(low))
+        Ok(low)
     }
 
-    async fn find_journal(
-        &self,
-        journal: JournalId,
-    ) -> Result<Option<Arc<QueueRecord>>, JournalError> {
-        let queue = self.find_queue(TenantId::SYSTEM, journal.name).await?;
+    async fn find_journal(&self, name: &str) -> Result<Option<Arc<QueueRecord>>, JournalError> {
+        let queue = self.find_queue(TenantId::SYSTEM, name).await?;
         // A miss has passed a read barrier, so the format level is current.
         if queue.is_none() && !self.catalogue().formats().supports(Feature::Journals) {
             return Err(JournalError::NotFinalized);
@@ -164,18 +184,23 @@ impl Node {
         Ok(queue)
     }
 
-    async fn create_journal(&self, journal: JournalId) -> Result<Arc<QueueRecord>, JournalError> {
+    async fn create_journal(
+        &self,
+        name: &str,
+        retention: Duration,
+        tags: BTreeMap<String, String>,
+    ) -> Result<Arc<QueueRecord>, JournalError> {
         let create = CreateQueue {
             tenant: TenantId::SYSTEM,
-            name: journal.name.to_owned(),
+            name: name.to_owned(),
             fifo: false,
-            attributes: Attributes::internal(crate::clock::millis(journal.retention)),
-            tags: BTreeMap::new(),
+            attributes: Attributes::internal(crate::clock::millis(retention)),
+            tags,
         };
         if let Err(error) = self.create_queue(create).await {
-            tracing::debug!(journal = journal.name, %error, "failed to create a journal");
+            tracing::debug!(journal = name, %error, "failed to create a journal");
         }
-        let queue = self.find_journal(journal).await?;
+        let queue = self.find_journal(name).await?;
         queue.ok_or(JournalError::Unavailable)
     }
 

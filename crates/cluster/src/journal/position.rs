@@ -1,13 +1,19 @@
 //! A position in a journal, and its text form for cursors.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use hikyaku_queue::{Name, Place};
+use hikyaku_queue::{Name, Place, QueueId};
 
 /// A position in a journal: a log index, and an ordinal within that log entry. The default is the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct JournalPosition(u64);
+pub struct JournalPosition(pub(super) u64);
+
+/// A cache of where restored entries are stored, by their queue and their original position.
+#[derive(Debug, Default)]
+pub struct PositionMap(Mutex<BTreeMap<(QueueId, JournalPosition), JournalPosition>>);
 
 /// A string that is not a [`JournalPosition`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -22,7 +28,11 @@ impl JournalPosition {
     pub(super) const INDEX_MAX: u64 = (1 << 40) - 1;
 
     pub(super) fn of(place: Place) -> Self {
-        Self(place.name.index << ORDINAL_BITS | u64::from(place.name.ordinal))
+        Self::named(place.name)
+    }
+
+    pub(super) fn named(name: Name) -> Self {
+        Self(name.index << ORDINAL_BITS | u64::from(name.ordinal))
     }
 
     /// The position after everything in one log entry.
@@ -40,6 +50,33 @@ impl JournalPosition {
             ordinal: (self.0 & ORDINAL_MAX) as u32,
         };
         Place { head: name, name }
+    }
+}
+
+impl PositionMap {
+    pub(super) fn insert(
+        &self,
+        queue: QueueId,
+        original: JournalPosition,
+        stored: JournalPosition,
+    ) {
+        self.lock().insert((queue, original), stored);
+    }
+
+    /// The original and the stored position of the last known entry up to `original`, or else the start.
+    pub(super) fn floor(
+        &self,
+        queue: QueueId,
+        original: JournalPosition,
+    ) -> (JournalPosition, JournalPosition) {
+        let known = self.lock();
+        let mut earlier = known.range((queue, JournalPosition::default())..=(queue, original));
+        let last = earlier.next_back().map(|(key, stored)| (key.1, *stored));
+        last.unwrap_or_default()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<(QueueId, JournalPosition), JournalPosition>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

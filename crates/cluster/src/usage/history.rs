@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::counts::{RETENTION_HOURS, Rows, UsageKey};
 use super::entry::Manifest;
 use super::ledger::{ClosedHour, Ledger};
-use crate::journal::JournalPosition;
+use crate::journal::{JournalPosition, PositionMap};
 
 /// The view.
 #[derive(Default)]
@@ -19,6 +19,10 @@ pub struct History {
     /// Closed hours after the stored ones, in order.
     pub(super) unstored: Vec<ClosedHour>,
     pub(super) ledger: Ledger,
+    /// The histories of the clusters that were restored into this one, by cluster id.
+    pub(super) restored: BTreeMap<u128, History>,
+    /// Where their entries are stored. Shared with the queries in progress.
+    pub(super) restored_positions: Arc<PositionMap>,
 }
 
 /// The first key of each chunk of an hour, and the position before the chunk.
@@ -36,6 +40,12 @@ pub struct Snapshot {
     pub hours: BTreeMap<u64, HourRows>,
     /// All earlier hours are closed.
     pub open_hour: u64,
+}
+
+impl Snapshot {
+    pub(super) fn first_hour_from(&self, hour: u64) -> Option<u64> {
+        self.hours.range(hour..).next().map(|(hour, _)| *hour)
+    }
 }
 
 impl History {

@@ -3,7 +3,8 @@
 //! Each process counts its responses in a `meter`, and its `reporter` appends the counts to a journal once a second. The
 //! `ledger` sums these reports by hour. Its result depends only on the journal, so every process that reads the journal
 //! gets the same hours, and it does not matter which of them stores one, or how many do. `roll_up` stores closed hours and
-//! keeps a process's `history` current, from which a `query` reads.
+//! keeps a process's `history` current, from which a `query` reads. Each `restored` cluster has a history of its own, and a
+//! query sums them all.
 //!
 //! Invariants:
 //! - A report counts once, however often it was appended.
@@ -16,6 +17,7 @@ mod ledger;
 pub mod meter;
 pub mod query;
 mod reporter;
+mod restored;
 mod roll_up;
 pub mod store;
 pub mod tasks;

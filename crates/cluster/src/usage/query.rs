@@ -9,7 +9,7 @@ use hikyaku_metadata::TenantId;
 use super::counts::{RETENTION_HOURS, Rows, Usage, UsageKey};
 use super::entry::UsageEntry;
 use super::history::{HourRows, Snapshot};
-use super::store::{CHUNKS, Journals, UsageError};
+use super::store::{CHUNKS, ReadJournals, UsageError};
 use crate::journal::JournalPosition;
 
 /// Selects usage. Times are in hours since the epoch.
@@ -51,11 +51,12 @@ struct PeriodSums<'a> {
 }
 
 impl UsageQuery {
-    /// Returns the first rows.
+    /// Returns the first rows of the sum of this cluster and the restored ones.
     pub(crate) async fn run(
         &self,
-        journals: &impl Journals,
+        journals: &impl ReadJournals,
         snapshot: &Snapshot,
+        restored: &[(impl ReadJournals, Snapshot)],
         current_hour: u64,
     ) -> Result<Vec<UsageRow>, UsageError> {
         let oldest = current_hour.saturating_sub(RETENTION_HOURS);
@@ -63,7 +64,8 @@ impl UsageQuery {
         let mut next = self.hours.start.max(oldest).max(resumed);
         let mut page = Vec::new();
         while page.len() < self.limit {
-            let first = snapshot.hours.range(next..).next().map(|(hour, _)| *hour);
+            let snapshots = restored.iter().map(|(_, it)| it).chain([snapshot]);
+            let first = snapshots.filter_map(|it| it.first_hour_from(next)).min();
             let Some(first) = first.filter(|hour| self.hours.contains(hour)) else {
                 break;
             };
@@ -77,6 +79,11 @@ impl UsageQuery {
             };
             for (hour, rows) in snapshot.hours.range(first..hours.end) {
                 sums.add_hour(journals, *hour, rows).await?;
+            }
+            for (journals, snapshot) in restored {
+                for (hour, rows) in snapshot.hours.range(first..hours.end) {
+                    sums.add_hour(journals, *hour, rows).await?;
+                }
             }
             page.extend(sums.rows.into_iter().map(|(key, usage)| UsageRow {
                 hours: hours.clone(),
@@ -101,7 +108,7 @@ impl UsageQuery {
 impl PeriodSums<'_> {
     async fn add_hour(
         &mut self,
-        journals: &impl Journals,
+        journals: &impl ReadJournals,
         hour: u64,
         rows: &HourRows,
     ) -> Result<(), UsageError> {
@@ -160,7 +167,7 @@ impl PeriodSums<'_> {
 }
 
 async fn read_chunk(
-    journals: &impl Journals,
+    journals: &impl ReadJournals,
     hour: u64,
     first: &UsageKey,
     after: JournalPosition,

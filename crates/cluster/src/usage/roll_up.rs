@@ -12,7 +12,9 @@ use super::counts::UsageKey;
 use super::entry::{Chunk, Manifest, Report, UsageEntry, split};
 use super::history::{History, Snapshot};
 use super::ledger::ClosedHour;
-use super::store::{CHUNKS, Journals, MANIFESTS, READ_ENTRIES, REPORTS, UsageError, append_all};
+use super::store::{
+    CHUNKS, Journals, MANIFESTS, READ_ENTRIES, REPORTS, ReadJournals, UsageError, append_all,
+};
 use crate::journal::JournalPosition;
 
 const MISPLACED: DecodeError = DecodeError::Impossible("kind of entry in this journal");
@@ -26,7 +28,7 @@ impl History {
     ) -> Result<Snapshot, UsageError> {
         self.refresh(journals).await?;
         let has_usage = !self.stored.is_empty() || !self.unstored.is_empty();
-        if has_usage || !self.ledger.rows.is_empty() {
+        if has_usage || !self.ledger.rows.is_empty() || !self.restored.is_empty() {
             // Without space for an entry, usage is still readable, and is shown as incomplete.
             if let Err(error) = self.close_before(journals, close_before).await {
                 tracing::debug!(%error, "failed to close an hour of usage");
@@ -66,12 +68,12 @@ impl History {
         self.read_reports(journals).await
     }
 
-    async fn refresh(&mut self, journals: &impl Journals) -> Result<(), UsageError> {
+    pub(super) async fn refresh(&mut self, journals: &impl ReadJournals) -> Result<(), UsageError> {
         self.read_manifests(journals).await?;
         self.read_reports(journals).await
     }
 
-    async fn read_manifests(&mut self, journals: &impl Journals) -> Result<(), UsageError> {
+    async fn read_manifests(&mut self, journals: &impl ReadJournals) -> Result<(), UsageError> {
         loop {
             let entries = journals.read(MANIFESTS, self.manifests_read, READ_ENTRIES);
             let entries = entries.await?;
@@ -88,7 +90,7 @@ impl History {
         }
     }
 
-    async fn read_reports(&mut self, journals: &impl Journals) -> Result<(), UsageError> {
+    async fn read_reports(&mut self, journals: &impl ReadJournals) -> Result<(), UsageError> {
         loop {
             let entries = journals.read(REPORTS, self.ledger.checkpoint.position, READ_ENTRIES);
             let entries = entries.await?;

@@ -1,4 +1,4 @@
-//! The three journals of metering, behind a trait that tests implement in memory.
+//! The three journals of metering, behind traits that tests implement in memory.
 
 use std::time::Duration;
 
@@ -49,20 +49,23 @@ pub enum UsageError {
     },
 }
 
-/// Appends to and reads journals, as a node does.
-pub trait Journals: Sync {
-    fn append(
-        &self,
-        journal: JournalId,
-        bodies: Vec<Bytes>,
-    ) -> impl Future<Output = Result<(), JournalError>> + Send;
-
+/// Reads journals, as a node does.
+pub trait ReadJournals: Sync {
     fn read(
         &self,
         journal: JournalId,
         after: JournalPosition,
         limit: usize,
     ) -> impl Future<Output = Result<Vec<JournalEntry>, JournalError>> + Send;
+}
+
+/// Also appends to them.
+pub trait Journals: ReadJournals {
+    fn append(
+        &self,
+        journal: JournalId,
+        bodies: Vec<Bytes>,
+    ) -> impl Future<Output = Result<(), JournalError>> + Send;
 }
 
 /// Appends bodies in order, and removes those that are acknowledged. Can be cancelled and called again.

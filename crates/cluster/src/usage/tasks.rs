@@ -15,8 +15,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use super::counts::{HOUR_MS, Rows, UsageKey};
 use super::query::{UsageQuery, UsageRow};
 use super::reporter::Reporter;
-use super::store::{Journals, UsageError};
-use crate::journal::{JournalEntry, JournalError, JournalId, JournalPosition};
+use super::store::{Journals, ReadJournals, UsageError};
+use crate::journal::{JournalEntry, JournalError, JournalId, JournalPosition, PositionMap};
 use crate::node::Node;
 use crate::partition::PartitionHandle;
 
@@ -51,6 +51,13 @@ struct Reporting<'a> {
     started: Instant,
     /// The last interval that this process sampled.
     sampled: BTreeMap<PartitionId, u64>,
+}
+
+/// The journals of a restored cluster, as that cluster read them.
+struct RestoredCluster<'a> {
+    node: &'a Node,
+    cluster: u128,
+    positions: Arc<PositionMap>,
 }
 
 impl Metering {
@@ -186,10 +193,20 @@ impl Node {
             self.wait_for_level(Feature::Journals.level()).await;
             let current_hour = current_hour(self);
             let mut history = self.usage_history().lock().await;
+            let mut restored = Vec::new();
+            for cluster in self.restored_clusters() {
+                let journals = RestoredCluster {
+                    node: self,
+                    cluster,
+                    positions: Arc::clone(&history.restored_positions),
+                };
+                let snapshot = history.restored_snapshot(cluster, &journals).await?;
+                restored.push((journals, snapshot));
+            }
             let close_before = query.hours.end.min(current_hour);
             let snapshot = history.snapshot(self, close_before).await?;
             drop(history);
-            query.run(self, &snapshot, current_hour).await
+            query.run(self, &snapshot, &restored, current_hour).await
         })
     }
 }
@@ -198,7 +215,9 @@ impl Journals for Node {
     async fn append(&self, journal: JournalId, bodies: Vec<Bytes>) -> Result<(), JournalError> {
         self.journal_append(journal, bodies).await
     }
+}
 
+impl ReadJournals for Node {
     async fn read(
         &self,
         journal: JournalId,
@@ -206,5 +225,19 @@ impl Journals for Node {
         limit: usize,
     ) -> Result<Vec<JournalEntry>, JournalError> {
         self.journal_read(journal, after, limit).await
+    }
+}
+
+impl ReadJournals for RestoredCluster<'_> {
+    async fn read(
+        &self,
+        journal: JournalId,
+        after: JournalPosition,
+        limit: usize,
+    ) -> Result<Vec<JournalEntry>, JournalError> {
+        let Some(journal) = self.node.restored_journal(journal, self.cluster) else {
+            return Ok(Vec::new());
+        };
+        journal.read_original(after, limit, &self.positions).await
     }
 }

@@ -11,10 +11,10 @@ use rand::{RngExt, SeedableRng};
 
 use super::counts::{HOUR_MS, RETENTION_HOURS, Rows, Usage, UsageKey};
 use super::entry::{Checkpoint, Chunk, Manifest, Report, UsageEntry};
-use super::history::History;
+use super::history::{History, Snapshot};
 use super::query::{UsageQuery, UsageRow};
 use super::reporter::Reporter;
-use super::store::{CHUNKS, Journals, REPORTS};
+use super::store::{CHUNKS, Journals, MANIFESTS, REPORTS, ReadJournals};
 use crate::journal::{JournalEntry, JournalError, JournalId, JournalPosition};
 
 struct Memory(Mutex<State>);
@@ -45,6 +45,12 @@ impl Memory {
         change(&mut self.0.lock().unwrap())
     }
 
+    fn copy(&self) -> Self {
+        let copy = Self::new(0, 0.0);
+        copy.with(|it| it.journals = self.with(|it| it.journals.clone()));
+        copy
+    }
+
     fn hour(&self) -> u64 {
         self.with(|it| it.now_ms / HOUR_MS)
     }
@@ -60,11 +66,27 @@ impl Memory {
     }
 
     /// Runs a query page by page; `None` if a journal fails.
-    async fn query(&self, history: &mut History, mut query: UsageQuery) -> Option<Vec<UsageRow>> {
+    async fn query(&self, history: &mut History, query: UsageQuery) -> Option<Vec<UsageRow>> {
+        self.query_with(&[], history, query).await
+    }
+
+    /// Like [`Self::query`], with the journals of restored clusters.
+    async fn query_with(
+        &self,
+        clusters: &[&Self],
+        history: &mut History,
+        mut query: UsageQuery,
+    ) -> Option<Vec<UsageRow>> {
         let mut rows = Vec::new();
         loop {
+            let mut restored = Vec::new();
+            for (cluster, journals) in (1..).zip(clusters) {
+                let snapshot = history.restored_snapshot(cluster, *journals).await.ok()?;
+                restored.push((journals.copy(), snapshot));
+            }
             let snapshot = history.snapshot(self, self.hour()).await.ok()?;
-            let page = query.run(self, &snapshot, self.hour()).await.ok()?;
+            let page = query.run(self, &snapshot, &restored, self.hour());
+            let page = page.await.ok()?;
             assert!(page.len() <= query.limit);
             let Some(last) = page.last() else {
                 return Some(rows);
@@ -109,7 +131,9 @@ impl Journals for Memory {
             Err(JournalError::Unavailable)
         })
     }
+}
 
+impl ReadJournals for Memory {
     async fn read(
         &self,
         journal: JournalId,
@@ -251,7 +275,9 @@ async fn pages_cross_chunks_and_one_tenant_reads_few_of_them() {
     query.tenant = Some(key(166, "").tenant);
     let snapshot = history.snapshot(&memory, 2).await.unwrap();
     memory.with(|it| it.entries_read = 0);
-    let page = query.run(&memory, &snapshot, 2).await.unwrap().into_iter();
+    let restored: [(Memory, Snapshot); 0] = [];
+    let page = query.run(&memory, &snapshot, &restored, 2).await;
+    let page = page.unwrap().into_iter();
     let expected = ["a", "b", "c"].map(|queue| (key(166, queue), 334));
     assert!(
         page.map(|it| (it.key, it.usage.request_count()))
@@ -322,6 +348,82 @@ async fn a_report_is_not_repeated_after_a_day() {
         .unwrap();
 
     assert_eq!(memory.entries(), 0);
+}
+
+/// A cluster with `count` requests for each of two queues in each of these hours. The last hour is still open.
+async fn cluster_with(hours: std::ops::Range<u64>, count: u64) -> Memory {
+    let (memory, mut history) = (Memory::new(count, 0.0), History::default());
+    for hour in hours {
+        memory.with(|it| it.now_ms = hour * HOUR_MS);
+        history.roll_up(&memory, hour).await.unwrap();
+        let rows = [key(1, "a"), key(2, "b")].map(|key| (key, sends(count)));
+        memory.report(hour + 1, rows.into(), None).await;
+    }
+    memory
+}
+
+/// The hour, the requests and the completeness of each row.
+fn by_hour(rows: Option<Vec<UsageRow>>) -> Vec<(u64, u64, bool)> {
+    let show = |it: UsageRow| (it.hours.start, it.usage.request_count(), it.is_complete);
+    rows.unwrap().into_iter().map(show).collect()
+}
+
+#[tokio::test]
+async fn restored_clusters_are_added_to_the_own_hours() {
+    let (first, second) = (cluster_with(0..3, 1).await, cluster_with(2..4, 10).await);
+    let own = cluster_with(3..5, 100).await;
+    let hours = [(0, 1), (1, 1), (2, 11), (3, 110), (4, 100)];
+    let expected = hours.map(|(hour, count)| [(hour, count, hour < 4); 2]);
+
+    for limit in [1, 3, 100] {
+        let (mut history, query) = (History::default(), everything(Some(1), true, limit));
+        let rows = own
+            .query_with(&[&first, &second], &mut history, query)
+            .await;
+        assert_eq!(by_hour(rows), expected.concat());
+    }
+}
+
+#[tokio::test]
+async fn restored_hours_complete_and_expire_in_an_idle_cluster() {
+    let (old, own) = (cluster_with(0..2, 1).await, Memory::new(0, 0.0));
+    let mut history = History::default();
+    for (hour, expected) in [
+        (1, vec![(0, 1, true), (1, 1, false)]),
+        (2, vec![(0, 1, true), (1, 1, true)]),
+        (RETENTION_HOURS + 1, vec![(1, 1, true)]),
+        (RETENTION_HOURS + 2, vec![]),
+    ] {
+        own.with(|it| it.now_ms = hour * HOUR_MS);
+        let mut query = everything(Some(1), true, 9);
+        query.tenant = Some(key(1, "").tenant);
+        let rows = own.query_with(&[&old], &mut history, query).await;
+        assert_eq!(by_hour(rows), expected);
+    }
+}
+
+#[tokio::test]
+async fn restored_journals_may_grow_in_any_order() {
+    let (old, own) = (cluster_with(0..8, 1).await, Memory::new(0, 0.0));
+    let all = old.with(|it| it.journals.clone());
+    for seed in 0..30 {
+        let (restored, mut history) = (Memory::new(seed, 0.0), History::default());
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut missing = all.clone();
+        while restored.entries() < old.entries() {
+            let name = [REPORTS, MANIFESTS, CHUNKS][random.random_range(0..3)].name;
+            let rest = missing.get_mut(name).unwrap();
+            let batch = rest.drain(..rest.len().min(random.random_range(1..6)));
+            restored.with(|it| it.journals.entry(name).or_default().extend(batch));
+
+            let query = everything(Some(1), true, 100);
+            let rows = by_hour(own.query_with(&[&restored], &mut history, query).await);
+            assert!(rows.iter().all(|it| it.1 == 1), "seed {seed}");
+            if missing[REPORTS.name].is_empty() {
+                assert_eq!(rows.len(), 16, "seed {seed}");
+            }
+        }
+    }
 }
 
 #[test]

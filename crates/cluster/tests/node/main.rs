@@ -18,6 +18,7 @@ mod move_tasks;
 mod network;
 mod operating;
 mod recovery;
+mod restored_journals;
 mod rollback;
 mod routers;
 mod settings_sync;

@@ -2,8 +2,8 @@
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use hikyaku_cluster::{
-    AuditRule, CallError, Incoming, IncomingKind, JournalSource, Node, RestoreMessagesError,
-    RestoredEntry,
+    AuditRule, CallError, Incoming, IncomingKind, JournalError, JournalSource, Node,
+    RestoreMessagesError, RestoredEntry,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::saved_message::Kind;
@@ -104,7 +104,12 @@ async fn restore_journal(node: &Node, batch: wire::RestoredBatch) -> Result<(), 
         journal: batch.journal,
     };
     let restored = node.restore_journal(source, entries).await;
-    restored.map_err(|error| Status::unavailable(error.to_string()))
+    restored.map_err(|error| match error {
+        JournalError::Unavailable => Status::unavailable(error.to_string()),
+        JournalError::NotFinalized | JournalError::Undecodable => {
+            Status::failed_precondition(error.to_string())
+        }
+    })
 }
 
 fn kind_of(kind: Kind) -> Option<IncomingKind> {

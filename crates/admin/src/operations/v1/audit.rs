@@ -144,6 +144,9 @@ fn not_read(error: AuditReadError) -> Status {
         AuditReadError::Journal(JournalError::NotFinalized) => {
             Status::failed_precondition(error.to_string())
         }
-        AuditReadError::Undecodable(_) => Status::internal(error.to_string()),
+        AuditReadError::Journal(JournalError::Undecodable) | AuditReadError::Undecodable(_) => {
+            Status::internal(error.to_string())
+        }
+        AuditReadError::ForeignCursor => invalid_cursor(),
     }
 }

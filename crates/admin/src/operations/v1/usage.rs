@@ -130,7 +130,9 @@ fn failed(error: UsageError) -> Status {
     match error {
         UsageError::Journal(JournalError::NotFinalized) => Status::failed_precondition(message),
         UsageError::Journal(JournalError::Unavailable) => Status::unavailable(message),
-        UsageError::Decode(_) | UsageError::Missing { .. } => Status::data_loss(message),
+        UsageError::Journal(JournalError::Undecodable)
+        | UsageError::Decode(_)
+        | UsageError::Missing { .. } => Status::data_loss(message),
     }
 }
 
