@@ -372,7 +372,7 @@ variants!(Reply {
     30 => Statistics(page),
     31 => TimersRun { has_more },
     32 => Replays(progress),
-    33 => Restored { mark },
+    34 => Restored { mark },
     else Received, MoveBlocked
 });
 

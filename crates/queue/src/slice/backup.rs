@@ -20,24 +20,29 @@ impl Slice {
         now: u64,
         day: impl Fn(u64) -> u64 + Copy,
     ) -> impl Iterator<Item = ExportedMessage> {
-        let found = self.by_priority().flat_map(|messages| match messages {
-            Messages::Standard(it) => it.waiting(None, usize::MAX, now),
-            Messages::Fifo(it) => it.waiting(None, usize::MAX, now),
+        let found = self.by_priority().flat_map(|messages| {
+            let found = match messages {
+                Messages::Standard(it) => it.waiting(None, usize::MAX, now),
+                Messages::Fifo(it) => it.waiting(None, usize::MAX, now),
+            };
+            found.into_iter().map(move |it| (it, messages))
         });
-        let mut found: Vec<Found> = found.collect();
-        found.sort_unstable_by_key(|(_, name, _)| *name);
+        let mut found: Vec<_> = found.collect();
+        found.sort_unstable_by_key(|((_, name, _), _)| *name);
         let waiting = found.into_iter().map(move |it| self.exported(it, now, day));
         let scheduled = self.scheduled().into_iter();
         let scheduled = scheduled.flat_map(|it| it.after(PackedName::BEFORE_ALL));
         waiting.chain(scheduled.map(move |(name, it)| export_scheduled(name, it, day)))
     }
 
-    fn exported(&self, found: Found, now: u64, day: impl Fn(u64) -> u64) -> ExportedMessage {
+    fn exported(
+        &self,
+        (found, messages): (Found, &Messages),
+        now: u64,
+        day: impl Fn(u64) -> u64,
+    ) -> ExportedMessage {
         let (name, peeked) = (found.1, self.peeked(found, now));
-        let messages = self.with(name);
         let transferred = messages.transferred().get(name);
-        let first_before = transferred.filter(|it| it.receive_count > 0);
-        let first_received_at = first_before.map(|it| it.first_received_at);
         let due_at = peeked.visible_at;
         let origin = peeked.origin.as_deref();
         ExportedMessage {
@@ -52,7 +57,7 @@ impl Slice {
                 is_scheduled: false,
                 expires_at_ms: peeked.expires_at.map(&day),
                 receive_count: peeked.receive_count,
-                first_received_at_ms: first_received_at.or(peeked.first_received_at).map(&day),
+                first_received_at_ms: peeked.first_received_at.map(&day),
                 dead_letter_source: origin
                     .and_then(|it| it.source.as_deref())
                     .map(str::to_owned),

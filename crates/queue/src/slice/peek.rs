@@ -229,6 +229,8 @@ impl Slice {
         let tracked = messages.tracked().get(name);
         let receive_count = tracked.map_or(0, |tracked| tracked.receive_count);
         let received = tracked.filter(|_| receive_count > 0);
+        let transferred = messages.transferred().get(name);
+        let received_before = transferred.filter(|it| it.receive_count > 0);
         Peeked {
             place: Place {
                 head: head.name(),
@@ -241,7 +243,9 @@ impl Slice {
             visible_at: Some(visible_at).filter(|at| *at > now),
             receive_number: tracked.map_or(0, |tracked| tracked.receive_number()),
             receive_count: receive_count.max(messages.received_before(name)),
-            first_received_at: received.map(|tracked| messages.first_received_at(name, tracked)),
+            first_received_at: received_before
+                .map(|it| it.first_received_at)
+                .or(received.map(|it| it.first_received_at())),
             expires_at: messages.expiries().get(name),
             origin: messages.transferred().origin(name),
             group: None,

@@ -23,6 +23,7 @@ mod options;
 mod partition;
 mod property;
 mod replays;
+mod restore;
 mod script;
 mod standard;
 mod stored_bytes;
