@@ -80,7 +80,10 @@ pub async fn create(
             lease.wait_for_others().await?;
         }
         let inventory = match options.is_full {
-            true => Inventory::new(),
+            true => {
+                pack_index::delete_all(repository, &catalogue.cluster).await?;
+                Inventory::new()
+            }
             false => repository.inventory().await?,
         };
         let run = Run {

@@ -37,6 +37,17 @@ fn path(folder: &str, pack: &[u8], index: &[u8]) -> Path {
     .into()
 }
 
+/// Keeps later backups from reusing the existing packs of a cluster, which may be altered. Without permission to delete,
+/// it has no effect.
+pub(super) async fn delete_all(repository: &Repository, cluster: &str) -> Result<()> {
+    let files = repository.list(&format!("{INDEXES}/{cluster}")).await?;
+    let delete = async |at: Path| drop(repository.delete(&at).await);
+    stream::iter(files)
+        .for_each_concurrent(CONCURRENT_READS, |it| delete(it.location))
+        .await;
+    Ok(())
+}
+
 /// The intact indexes in a folder that `is_wanted`, ordered by pack.
 pub(super) async fn read_all(
     repository: &Repository,
