@@ -3,6 +3,7 @@
 
 mod architecture;
 mod audit;
+mod backup;
 mod bench;
 mod chaos;
 mod chaos_command;

@@ -18,7 +18,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, PartitionId, QueueId, RequestId};
 
-use super::metadata_topics;
+use super::{metadata_restore, metadata_topics};
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};
 
@@ -271,7 +271,9 @@ fn apply(metadata: &mut Metadata, index: u64, commands: Vec<Command>) {
 }
 
 fn topic_envelopes() -> Vec<Envelope> {
-    let commands = metadata_topics::commands(&with_topics());
+    let state = with_topics();
+    let mut commands = metadata_restore::commands(&state);
+    commands.extend(metadata_topics::commands(&state));
     (100..).zip(commands).map(envelope).collect()
 }
 

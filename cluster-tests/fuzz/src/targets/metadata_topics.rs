@@ -25,7 +25,7 @@ pub fn second_entry(state: &ClusterState) -> Vec<Command> {
     vec![subscribe(topic, 1), subscribe(topic, 2)]
 }
 
-fn topic(state: &ClusterState) -> QueueId {
+pub fn topic(state: &ClusterState) -> QueueId {
     let record = state.queue_by_name(TenantId::DEFAULT, &format!("{TOPIC_PREFIX}events"));
     record.expect("the topic was created").descriptor.id
 }

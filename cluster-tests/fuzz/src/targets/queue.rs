@@ -13,7 +13,7 @@ use hikyaku_queue::{
     VisibilityChange, decode_head, encode_head, encode_head_with_level,
 };
 
-use super::{queue_options, queue_topics};
+use super::{queue_options, queue_restore, queue_topics};
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};
 
@@ -381,6 +381,7 @@ fn option_commands() -> Vec<Command> {
             ordinal: 4,
         };
         let operations = [
+            queue_restore::restore(&message(40, Some("g")), NOW),
             Operation::RunTimers,
             send_with_options(30),
             receive(None),

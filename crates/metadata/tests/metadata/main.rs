@@ -25,6 +25,7 @@ mod recovery;
 mod redrive;
 mod redriving;
 mod released;
+mod restore;
 mod samples;
 mod script;
 mod shared_partitions;

@@ -1,0 +1,9 @@
+//! `hikyaku backup` with a directory and development servers.
+
+mod contents;
+mod damage;
+mod fidelity;
+mod fixture;
+mod interruptions;
+mod node;
+mod selection;

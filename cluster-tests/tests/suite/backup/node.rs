@@ -1,0 +1,161 @@
+//! A development server, and the commands that these tests run on it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use hikyaku_chaos::client::Outgoing;
+use hikyaku_cluster_tests::operator::{Answer, operate};
+use hikyaku_cluster_tests::process::{Server, binary};
+use serde_json::{Value, json};
+use tokio::process::{Child, Command};
+use tokio::time::{Instant, sleep};
+
+const DEADLINE: Duration = Duration::from_secs(90);
+
+/// All have the same sealing key.
+pub struct Node {
+    pub server: Server,
+}
+
+impl Node {
+    pub async fn start(partitions: u32) -> anyhow::Result<Self> {
+        let mut server = Server::alone(&["--cluster-partitions", &partitions.to_string()])?;
+        let key = server.folder().join("sealing.key");
+        fs::write(&key, "0123456789abcdef".repeat(8))?;
+        server.argue(&["--auth-sealing-key-file", &key.display().to_string()]);
+        server.argue(&["--topics-allowed-networks", "127.0.0.0/8"]);
+        server.restart().await?;
+        let node = Self { server };
+        let is_finalized = async || {
+            let status = node.try_run("cluster status").await?;
+            Ok(status.shown["finalize_pending"] == false)
+        };
+        until("the latest format level", is_finalized).await?;
+        Ok(node)
+    }
+
+    /// The directory for its backups.
+    pub fn location(&self) -> PathBuf {
+        self.server.folder().join("backups")
+    }
+
+    pub async fn try_run(&self, line: &str) -> anyhow::Result<Answer> {
+        let arguments: Vec<_> = line.split_whitespace().collect();
+        operate(&[self.server.admin()], &arguments).await
+    }
+
+    pub async fn run(&self, line: &str) -> anyhow::Result<Value> {
+        self.try_run(line).await?.well().context(line.to_owned())
+    }
+
+    pub async fn run_all(&self, lines: &[&str]) -> anyhow::Result<()> {
+        for line in lines {
+            self.run(line).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs `hikyaku backup` with a command and its flags.
+    pub async fn try_backup(&self, line: &str, location: &Path) -> anyhow::Result<Answer> {
+        self.try_run(&format!("backup {line} {}", location.display()))
+            .await
+    }
+
+    pub async fn backup(&self, line: &str, location: &Path) -> anyhow::Result<Value> {
+        let answer = self.try_backup(line, location).await?;
+        answer.well().context(line.to_owned())
+    }
+
+    /// Starts such a command. Dropping it kills it.
+    pub fn spawn_backup(&self, line: &str, location: &Path) -> anyhow::Result<Child> {
+        let mut command = Command::new(binary()?);
+        command.arg("backup").args(line.split(' ')).arg(location);
+        command.args(["--admin", &self.server.admin().to_string()]);
+        let command = command.stdin(Stdio::null()).stdout(Stdio::null());
+        Ok(command.kill_on_drop(true).spawn()?)
+    }
+
+    pub async fn call(&self, action: &str, input: Value) -> anyhow::Result<Value> {
+        Ok(self.server.connect().await?.call(action, &input).await?)
+    }
+
+    /// Creates a queue, and sends it numbered messages of `bytes` each in three groups.
+    pub async fn fill(&self, queue: &str, count: usize, bytes: usize) -> anyhow::Result<()> {
+        let is_fifo = queue.ends_with(".fifo");
+        let attributes = Vec::from_iter(is_fifo.then_some(("FifoQueue", "true")));
+        let mut connection = self.server.connect().await?;
+        let url = connection.create_queue(queue, &attributes).await?;
+        let message = |number: usize| Outgoing {
+            body: format!("{number:06}") + &"x".repeat(bytes - 6),
+            message_group: Some(format!("g{}", number % 3)),
+            deduplication_id: is_fifo.then(|| number.to_string()),
+            delay_seconds: None,
+        };
+        let messages: Vec<_> = (0..count).map(message).collect();
+        for batch in messages.chunks((1_000_000 / bytes).min(10)) {
+            for sent in connection.send(&url, batch).await? {
+                sent?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The messages of a queue of the default tenant; 0 if there is no such queue.
+    pub async fn count(&self, queue: &str) -> anyhow::Result<u64> {
+        let counts = self.server.connect().await?.counts(queue).await;
+        Ok(counts.map_or(0, |it| it.total()))
+    }
+
+    /// What a restore keeps of the messages of a queue, which may be followed by flags. Each FIFO group is in its order.
+    pub async fn messages(&self, queue: &str) -> anyhow::Result<Vec<Value>> {
+        let peeked = self.run(&format!("peek {queue} --max 1000")).await?;
+        let mut messages = Vec::new();
+        for message in peeked.as_array().context("a list")? {
+            let mut attributes = message["Attributes"].clone();
+            attributes["SequenceNumber"].take();
+            messages.push(json!({
+                "MessageId": message["MessageId"],
+                "Body": message["Body"],
+                "MessageAttributes": message["MessageAttributes"],
+                "Attributes": attributes,
+            }));
+        }
+        messages.sort_by_key(|it| match queue.contains(".fifo") {
+            true => it["Attributes"]["MessageGroupId"].to_string(),
+            false => format!("{}{}", it["Body"], it["MessageId"]),
+        });
+        Ok(messages)
+    }
+}
+
+pub fn bodies(messages: &[Value]) -> Vec<&str> {
+    let bodies = messages.iter().filter_map(|it| it["Body"].as_str());
+    bodies.collect()
+}
+
+pub fn text<'a>(value: &'a Value, field: &str) -> anyhow::Result<&'a str> {
+    let found = value[field].as_str();
+    found.with_context(|| format!("no {field} in {value}"))
+}
+
+/// Checks that a command failed, and that its output has a text.
+pub fn rejected(answer: &Answer, text: &str) -> anyhow::Result<()> {
+    let has_text = answer.said.contains(text) || answer.shown.to_string().contains(text);
+    ensure!(answer.code != 0 && has_text, "no {text:?} in {answer:?}");
+    Ok(())
+}
+
+pub async fn until(
+    what: &str,
+    mut holds: impl AsyncFnMut() -> anyhow::Result<bool>,
+) -> anyhow::Result<()> {
+    let deadline = Instant::now() + DEADLINE;
+    while !holds().await? {
+        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
+        sleep(Duration::from_millis(25)).await;
+    }
+    Ok(())
+}

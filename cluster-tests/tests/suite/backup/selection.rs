@@ -1,0 +1,87 @@
+//! Restores of one tenant and of one queue, and what is already in the cluster.
+
+use anyhow::ensure;
+use serde_json::Value;
+
+use super::node::{Node, bodies, rejected, text, until};
+
+async fn names(node: &Node, list: &str, field: &str) -> anyhow::Result<Vec<Value>> {
+    let shown = node.run(list).await?;
+    let records = shown.as_array().into_iter().flatten();
+    Ok(records.map(|it| it[field].clone()).collect())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_queue_is_restored_beside_those_that_exist_and_replaces_none() -> anyhow::Result<()> {
+    let node = Node::start(2).await?;
+    let location = node.location();
+    node.fill("kept", 2, 10).await?;
+    node.fill("lost.fifo", 5, 10).await?;
+    let (kept, lost) = tokio::try_join!(node.messages("kept"), node.messages("lost.fifo"))?;
+    node.backup("create", &location).await?;
+    node.run_all(&["send kept later", "queue delete lost.fifo --yes"])
+        .await?;
+
+    for (flags, error) in [
+        ("", "queue kept of tenant 000000000000 exists"),
+        ("--queue kept", "queue kept of tenant 000000000000 exists"),
+        ("--queue lost.fifo --as plain", "ends with .fifo"),
+        ("--queue never", "has no queue"),
+        ("--tenant nobody", "has no tenant"),
+    ] {
+        let restore = format!("restore {flags}");
+        rejected(&node.try_backup(&restore, &location).await?, error)?;
+    }
+    node.backup("restore --skip-existing --dry-run", &location)
+        .await?;
+    assert_eq!(names(&node, "queue list", "Name").await?, ["kept"]);
+
+    for _ in 0..2 {
+        node.backup("restore --queue kept --as copy", &location)
+            .await?;
+        node.backup("restore --skip-existing", &location).await?;
+    }
+    assert_eq!(node.messages("copy").await?, kept);
+    assert_eq!(node.messages("lost.fifo").await?, lost);
+    assert_eq!(node.count("kept").await?, 3);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_tenant_is_restored_and_a_deleted_one_only_by_its_name() -> anyhow::Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(2), Node::start(1))?;
+    let location = source.location();
+    for tenant in ["acme", "other"] {
+        source.run(&format!("tenant create {tenant}")).await?;
+        source
+            .run_all(&[
+                &format!("key create {tenant}"),
+                &format!("queue create q --tenant {tenant}"),
+                &format!("send q of-{tenant} --tenant {tenant}"),
+            ])
+            .await?;
+    }
+    let acme = source.run("tenant show acme").await?;
+    let keys = source.run("key list --tenant acme").await?;
+    source.backup("create", &location).await?;
+
+    source.run("tenant delete acme --yes").await?;
+    let show = format!("tenant show {}", text(&acme, "tenant")?);
+    let is_deleted = async || Ok(source.run(&show).await?["state"] == "deleted");
+    until("the deletion", is_deleted).await?;
+    let restored = source.backup("restore --skip-existing", &location).await?;
+    let warnings = restored["warnings"].to_string();
+    ensure!(warnings.contains("tenant acme is deleted"), "{restored}");
+    assert_eq!(source.run(&show).await?["state"], "deleted");
+
+    for node in [&source, &target] {
+        node.backup("restore --tenant acme", &location).await?;
+        let messages = node.messages("q --tenant acme").await?;
+        assert_eq!(bodies(&messages), ["of-acme"]);
+        assert_eq!(node.run("key list --tenant acme").await?, keys);
+        node.run("send q new --tenant acme").await?;
+    }
+    let tenants = names(&target, "tenant list", "name").await?;
+    assert_eq!(tenants, ["default", "acme"]);
+    Ok(())
+}

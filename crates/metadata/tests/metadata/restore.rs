@@ -1,0 +1,366 @@
+//! The commands that restore tenants, queues, topics and subscriptions.
+
+use std::collections::BTreeMap;
+
+use hikyaku_metadata::{
+    Attributes, Command, CreateAccessKey, CreateQueue, CreateQueueError, CreateTenant,
+    CreateTenantError, CreateTopic, Endpoint, Envelope, Feature, FinishRestore, FormatLevel,
+    Metadata, QueueRecord, RaiseFormats, RedriveTarget, Reply, RestoreError, RestoreQueue,
+    RestoreSubscription, RestoreTenant, SetTenantState, SubscriptionKey, SubscriptionRecord,
+    SubscriptionState, TenantRecord, TenantState,
+};
+use hikyaku_queue::{QueueId, QueueOptions, SubscriptionId};
+
+use crate::encodings::{bytes, hex};
+use crate::fixtures::{envelope, tenant};
+use crate::harness::{Cluster, SECOND, create, delay};
+use crate::tenants::sealed;
+
+/// The time of every restore. The records of the backup are from time 0.
+const NOW: u64 = 100 * SECOND;
+const DONE: Reply = Reply::RecordRestored(Ok(()));
+
+fn at_level(formats: FormatLevel) -> Cluster {
+    let mut cluster = Cluster::founded();
+    let known_by = cluster.metadata.members().collect();
+    cluster.ask(0, RaiseFormats { formats, known_by }.into());
+    cluster
+}
+
+fn finalized() -> Cluster {
+    at_level(Feature::Restore.level())
+}
+
+/// Applies a command, and continues from a checkpoint.
+fn apply(cluster: &mut Cluster, command: impl Into<Command>) -> Reply {
+    let reply = cluster.ask(NOW, command.into());
+    cluster.metadata.validate();
+    let reopened = Metadata::decode(&cluster.metadata.encode()).unwrap();
+    assert_eq!(reopened, cluster.metadata);
+    cluster.metadata = reopened;
+    reply
+}
+
+/// The record that a command creates in another cluster.
+fn saved(create: Command) -> QueueRecord {
+    let mut source = finalized();
+    source.ask(0, create);
+    source.record(QueueId(1)).clone()
+}
+
+fn saved_queue(name: &str) -> QueueRecord {
+    saved(create(name, delay(SECOND)))
+}
+
+fn saved_topic() -> QueueRecord {
+    let topic = CreateQueue {
+        tenant: tenant(0),
+        name: "news".to_owned(),
+        fifo: false,
+        attributes: Attributes::default(),
+        tags: BTreeMap::new(),
+    };
+    let queue_limit = None;
+    saved(CreateTopic { topic, queue_limit }.into())
+}
+
+fn add_tenant(cluster: &mut Cluster, number: u8, name: &str, keys: &[&str]) {
+    let (tenant, name) = (tenant(number), name.to_owned());
+    cluster.ask(0, CreateTenant { tenant, name }.into());
+    for key in keys {
+        let create = CreateAccessKey {
+            tenant,
+            key: (*key).to_owned(),
+            sealed: sealed(1),
+            description: String::new(),
+        };
+        cluster.ask(0, create.into());
+    }
+}
+
+fn saved_tenant(number: u8, name: &str, keys: &[&str]) -> TenantRecord {
+    let mut source = finalized();
+    add_tenant(&mut source, number, name, keys);
+    source.metadata.tenant(tenant(number)).unwrap().clone()
+}
+
+fn set_state(cluster: &mut Cluster, number: u8, state: TenantState) {
+    let tenant = tenant(number);
+    apply(cluster, SetTenantState { tenant, state });
+}
+
+fn restore_tenant(record: &TenantRecord, merges: bool, revives: bool) -> RestoreTenant {
+    RestoreTenant {
+        record: Box::new(record.clone()),
+        merges,
+        revives,
+    }
+}
+
+fn restore(cluster: &mut Cluster, saved: &QueueRecord, id: &str) -> Result<QueueId, RestoreError> {
+    match apply(cluster, RestoreQueue::new(saved, id.to_owned())) {
+        Reply::QueueRestored(result) => result,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn subscription(topic: QueueId, number: u8, queue: &str) -> RestoreSubscription {
+    let id = SubscriptionId([number; 16]);
+    let record = SubscriptionRecord {
+        key: SubscriptionKey { topic, id },
+        owner: tenant(1),
+        principal: "root".to_owned(),
+        endpoint: Endpoint::Queue(queue.to_owned()),
+        attributes: [("FilterPolicy".to_owned(), "{}".to_owned())].into(),
+        state: SubscriptionState::Confirmed,
+        token: 7,
+        is_authenticated: true,
+        revision: 900,
+    };
+    RestoreSubscription { record }
+}
+
+fn failed(error: impl Into<RestoreError>) -> Reply {
+    Reply::RecordRestored(Err(error.into()))
+}
+
+fn keys(cluster: &Cluster) -> Vec<&str> {
+    let record = cluster.metadata.tenant(tenant(1)).unwrap();
+    record.keys.keys().map(String::as_str).collect()
+}
+
+#[test]
+fn nothing_changes_below_level_10() {
+    let mut cluster = at_level(FormatLevel(9));
+    let queue = cluster.create(0, "open");
+    let (revision, error) = (cluster.metadata.revision(), RestoreError::NotFinalized);
+    let acme = restore_tenant(&saved_tenant(1, "acme", &[]), true, true);
+    assert_eq!(apply(&mut cluster, acme), failed(error));
+    assert_eq!(restore(&mut cluster, &saved_queue("q"), "b"), Err(error));
+    let subscription = subscription(queue, 1, "q");
+    assert_eq!(apply(&mut cluster, subscription), failed(error));
+    let is_paused = true;
+    apply(&mut cluster, FinishRestore { queue, is_paused });
+    assert_eq!(cluster.metadata.revision(), revision);
+}
+
+#[test]
+fn a_queue_is_paused_until_its_restore_is_finished_once() {
+    let (mut cluster, mut saved) = (finalized(), saved_queue("q.fifo"));
+    saved.tags.insert("team".to_owned(), "a".to_owned());
+    saved.descriptor.paused.message_groups.insert("g".into());
+    cluster.create(0, "other");
+    let queue = restore(&mut cluster, &saved, "b").unwrap();
+    assert_eq!(restore(&mut cluster, &saved, "b"), Ok(queue));
+    let record = cluster.record(queue);
+    assert!(record.is_restoring() && record.descriptor.paused.queue);
+
+    let finish = |is_paused| FinishRestore { queue, is_paused };
+    let finished = apply(&mut cluster, finish(false));
+    assert_eq!(apply(&mut cluster, finish(true)), finished);
+    assert_eq!(restore(&mut cluster, &saved, "b"), Ok(queue));
+    let visible = |it: &QueueRecord| {
+        let (paused, times) = (&it.descriptor.paused, [it.created_at_ms, it.modified_at_ms]);
+        let attributes = (it.descriptor.delay_ms, it.settings.clone());
+        (attributes, it.tags.clone(), paused.clone(), times)
+    };
+    assert_eq!(visible(cluster.record(queue)), visible(&saved));
+    assert!(!cluster.record(queue).is_restoring());
+}
+
+#[test]
+fn a_queue_replaces_none_but_takes_a_name_that_was_just_freed() {
+    let (mut cluster, saved) = (finalized(), saved_queue("q"));
+    let existing = cluster.create(0, "q");
+    let exists = Err(RestoreError::Exists);
+    assert_eq!(restore(&mut cluster, &saved, "b"), exists);
+    cluster.delete(NOW, existing);
+    let queue = restore(&mut cluster, &saved, "b").unwrap();
+
+    let mut namesake = saved.clone();
+    namesake.descriptor.id.0 += 1;
+    assert_eq!(restore(&mut cluster, &saved, "another"), exists);
+    assert_eq!(restore(&mut cluster, &namesake, "b"), exists);
+
+    cluster.delete(NOW, queue);
+    let is_paused = false;
+    let reply = apply(&mut cluster, FinishRestore { queue, is_paused });
+    assert_eq!(reply, Reply::RestoreFinished(Err(RestoreError::Gone)));
+}
+
+#[test]
+fn a_history_keeps_its_start_through_two_restores() {
+    let mut attributes = Attributes::default();
+    let hour = Some("3600".into());
+    attributes.tagged.set(QueueOptions::HISTORY, hour);
+    let mut record = saved(create("q", attributes));
+    let start_ms = record.history_start_ms(NOW);
+    for backup in ["first", "second"] {
+        let mut cluster = finalized();
+        let queue = restore(&mut cluster, &record, backup).unwrap();
+        record = cluster.record(queue).clone();
+        assert_eq!(record.history_start_ms(NOW), start_ms);
+        assert_eq!(record.restore_origin().unwrap().backup, backup);
+    }
+}
+
+#[test]
+fn a_dead_letter_queue_may_come_before_or_after_its_source() {
+    let target = RedriveTarget {
+        queue: "dead".to_owned(),
+        max_receive_count: 3,
+    };
+    let attributes = Attributes {
+        redrive_target: Some(Some(target)),
+        ..Attributes::default()
+    };
+    let records = [saved(create("work", attributes)), saved_queue("dead")];
+    for order in [[0, 1], [1, 0]] {
+        let (mut cluster, mut ids) = (finalized(), [QueueId(0); 2]);
+        for position in order {
+            ids[position] = restore(&mut cluster, &records[position], "b").unwrap();
+        }
+        let [work, dead] = ids.map(|it| &cluster.record(it).descriptor);
+        assert_eq!(work.redrive.as_ref().map(|it| it.target), Some(dead.id));
+        assert!(dead.accepts_transfers(work.spread[0]));
+    }
+}
+
+#[test]
+fn a_suspended_tenant_stays_suspended_and_gets_its_queues() {
+    let (mut cluster, mut acme) = (finalized(), saved_tenant(1, "acme", &["K1"]));
+    acme.state = TenantState::Suspended;
+    let command = restore_tenant(&acme, true, false);
+    assert_eq!(apply(&mut cluster, command.clone()), DONE);
+    let revision = cluster.metadata.revision();
+    assert_eq!(apply(&mut cluster, command), DONE);
+    assert_eq!(cluster.metadata.revision(), revision);
+    acme.revision = revision;
+    assert_eq!(cluster.metadata.owner_of_key("K1"), Some(&acme));
+
+    let mut queue = saved_queue("q");
+    queue.tenant = acme.tenant;
+    assert!(restore(&mut cluster, &queue, "b").is_ok());
+}
+
+#[test]
+fn an_existing_tenant_gets_access_keys_only_by_a_merge() {
+    let mut cluster = finalized();
+    add_tenant(&mut cluster, 1, "renamed", &["K2"]);
+    let acme = saved_tenant(1, "acme", &["K1"]);
+    for (merges, expected) in [(false, &["K2"][..]), (true, &["K1", "K2"])] {
+        let reply = apply(&mut cluster, restore_tenant(&acme, merges, false));
+        assert_eq!((reply, &keys(&cluster)[..]), (DONE, expected));
+    }
+    assert_eq!(cluster.metadata.tenant(tenant(1)).unwrap().name, "renamed");
+}
+
+#[test]
+fn a_tenant_takes_no_name_and_no_key_of_another() {
+    let mut cluster = finalized();
+    add_tenant(&mut cluster, 2, "taken", &["K2"]);
+    let name_taken = CreateTenantError::NameTaken(tenant(2));
+    for (name, key, error) in [
+        ("taken", "K1", name_taken.into()),
+        ("acme", "K2", RestoreError::KeyTaken(tenant(2))),
+    ] {
+        let command = restore_tenant(&saved_tenant(1, name, &[key]), true, true);
+        assert_eq!(apply(&mut cluster, command), failed(error));
+        assert_eq!(cluster.metadata.tenant(tenant(1)), None);
+    }
+}
+
+#[test]
+fn a_deleted_tenant_comes_back_only_on_request() {
+    let (mut cluster, acme) = (finalized(), saved_tenant(1, "acme", &["K1"]));
+    add_tenant(&mut cluster, 1, "acme", &["K2"]);
+    let topic = restore(&mut cluster, &saved_topic(), "b").unwrap();
+    set_state(&mut cluster, 1, TenantState::Deleted);
+    apply(&mut cluster, Command::Housekeep);
+
+    let (error, mut queue) = (RestoreError::TenantDeleted(tenant(1)), saved_queue("q"));
+    queue.tenant = tenant(1);
+    assert_eq!(restore(&mut cluster, &queue, "b"), Err(error));
+    let reply = apply(&mut cluster, subscription(topic, 1, "q"));
+    assert_eq!(reply, failed(error));
+    let reply = apply(&mut cluster, restore_tenant(&acme, true, false));
+    assert_eq!(reply, failed(error));
+
+    let reply = apply(&mut cluster, restore_tenant(&acme, false, true));
+    assert_eq!((reply, keys(&cluster)), (DONE, vec!["K1"]));
+    assert!(restore(&mut cluster, &queue, "b").is_ok());
+}
+
+#[test]
+fn a_tenant_that_the_backup_has_as_deleted_keeps_its_id_and_deletes_nothing() {
+    let mut gone = saved_tenant(1, "acme", &["K1"]);
+    gone.state = TenantState::Deleting;
+    for (exists, state) in [(false, TenantState::Deleted), (true, TenantState::Active)] {
+        let mut cluster = finalized();
+        if exists {
+            add_tenant(&mut cluster, 1, "acme", &[]);
+        }
+        assert_eq!(apply(&mut cluster, restore_tenant(&gone, true, true)), DONE);
+        let record = cluster.metadata.tenant(tenant(1)).unwrap();
+        assert_eq!((record.state, record.keys.len()), (state, 0));
+    }
+}
+
+#[test]
+fn a_topic_gets_each_subscription_once() {
+    let mut cluster = finalized();
+    let queue = cluster.create(0, "q");
+    let reply = apply(&mut cluster, subscription(queue, 1, "q"));
+    assert_eq!(reply, failed(RestoreError::Gone));
+
+    let topic = restore(&mut cluster, &saved_topic(), "b").unwrap();
+    assert_eq!(cluster.record(topic).topic_name(), Some("news"));
+    for (number, queue) in [(1, "q"), (1, "q"), (2, "q"), (1, "r"), (3, "r")] {
+        let reply = apply(&mut cluster, subscription(topic, number, queue));
+        assert_eq!(reply, DONE);
+    }
+    let found = cluster.metadata.subscriptions_of(topic).cloned();
+    let revision = 900;
+    let found = found.map(|it| SubscriptionRecord { revision, ..it });
+    let expected = [(1, "q"), (3, "r")].map(|(id, queue)| subscription(topic, id, queue).record);
+    assert_eq!(found.collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn commands_replies_and_the_restored_record_are_pinned() {
+    let (mut cluster, saved) = (finalized(), saved_queue("q"));
+    let queue = restore(&mut cluster, &saved, "b").unwrap();
+    let is_paused = true;
+    let commands: [Command; 4] = [
+        restore_tenant(&saved_tenant(1, "acme", &["K1"]), true, false).into(),
+        RestoreQueue::new(&saved, "b".to_owned()).into(),
+        subscription(queue, 1, "q").into(),
+        FinishRestore { queue, is_paused }.into(),
+    ];
+    let errors = [
+        RestoreError::NotFinalized,
+        RestoreError::Exists,
+        RestoreError::Gone,
+        RestoreError::TenantDeleted(tenant(1)),
+        RestoreError::KeyTaken(tenant(1)),
+        CreateTenantError::IdTaken.into(),
+        CreateQueueError::NotFounded.into(),
+    ];
+    let successes = [
+        DONE,
+        Reply::QueueRestored(Ok(queue)),
+        Reply::RestoreFinished(Ok(2)),
+    ];
+    let mut lines = vec![hex(&cluster.record(queue).encode())];
+    for envelope in commands.map(|it| envelope(1, 2, it)) {
+        let line = hex(&envelope.encode());
+        assert_eq!(Envelope::decode(&bytes(&line)), Ok(envelope));
+        lines.push(line);
+    }
+    for reply in successes.into_iter().chain(errors.map(failed)) {
+        let line = hex(&reply.encode());
+        assert_eq!(Reply::decode(&bytes(&line)), Ok(reply));
+        lines.push(line);
+    }
+    assert_eq!(lines.join("\n"), include_str!("restore.hex").trim_end());
+}
