@@ -188,8 +188,8 @@ backup:
   keep: 24
   # Also keep all backups younger than this, such as 7d.
   keepWithin: ""
-  # Rate limit in MiB per second; the command's default if null.
-  mebibytesPerSecond: null
+  # Maximum rate of reading from the cluster; 0 for no limit.
+  mebibytesPerSecond: 16
   s3:
     # Location, s3://BUCKET/PREFIX.
     url: ""

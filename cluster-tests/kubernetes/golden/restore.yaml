@@ -192,6 +192,7 @@ spec:
                 - backup
                 - create
                 - "/backups/hikyaku"
+                - --rate=16
               env:
               - name: HIKYAKU_ADMIN_ADDRESS
                 value: queues-0.queues-nodes.letters.svc:9326,queues-1.queues-nodes.letters.svc:9326,queues-2.queues-nodes.letters.svc:9326

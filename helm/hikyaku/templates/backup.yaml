@@ -81,9 +81,7 @@ spec:
                 - backup
                 - create
                 - {{ quote $location }}
-                {{- with $backup.mebibytesPerSecond }}
-                - --rate={{ int . }}
-                {{- end }}
+                - --rate={{ int $backup.mebibytesPerSecond }}
               {{- include "hikyaku.backupContainer" . | nindent 14 }}
           containers:
             - name: prune
