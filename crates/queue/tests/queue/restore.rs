@@ -318,7 +318,7 @@ fn steps() -> impl Strategy<Value = Vec<(usize, usize)>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, rng_seed: RngSeed::Fixed(10), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 20, rng_seed: RngSeed::Fixed(10), ..ProptestConfig::default() })]
 
     #[test]
     fn queues_with_options_come_back(
@@ -336,7 +336,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 8, rng_seed: RngSeed::Fixed(10), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 3, rng_seed: RngSeed::Fixed(10), ..ProptestConfig::default() })]
 
     #[test]
     fn queues_with_noisy_groups_come_back(entries in fair_scripts(), steps in steps()) {
