@@ -174,6 +174,9 @@ pub struct PeekRequest {
     /// ignored before 0.4.0
     #[prost(enumeration = "PeekFilter", tag = "7")]
     pub filter: i32,
+    /// 0 before 0.9.0
+    #[prost(uint32, tag = "8")]
+    pub known_formats: u32,
 }
 /// The place of a message in the order of looks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

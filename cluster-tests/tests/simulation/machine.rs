@@ -291,6 +291,7 @@ impl Machine {
             entropy: Arc::new(SystemEntropy),
             catalogue,
             time_notes: log.is_some().then(|| Arc::clone(&self.notes) as _),
+            wrapping: hikyaku_cluster::WrappingKeys::default(),
             observer: Some(Arc::new(self.site.applied.clone())),
         };
         let node = Node::start(settings, parts).await.context("the node")?;

@@ -11,6 +11,7 @@ mod citations;
 mod cluster;
 mod copies;
 mod damage;
+mod encryption;
 mod ends;
 mod import_circles;
 mod kill;

@@ -44,6 +44,12 @@ pub struct QueueStats {
     /// The number of partitions that it uses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partitions: Option<usize>,
+    /// Whether its new messages are encrypted at rest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<bool>,
+    /// Whether it may have messages that were stored without encryption, also as dead letters of other queues.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub may_have_plaintext: Option<bool>,
 }
 
 impl QueueStats {

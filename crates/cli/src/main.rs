@@ -91,6 +91,8 @@ enum Command {
     Tenant(operator::tenant::Tenant),
     /// Manage the access keys of tenants.
     Key(operator::key::Key),
+    /// Show and enable encryption at rest, and rotate its keys.
+    Encryption(operator::encryption::Encryption),
     /// Manage plans: named sets of tenant limits.
     Plan(operator::plan::Plan),
     /// Manage named tokens for the admin port, each with a role.
@@ -176,6 +178,7 @@ fn main() -> ExitCode {
         Command::Message(message) => message.run(),
         Command::Tenant(tenant) => tenant.run(),
         Command::Key(key) => key.run(),
+        Command::Encryption(encryption) => encryption.run(),
         Command::Plan(plan) => plan.run(),
         Command::Token(token) => token.run(),
         Command::Usage(usage) => usage.run(),

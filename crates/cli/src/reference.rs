@@ -233,6 +233,14 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("key disable", DEV, "hikyaku key disable \"$key\""),
     ("key enable", DEV, "hikyaku key enable \"$key\""),
     ("key delete", DEV, "hikyaku key delete \"$key\""),
+    ("encryption status", DEV, "hikyaku encryption status"),
+    ("encryption enable", DEV, "hikyaku encryption enable --yes"),
+    ("encryption reseal", DEV, "hikyaku encryption reseal"),
+    (
+        "encryption rotate",
+        DEV,
+        "hikyaku encryption rotate default",
+    ),
     (
         "plan set",
         DEV,

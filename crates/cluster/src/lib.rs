@@ -15,6 +15,7 @@ mod audit;
 mod clock;
 mod consumer;
 mod controller;
+mod encryption;
 mod formats;
 mod founding;
 mod health;
@@ -32,6 +33,7 @@ pub mod trace;
 mod usage;
 
 pub use api::backup::NoLeader;
+pub use api::encryption::ChangeKeysError;
 pub use api::inspection::{Page, Peeked, Position};
 pub use api::messages::{
     HandleError, Outgoing, ReceiveError, ReceiveRequest, Received, Redriven, SendFailure,
@@ -48,6 +50,9 @@ pub use audit::reader::{AuditCursor, AuditPage, AuditQuery, AuditReadError};
 pub use audit::record::{AUDIT_OK, AuditActor, AuditRecord};
 pub use audit::trail::{AuditRule, AuditTrail, AuditUnavailable};
 pub use consumer::Consumer;
+pub use encryption::cipher::is_ciphertext;
+pub use encryption::error::KeyError;
+pub use encryption::wrapping::{KeyBytes, KeyService, WrappingKeys};
 pub use formats::finalize::{Finalization, FinalizeError, MemberSupport};
 pub use founding::{
     AlreadyFounded, Founded, Founding, FoundingSettings, FoundingStage, FoundingVolume,

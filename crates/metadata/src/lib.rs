@@ -7,7 +7,7 @@
 //!
 //! It has a record for every queue, topic, subscription, tenant, plan, token and node, and for the [`Replicas`] of every Raft group.
 //! [`plan`] says which replicas and leaders should move; the metadata leader carries that out.
-//! Secrets of access keys are [encrypted](SealedSecret) with a key that is not part of the metadata.
+//! Secrets of access keys and [data keys](KeyRing) are [encrypted](SealedSecret) with a key that is not part of the metadata.
 //!
 //! Each [`QueueRecord`] has the queue's versioned [`hikyaku_queue::Descriptor`]. A changed
 //! descriptor is *pending* until every partition of the queue has confirmed it; the metadata leader
@@ -44,6 +44,11 @@ pub use command::cluster::raise_formats::RaiseFormats;
 pub use command::cluster::set_node_state::{SetNodeState, SetNodeStateError};
 pub use command::cluster::set_replication::{SetReplication, SetReplicationError};
 pub use command::cluster::set_time_of_day::SetTimeOfDay;
+pub use command::encryption::add_data_key::AddDataKey;
+pub use command::encryption::enable::{BootstrapEncrypted, EnableEncryption};
+pub use command::encryption::error::EncryptionError;
+pub use command::encryption::merge_key_ring::MergeKeyRing;
+pub use command::encryption::reseal::Reseal;
 pub use command::move_task::cancel_move_task::{CancelMoveTask, CancelMoveTaskError};
 pub use command::move_task::move_task_blocked::MoveTaskBlocked;
 pub use command::move_task::move_task_reported::MoveTaskReported;
@@ -111,6 +116,9 @@ pub use record::certificate::CertificateRecord;
 pub use record::cluster::{ClusterRecord, ClusterSettings};
 pub use record::fingerprint::Fingerprint;
 pub use record::hidden::{BUFFER_PREFIX, TOPIC_PREFIX, is_hidden_name};
+pub use record::key_ring::{
+    Activation, DATA_KEYS_MAX, DataKeyRecord, KeyRing, WrappedKey, Wrapper,
+};
 pub use record::limits::{DEFAULT_WEIGHT, LIMIT_MAX, Limit, Limits, UNLIMITED, WEIGHT_MAX};
 pub use record::move_task::{
     MOVE_TASK_LIFE_MS, MOVE_TASKS_LISTED, MOVE_TASKS_MAX, MoveFailure, MoveProgress, MoveStatus,

@@ -6,6 +6,7 @@ use crate::command::cluster::found::FoundError;
 use crate::command::cluster::join_node::{JoinNodeError, Joined};
 use crate::command::cluster::set_node_state::SetNodeStateError;
 use crate::command::cluster::set_replication::SetReplicationError;
+use crate::command::encryption::error::EncryptionError;
 use crate::command::move_task::cancel_move_task::CancelMoveTaskError;
 use crate::command::move_task::start_move_task::StartMoveTaskError;
 use crate::command::queue::create_queue::{CreateQueueError, Created};
@@ -120,6 +121,8 @@ pub enum Reply {
     QueueRestored(Result<QueueId, RestoreError>),
     /// To `FinishRestore`.
     RestoreFinished(Result<u64, RestoreError>),
+    /// To `EnableEncryption`, `AddDataKey`, `Reseal` and `MergeKeyRing`.
+    KeysChanged(Result<(), EncryptionError>),
 }
 
 versioned!(Reply, 1);
@@ -167,4 +170,5 @@ variants!(Reply, "reply", {
     43 => RecordRestored(result),
     44 => QueueRestored(result),
     45 => RestoreFinished(result),
+    52 => KeysChanged(result),
 });

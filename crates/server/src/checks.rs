@@ -5,6 +5,7 @@ use crate::credentials::access_keys::AccessFiles;
 use crate::credentials::operator_token;
 use crate::credentials::sealing_keys::SealingFile;
 use crate::credentials::tls::{Certificate, PeerCredentials};
+use crate::credentials::transit::Transit;
 use crate::error::RunError;
 use crate::volume::permissions;
 use hikyaku_cluster::{Clock, SystemClock};
@@ -27,6 +28,7 @@ pub fn check_files(config: &Config) -> Result<(), RunError> {
         clock: Arc::clone(&clock),
     };
     access.read()?;
+    Transit::open(&config.encryption.transit)?;
     if let Some(files) = config.tls.files() {
         Certificate::of_clients_port(files, Arc::clone(&clock))?.check_valid_now()?;
     }

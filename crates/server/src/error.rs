@@ -4,6 +4,7 @@ use crate::credentials::access_keys::AccessError;
 use crate::credentials::operator_token::TokenError;
 use crate::credentials::sealing_keys::SealingError;
 use crate::credentials::tls::TlsError;
+use crate::credentials::transit::TransitError;
 use crate::volume::node_id::IdentityError;
 use hikyaku_cluster::StartError;
 use hikyaku_metadata::JoinNodeError;
@@ -22,6 +23,9 @@ pub enum RunError {
     /// The sealing keys cannot be used.
     #[error(transparent)]
     Sealing(#[from] SealingError),
+    /// The Transit client cannot be created.
+    #[error(transparent)]
+    Transit(#[from] TransitError),
     /// The operator's token cannot be used.
     #[error(transparent)]
     Token(#[from] TokenError),

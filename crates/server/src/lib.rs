@@ -28,6 +28,7 @@ pub use credentials::access_keys::AccessError;
 pub use credentials::operator_token::TokenError;
 pub use credentials::sealing_keys::SealingError;
 pub use credentials::tls::{PairFiles, PeerFiles, TlsError};
+pub use credentials::transit::TransitError;
 pub use error::RunError;
 pub use hikyaku_metadata::TenantId;
 pub use serve::{OnHangup, ServeError, is_hangup_ignored, serve, serve_with};

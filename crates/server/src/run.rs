@@ -10,6 +10,7 @@ use crate::credentials::access_keys::AccessFiles;
 use crate::credentials::reload::Reloader;
 use crate::credentials::sealing_keys::SealingFile;
 use crate::credentials::tls::Certificate;
+use crate::credentials::transit::Transit;
 use crate::error::RunError;
 use crate::listeners::clients::{ClientListener, Tls};
 use crate::listeners::operators::OperatorListener;
@@ -27,7 +28,7 @@ use crate::volume::time_notes::VolumeTime;
 use hikyaku_cluster::{
     Clock, Entropy, Founded, Founding, FoundingSettings, KnownCluster, MemoryCopy, Metering, Node,
     NodeParts, NodeSettings, PartitionLimits, PeerWallClock, StartError, SystemClock,
-    SystemEntropy, find_cluster,
+    SystemEntropy, WrappingKeys, find_cluster,
 };
 use hikyaku_gateway::StartupGate;
 use hikyaku_metadata::{JoinNode, PlacementLimits};
@@ -66,6 +67,11 @@ pub async fn run_reloading(
     let sealing_file = sealing_file.map(SealingFile::open).transpose()?;
     let sealing = sealing_file.as_ref().map(SealingFile::keys);
     sealing_file.into_iter().for_each(|it| reloader.add(it));
+    let wrapping = WrappingKeys {
+        sealing: sealing.clone(),
+        service: Transit::open(&config.encryption.transit)?.map(|it| Arc::new(it) as _),
+        on_bootstrap: config.encryption.on_bootstrap,
+    };
     let tls = config.tls.files();
     let tls = tls.map(|files| Tls::open(files, &clock)).transpose()?;
     let mut operators_tls = tls.as_ref().map(Tls::admin_port);
@@ -112,6 +118,7 @@ pub async fn run_reloading(
             &mut operators,
             peer_network.net(),
             clock,
+            wrapping,
             stop_signal,
         )
         .await
@@ -122,6 +129,7 @@ pub async fn run_reloading(
             &mut operators,
             peer_network.net(),
             clock,
+            wrapping,
             stop_signal,
         )
         .await
@@ -140,6 +148,7 @@ async fn run_router(
     operators: &mut OperatorListener,
     net: Arc<dyn Net>,
     clock: Arc<dyn Clock>,
+    wrapping: WrappingKeys,
     stop_signal: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), RunError> {
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
@@ -172,6 +181,7 @@ async fn run_router(
         entropy,
         catalogue: Arc::new(MemoryCopy::default()),
         time_notes: None,
+        wrapping,
         observer: None,
     };
     let settings = node_settings(&config, id, found.cluster, false);
@@ -195,6 +205,7 @@ async fn run_storage(
     operators: &mut OperatorListener,
     net: Arc<dyn Net>,
     clock: Arc<dyn Clock>,
+    wrapping: WrappingKeys,
     stop_signal: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), RunError> {
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
@@ -262,6 +273,7 @@ async fn run_storage(
         entropy,
         catalogue,
         time_notes: Some(Arc::new(time_notes)),
+        wrapping,
         observer: None,
     };
     let started = Node::start(settings, parts).await;

@@ -5,6 +5,7 @@
 
 mod audit;
 mod cluster;
+mod encryption;
 mod keys;
 mod limits;
 mod page;
@@ -24,6 +25,10 @@ use crate::declaration::{Declaration, Permission, RequestKind};
 
 pub use audit::{AuditActor, AuditRecord, ListAudit};
 pub use cluster::{Cluster, ClusterNode, GetCluster};
+pub use encryption::{
+    DataKey, EnableEncryption, Encryption, Erasure, GetEncryption, Reseal, Resealed, RotateDataKey,
+    Rotation, WrappingKey,
+};
 pub use keys::{
     AccessKey, CONSUME_ACTIONS, CreateKey, CreatedKey, DeleteKey, GetKey, KeyChanges, KeyState,
     ListKeys, NewKey, SEND_ACTIONS, UpdateKey,
@@ -90,6 +95,10 @@ operations! {
     DeleteToken -> (), ManageCluster, Change;
     GetIdentity -> Identity, ViewTenants, Repeatable;
     GetCluster -> Cluster, ViewCluster, Repeatable;
+    GetEncryption -> Encryption, ViewCluster, Repeatable;
+    EnableEncryption -> Encryption, ManageCluster, Change;
+    Reseal -> Resealed, ManageCluster, Change;
+    RotateDataKey -> DataKey, ManageCluster, Change;
     ListQueues -> Page<Queue>, View, Repeatable;
     ListUsage -> Page<UsageRecord>, ReadUsage, Repeatable;
     ListAudit -> Page<AuditRecord>, ReadAudit, Repeatable;

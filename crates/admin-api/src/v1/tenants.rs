@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::encryption::Erasure;
 use super::limits::{Limits, LimitsPatch};
 use super::patch::present;
 
@@ -32,6 +33,9 @@ pub struct Tenant {
     pub queues: u64,
     /// The number of its access keys.
     pub keys: u64,
+    /// Only for a deleted tenant: the state of its erasure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erasure: Option<Erasure>,
 }
 
 /// The state of a tenant.
@@ -87,7 +91,7 @@ pub struct GetTenant {
     pub tenant: String,
 }
 
-/// Lists tenants by id. Tenants that exist only in a node's configuration are not listed.
+/// Lists tenants by id. A tenant that exists only in a node's configuration is listed once it has a data key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]

@@ -62,8 +62,13 @@ macro_rules! outputs {
 outputs! {
     AccessKey {}
     Cluster {}
+    DataKey {
+        const STATUSES: &[(StatusCode, &str)] = &[CREATED];
+    }
+    Encryption {}
     Identity {}
     Plan {}
+    Resealed {}
     Tenant {}
     TenantLimits {}
     CreatedToken {

@@ -71,6 +71,15 @@ pub(super) fn all() -> Vec<Route> {
         Route::new(Method::DELETE, "/v1/keys/{key}", "Delete an access key",
             |key, ()| v1::DeleteKey { key }),
 
+        Route::new(Method::GET, "/v1/encryption", "Read the state of encryption at rest",
+            |_, ()| v1::GetEncryption {}),
+        Route::new(Method::POST, "/v1/encryption/enable", "Enable encryption at rest",
+            |_, Json::<v1::EnableEncryption>(enable)| enable),
+        Route::new(Method::POST, "/v1/encryption/reseal", "Wrap data keys and secrets with the current keys",
+            |_, Json::<v1::Reseal>(reseal)| reseal),
+        Route::new(Method::POST, "/v1/tenants/{tenant}/data-keys", "Rotate a tenant's data key",
+            |tenant, Json(rotation)| v1::RotateDataKey { tenant, rotation }),
+
         Route::new(Method::GET, "/v1/plans", "List plans",
             |_, Query::<v1::ListPlans>(list)| list),
         Route::new(Method::GET, "/v1/plans/{name}", "Read a plan",

@@ -19,6 +19,7 @@ pub mod context;
 mod credential_process;
 mod defaults;
 pub mod doctor;
+pub mod encryption;
 mod endpoint;
 pub mod escape;
 mod failover;

@@ -131,6 +131,8 @@ impl From<v1::Queue> for ListedQueue {
                 paused: Some(queue.paused),
                 paused_message_groups: None,
                 partitions: None,
+                encrypted: None,
+                may_have_plaintext: None,
             },
         }
     }

@@ -180,6 +180,7 @@ fn tenant(tenant: wire::Tenant) -> anyhow::Result<v1::Tenant> {
         effective_limits: v1::Limits::default(),
         queues: tenant.queues.into(),
         keys: tenant.keys.into(),
+        erasure: None,
     })
 }
 

@@ -229,6 +229,14 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
         table.row([&*format!("tag {name}"), value.as_str().unwrap_or_default()]);
     }
     let stats = queues.stats(queue).await?.unwrap_or_default();
+    if let Some(encrypted) = stats.encrypted {
+        let shown = match (encrypted, stats.may_have_plaintext) {
+            (false, _) => "no",
+            (true, Some(false)) => "yes",
+            (true, _) => "only messages sent since encryption was enabled",
+        };
+        table.row(["encrypted", shown]);
+    }
     if stats.paused == Some(true) {
         table.row(["paused", "yes"]);
     }
@@ -243,6 +251,8 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
         let mut all = json!({
             "Attributes": attributes,
             "Tags": tags,
+            "Encrypted": stats.encrypted,
+            "MayHavePlaintext": stats.may_have_plaintext,
             "Paused": stats.paused,
             "PausedMessageGroups": stats.paused_message_groups,
         });

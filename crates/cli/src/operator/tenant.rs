@@ -49,6 +49,8 @@ enum Command {
     /// Reactivate a suspended tenant.
     Resume(One),
     /// Delete a tenant permanently, including its access keys and queues.
+    ///
+    /// Reports the steps that remain to make its messages unreadable in volumes and backups.
     Delete {
         #[command(flatten)]
         one: One,
@@ -211,7 +213,9 @@ async fn show(args: &ConnectionArgs, meant: &str) -> anyhow::Result<()> {
             shown["oldest_seconds"] = usage.oldest_seconds.into();
         }
         shown
-    })
+    })?;
+    report_erasure(args, tenant);
+    Ok(())
 }
 
 async fn update(args: &ConnectionArgs, update: Update) -> anyhow::Result<()> {
@@ -336,7 +340,16 @@ async fn delete(args: &ConnectionArgs, one: One, yes: bool) -> anyhow::Result<()
     if tenant.state == TenantState::Deleting {
         note("the tenant's access keys are revoked, and its queues are being deleted");
     }
-    show_one(args, &tenant)
+    show_one(args, &tenant)?;
+    report_erasure(args, &tenant);
+    Ok(())
+}
+
+/// JSON has the report in a field.
+fn report_erasure(args: &ConnectionArgs, tenant: &v1::Tenant) {
+    if let Some(erasure) = tenant.erasure.as_ref().filter(|_| !args.output.is_json()) {
+        note(&erasure.report.join("\n"));
+    }
 }
 
 fn show_one(args: &ConnectionArgs, tenant: &v1::Tenant) -> anyhow::Result<()> {
@@ -373,7 +386,7 @@ fn table(tenants: &[v1::Tenant]) -> Table {
 }
 
 fn json_of(tenant: &v1::Tenant) -> Value {
-    json!({
+    let mut shown = json!({
         "tenant": tenant.id,
         "name": tenant.name,
         "state": state(tenant),
@@ -384,5 +397,9 @@ fn json_of(tenant: &v1::Tenant) -> Value {
         "labels": tenant.labels,
         "limits": tenant.limits,
         "effective_limits": tenant.effective_limits,
-    })
+    });
+    if let Some(erasure) = &tenant.erasure {
+        shown["erasure"] = json!(erasure);
+    }
+    shown
 }

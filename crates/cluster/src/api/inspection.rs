@@ -145,7 +145,10 @@ impl Node {
                 ..look.clone()
             };
             let (router, id) = (self.router(), queue.descriptor.id);
-            let peeked = router.peek(*partition, id, &look, most_bytes).await?;
+            let mut peeked = router.peek(*partition, id, &look, most_bytes).await?;
+            for message in &mut peeked.messages {
+                self.view().keys.open_unless_lost(&mut message.body).await?;
+            }
             Ok::<_, CallError>((*partition, PartitionPage::new(*after, peeked)))
         });
         Ok(try_join_all(pages).await?.into_iter().collect())

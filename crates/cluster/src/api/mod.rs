@@ -1,6 +1,7 @@
 //! The methods of [`Node`](crate::Node) that the gateway and the admin port call.
 
 pub mod backup;
+pub mod encryption;
 mod finalize;
 pub mod inspection;
 pub mod messages;

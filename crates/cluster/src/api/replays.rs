@@ -71,7 +71,7 @@ impl Node {
     }
 
     /// Reads up to `max` next messages; `None` once the replay has ended or another node leads its partition. The page is
-    /// empty and not the last if the next body cannot be read.
+    /// empty and not the last if the next body cannot be read, or its key is unavailable.
     pub async fn read_history(&self, replay: RunningReplay, max: usize) -> Option<HistoryPage> {
         let handle = self.router().partition(replay.partition);
         let handle = handle.filter(|it| it.leadership().serving)?;
@@ -81,10 +81,13 @@ impl Node {
         let bodies = handle
             .read_published(page.names.iter().copied(), PAGE_BYTES)
             .await;
-        let messages = page.names.iter().zip(bodies);
-        let messages: Vec<_> = messages
-            .map(|(name, (at_ms, body))| (*name, at_ms, body))
-            .collect();
+        let mut messages = Vec::with_capacity(bodies.len());
+        for (name, (at_ms, mut body)) in page.names.iter().zip(bodies) {
+            if self.view().keys.open_unless_lost(&mut body).await.is_err() {
+                break;
+            }
+            messages.push((*name, at_ms, body));
+        }
         Some(HistoryPage {
             order: page.order,
             step: ReplayStep {

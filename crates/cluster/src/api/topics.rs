@@ -132,12 +132,17 @@ impl Node {
         &self,
         topic: &QueueRecord,
         partition: PartitionId,
-        (publish, bodies): (Publish, Vec<Bytes>),
+        (mut publish, mut bodies): (Publish, Vec<Bytes>),
         awaits_delivery: bool,
     ) -> Result<Vec<Sent>, PublishError> {
         if topic.is_restoring() {
             return Err(CallError::Restoring.into());
         }
+        let sealed = self
+            .view()
+            .keys
+            .seal_messages(topic, &mut publish.messages, &mut bodies);
+        sealed.await.map_err(CallError::from)?;
         let request = Request {
             bodies,
             ..self.request(topic, partition, Operation::Publish(publish))

@@ -352,6 +352,7 @@ fn moved_at_most(called: &Result<Reply, CallError>, max: u8) -> u8 {
             | CallError::Overloaded
             | CallError::DiskFull
             | CallError::Restoring
+            | CallError::KeyUnavailable
             | CallError::MemoryFull,
         ) => 0,
         Err(CallError::NoRoom { .. } | CallError::Unavailable { no_effect: true }) => 0,

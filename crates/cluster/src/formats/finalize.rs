@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use hikyaku_metadata::{Command, FormatLevel, NodeRecord, RaiseFormats};
+use hikyaku_metadata::{BootstrapEncrypted, Command, FormatLevel, NodeRecord, RaiseFormats};
 use hikyaku_proto::node as wire;
 use tokio::time::Instant;
 
@@ -65,6 +65,21 @@ pub async fn raise(
     target: FormatLevel,
     dry_run: bool,
 ) -> Result<Finalization, FinalizeError> {
+    raise_with(view, target, dry_run, Command::RaiseFormats).await
+}
+
+/// Raises the level of a new cluster to this release's, and enables encryption in the same command.
+pub async fn raise_encrypted(view: &ClusterView) -> Result<Finalization, FinalizeError> {
+    let command = |raise| BootstrapEncrypted(raise).into();
+    raise_with(view, FormatLevel::LATEST, false, command).await
+}
+
+async fn raise_with(
+    view: &ClusterView,
+    target: FormatLevel,
+    dry_run: bool,
+    command: fn(RaiseFormats) -> Command,
+) -> Result<Finalization, FinalizeError> {
     view.control.barrier().await?;
     let cluster = view.catalogue.cluster().ok_or(ControlUnavailable)?;
     let previous = view.catalogue.formats();
@@ -81,7 +96,7 @@ pub async fn raise(
     }
     // Also proposed if the catalogue is at the target already: recovered metadata may be behind it.
     if common >= Some(target) && !dry_run {
-        let command = Command::RaiseFormats(RaiseFormats {
+        let command = command(RaiseFormats {
             formats: target,
             known_by: members.iter().map(|member| member.node).collect(),
         });

@@ -9,6 +9,7 @@ use hikyaku_metadata::{self as metadata, Envelope, FormatLevel, JoinNodeError, R
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Command, Delivery, Descriptor, Feature};
 
+use crate::encryption::cipher::is_ciphertext;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::partition::PartitionHandle;
@@ -34,6 +35,15 @@ pub async fn router_supports_queue(
         return Ok(true);
     }
     let queue = command.queue;
+    // It would store plaintext, and skip the ciphertext that it receives.
+    if !supports_encryption(known_formats)
+        && view
+            .catalogue
+            .get(queue)
+            .is_some_and(|it| view.catalogue.encrypts(it.tenant))
+    {
+        return Ok(false);
+    }
     let supports = |it: &Descriptor| it.extensions.required_level() <= level;
     let if_current =
         |it: &Descriptor| (it.version >= command.descriptor_version).then(|| supports(it));
@@ -47,6 +57,15 @@ pub async fn router_supports_queue(
     // Boxed, so that this rare path does not enlarge the future of every forwarded command.
     let descriptor = Box::pin(view.control.describe(queue)).await?;
     Ok(descriptor.as_ref().is_none_or(supports))
+}
+
+/// Whether the sender can read all of these bodies.
+pub fn can_read<'a>(known_formats: u32, mut bodies: impl Iterator<Item = &'a [u8]>) -> bool {
+    supports_encryption(known_formats) || !bodies.any(is_ciphertext)
+}
+
+fn supports_encryption(known_formats: u32) -> bool {
+    sender_level(known_formats).supports(Feature::Encryption)
 }
 
 /// Removes from a delivery what its router cannot decode. A dead-letter queue needs no options to get expired messages.

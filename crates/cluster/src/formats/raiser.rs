@@ -8,7 +8,7 @@ use hikyaku_metadata::FormatLevel;
 use hikyaku_raft::until_tick;
 use tokio::time::Instant;
 
-use super::finalize::raise;
+use super::finalize::{raise, raise_encrypted};
 use crate::metadata::dissemination::Dissemination;
 
 /// How often the members' levels are compared with the cluster's.
@@ -48,9 +48,14 @@ impl LevelRaiser {
                 view.catalogue.formats().max(FormatLevel::LAST_AUTOMATIC)
             };
             let target = common.min(allowed);
-            if target > current
-                && let Err(error) = raise(&view, target, false).await
-            {
+            if target <= current {
+                continue;
+            }
+            let raised = match self.bootstraps && view.keys.wrapping.encrypts_new_cluster() {
+                true => raise_encrypted(&view).await,
+                false => raise(&view, target, false).await,
+            };
+            if let Err(error) = raised {
                 tracing::warn!(%error, "failed to raise the format level; retrying");
             }
         }

@@ -23,11 +23,15 @@ pub enum ConditionKind {
     SnapshotFailing,
     /// A joining replica makes no progress.
     JoinStalled,
+    /// This process lacks a wrapping key, or one was destroyed.
+    KeyMissing,
+    /// The key service does not respond to this process, or rejects it.
+    KeyServiceUnreachable,
 }
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
@@ -38,6 +42,8 @@ impl ConditionKind {
         Self::MemoryExhausted,
         Self::SnapshotFailing,
         Self::JoinStalled,
+        Self::KeyMissing,
+        Self::KeyServiceUnreachable,
     ];
 
     /// The stable name in logs, metrics, JSON and messages between nodes.
@@ -53,6 +59,8 @@ impl ConditionKind {
             Self::MemoryExhausted => "memory_exhausted",
             Self::SnapshotFailing => "snapshot_failing",
             Self::JoinStalled => "join_stalled",
+            Self::KeyMissing => "key_missing",
+            Self::KeyServiceUnreachable => "key_service_unreachable",
         }
     }
 
@@ -90,6 +98,12 @@ impl ConditionKind {
             Self::JoinStalled => {
                 "check its log, its free disk space and the connection from the group's leader"
             }
+            Self::KeyMissing => {
+                "restore the key; until then, its tenants cannot send or receive through this process"
+            }
+            Self::KeyServiceUnreachable => {
+                "check that Vault or OpenBao is running and unsealed, and that the token is valid"
+            }
         }
     }
 
@@ -105,7 +119,9 @@ impl ConditionKind {
             | Self::OrphanedMessages
             | Self::QueueCreationBlocked
             | Self::SnapshotFailing
-            | Self::JoinStalled => false,
+            | Self::JoinStalled
+            | Self::KeyMissing
+            | Self::KeyServiceUnreachable => false,
         }
     }
 }

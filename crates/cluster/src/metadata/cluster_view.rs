@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_raft::Peers;
 
+use crate::encryption::data_keys::DataKeys;
 use crate::health::Conditions;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
@@ -22,6 +23,8 @@ pub struct ClusterView {
     pub control: Arc<ControlPlane>,
     /// The copy of the metadata that is read here.
     pub catalogue: Arc<Catalogue>,
+    /// Encrypts and decrypts bodies.
+    pub keys: Arc<DataKeys>,
     /// The faults that this process has detected.
     pub conditions: Arc<Conditions>,
     /// The snapshots that backups are reading.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    AccessKeyState, ChangeAccessKey, Command, QueueRecord, SetTenantState, TenantRecord,
-    TenantState,
+    AccessKeyState, ChangeAccessKey, Command, EnableEncryption, KeyRing, MergeKeyRing, QueueRecord,
+    SetTenantState, TenantRecord, TenantState,
 };
 use hikyaku_queue::QueueId;
 
@@ -16,7 +16,7 @@ use super::catalogue_state::CatalogueState;
 pub struct LostHistory {
     /// Queues with ids above all that the metadata has, until they are recreated.
     pub queues: BTreeMap<QueueId, Arc<QueueRecord>>,
-    /// Commands that repeat undone revocations, until they are executed.
+    /// Commands that repeat undone revocations and bring back data keys, until they are executed.
     pub revocations: VecDeque<Command>,
 }
 
@@ -35,7 +35,12 @@ impl LostHistory {
             self.queues.insert(*id, Arc::clone(queue));
         }
         for (tenant, before) in old.records.tenants.by_key() {
-            match new.records.tenants.get(tenant) {
+            let now = new.records.tenants.get(tenant);
+            if now.is_none_or(|it| !it.state.is_gone()) {
+                self.revocations
+                    .extend(lost_keys(before, now.map(|it| &it.ring)));
+            }
+            match now {
                 Some(now) if now.revision < before.revision => {
                     self.revocations.extend(revocations(before, now));
                 }
@@ -51,6 +56,24 @@ impl LostHistory {
             self.queues = self.queues.split_off(&QueueId(highest.0 + 1));
         }
     }
+}
+
+/// Brings back the data keys and wrappings that `now` lacks: partitions may have messages that need them.
+fn lost_keys(before: &TenantRecord, now: Option<&KeyRing>) -> Vec<Command> {
+    let (now, mut commands) = (now.cloned().unwrap_or_default(), Vec::new());
+    if before.ring.activation.is_some() && now.activation.is_none() {
+        commands.push(EnableEncryption.into());
+    }
+    let mut keys = before.ring.keys.iter();
+    if keys.any(|(id, key)| {
+        now.keys
+            .get(id)
+            .is_none_or(|it| it.wrapped_at_ms < key.wrapped_at_ms)
+    }) {
+        let (tenant, ring) = (before.tenant, before.ring.clone());
+        commands.push(MergeKeyRing { tenant, ring }.into());
+    }
+    commands
 }
 
 /// Takes away the access that `now` grants and `before` did not. Nothing is deleted, since undoing a deletion may be
@@ -72,4 +95,41 @@ fn revocations(before: &TenantRecord, now: &TenantRecord) -> Vec<Command> {
         }
     }
     commands
+}
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_metadata::{DataKeyRecord, TenantId, WrappedKey, Wrapper};
+
+    use super::*;
+
+    #[test]
+    fn data_keys_and_wrappings_that_the_metadata_lost_are_proposed_again() {
+        let with_key = |wrapped_at_ms| {
+            let wrapped = WrappedKey {
+                wrapper: Wrapper::Sealing(1),
+                bytes: Vec::new(),
+            };
+            let mut record = TenantRecord::new(TenantId::DEFAULT, String::new(), 0);
+            record.ring.keys.insert(
+                1,
+                DataKeyRecord {
+                    wrapped,
+                    wrapped_at_ms,
+                    is_abandoned: false,
+                },
+            );
+            record
+        };
+        let before = with_key(2);
+        let merge = || {
+            vec![Command::from(MergeKeyRing {
+                tenant: before.tenant,
+                ring: before.ring.clone(),
+            })]
+        };
+        assert_eq!(lost_keys(&before, None), merge());
+        assert_eq!(lost_keys(&before, Some(&with_key(1).ring)), merge());
+        assert_eq!(lost_keys(&before, Some(&with_key(3).ring)), []);
+    }
 }

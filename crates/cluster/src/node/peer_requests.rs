@@ -13,13 +13,16 @@ use hikyaku_raft::NodeCalls;
 use tokio::time::Instant;
 
 use crate::consumer::Consumer;
-use crate::formats::older_peers::{downgrade_delivery, reject_join, router_supports_queue};
+use crate::formats::older_peers::{
+    can_read, downgrade_delivery, reject_join, router_supports_queue,
+};
 use crate::limits::body_memory::BodyPermit;
 use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::{ControlUnavailable, NotHere};
 use crate::metadata::dissemination::Dissemination;
 use crate::partition::{DELIVERED_MAX, NoRoom, SubmitError};
+use crate::router::UnreadReceive;
 use crate::router::counts::counts_to_wire;
 use crate::router::peek::{look_from_wire, messages_to_wire};
 use crate::router::queue_numbers::{QueueSet, numbers_to_wire};
@@ -90,6 +93,11 @@ impl PeerRequestHandler {
         let now = Instant::now();
         let wait_until = (!wait.is_zero()).then(|| now + wait.min(WAIT_MAX));
         let consumer = Consumer::from_wire(consumer);
+        let unread = UnreadReceive {
+            partition: PartitionId(partition),
+            queue: command.queue,
+            receive: command.request_id,
+        };
         let submitted = handle.submit(command, bodies, wait_until, consumer, forced);
         match tokio::time::timeout(budget.min(BUDGET_MAX), submitted).await {
             Ok(Ok(answered)) => {
@@ -109,6 +117,11 @@ impl PeerRequestHandler {
                             return refused(wire::Reason::Overloaded, bytes as u64);
                         }
                     };
+                    // Its long poll began before encryption was enabled.
+                    if !can_read(known_formats, read.iter().map(|it| &*it.body)) {
+                        self.view.router.return_unread(unread);
+                        return refused(wire::Reason::Unspecified, 0);
+                    }
                     let mut kept = Vec::with_capacity(read.len());
                     for mut delivered in read {
                         downgrade_delivery(&mut delivered.delivery, known_formats);
@@ -255,16 +268,21 @@ impl NodeCalls for PeerRequestHandler {
         Box::pin(async move {
             let handle = self.view.router.partition(PartitionId(request.partition));
             let most_bytes = usize::try_from(request.most_bytes).unwrap_or(usize::MAX);
-            let queue = QueueId(request.queue);
+            let (queue, known_formats) = (QueueId(request.queue), request.known_formats);
             let mut look = look_from_wire(request);
-            let result = match handle.filter(|handle| handle.serves_peek(look.filter)) {
+            let peeked = match handle.filter(|handle| handle.serves_peek(look.filter)) {
                 Some(handle) => {
                     let share = self.view.peers.message_bytes_max() / 4;
                     let most_bytes = most_bytes.min(BODY_BYTES_MAX).min(share);
                     look.max = look.max.min(share / PEEKED_BYTES);
-                    let peeked = handle.peek(queue, &look, most_bytes).await;
-                    Answer::Peeked(messages_to_wire(peeked))
+                    Some(handle.peek(queue, &look, most_bytes).await)
                 }
+                None => None,
+            };
+            let peeked =
+                peeked.filter(|it| can_read(known_formats, it.messages.iter().map(|it| &*it.body)));
+            let result = match peeked {
+                Some(peeked) => Answer::Peeked(messages_to_wire(peeked)),
                 None => Answer::Retry(wire::Retry {
                     leader_node: 0,
                     no_effect: true,

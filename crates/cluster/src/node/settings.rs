@@ -6,6 +6,7 @@ use std::time::Duration;
 use hikyaku_metadata::{JoinNode, PlacementLimits};
 use hikyaku_raft::{OpenGroupError, OtherCluster, Peers, ProposeError, RaftNode};
 
+use crate::encryption::wrapping::WrappingKeys;
 use crate::metadata::catalogue_store::CatalogueCopy;
 use crate::node::log_time_notes::TimeNotes;
 use crate::partition::PartitionLimits;
@@ -68,6 +69,8 @@ pub struct NodeParts {
     pub catalogue: Arc<dyn CatalogueCopy>,
     /// Where log time is noted for the next start; `None` for a router, which has no volume.
     pub time_notes: Option<Arc<dyn TimeNotes>>,
+    /// The keys that wrap data keys.
+    pub wrapping: WrappingKeys,
     /// Observes what the partitions apply. For simulations; otherwise `None`.
     pub observer: Option<Arc<dyn ApplyObserver>>,
 }

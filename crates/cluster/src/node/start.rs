@@ -26,6 +26,8 @@ use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
 use crate::audit::writer::write_audit_log;
+use crate::encryption::data_keys::DataKeys;
+use crate::encryption::monitor::monitor_keys;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::rejections::LimitRejections;
 use crate::limits::tenants::reports::DemandReports;
@@ -95,6 +97,13 @@ impl Node {
             router: Arc::clone(&router),
             control: Arc::clone(&control),
             catalogue: Arc::clone(&catalogue),
+            keys: Arc::new(DataKeys::new(
+                parts.wrapping,
+                Arc::clone(&control),
+                Arc::clone(&catalogue),
+                Arc::clone(&parts.clock),
+                Arc::clone(&parts.entropy),
+            )),
             conditions: Arc::default(),
         });
         let dissemination = Arc::new(Dissemination {
@@ -258,6 +267,8 @@ impl Node {
         let key_use = Arc::clone(&self.key_use).run(Arc::clone(&view.control));
         tasks.spawn(until(stop.subscribe(), key_use));
         tasks.spawn(until(stop.subscribe(), Arc::clone(&self.demand).run()));
+        let monitor = monitor_keys(Arc::clone(&view.keys), Arc::clone(&view.conditions));
+        tasks.spawn(until(stop.subscribe(), monitor));
         let connectivity = maintain_connectivity(Arc::clone(view));
         tasks.spawn(until(stop.subscribe(), connectivity));
         let search = AddressSearch {

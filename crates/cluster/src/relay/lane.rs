@@ -11,6 +11,7 @@ use hikyaku_queue::{
 use tokio::time::Instant;
 
 use super::shared::{RelaySettings, Relays, WINDOW_BYTES};
+use crate::encryption::error::KeyError;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::partition::{DELIVERED_MAX, PartitionHandle};
@@ -51,6 +52,8 @@ enum Stall {
     BufferFull,
     #[error("a published message cannot be read")]
     Unreadable,
+    #[error("an encryption key is unavailable")]
+    Key,
     #[error("the queue has left the partition")]
     Moved,
     #[error("the metadata leader is unreachable")]
@@ -123,7 +126,12 @@ impl Lane<'_> {
         let _share = window
             .acquire_many(share.clamp(WINDOW_SHARE_MIN, WINDOW_BYTES))
             .await;
-        let (messages, bodies) = self.render(&queue, &batch).await?;
+        let (published, erased) = self.read(&batch).await?;
+        if erased > 0 {
+            self.drop_erased(to, &batch[..erased]);
+            return Ok(());
+        }
+        let (messages, bodies) = self.render(&queue, &batch, published).await?;
         batch.truncate(messages.len());
         let is_buffer = batch
             .iter()
@@ -199,22 +207,50 @@ impl Lane<'_> {
         (!batch.is_empty()).then_some(()).ok_or(Stall::Quota)
     }
 
+    /// Reads and decrypts the bodies of the first items of a batch. If the batch begins with items whose key is gone for
+    /// good, it returns their number instead.
+    async fn read(self, batch: &[(Item, u64)]) -> Result<(Vec<Bytes>, usize), Stall> {
+        let names = batch.iter().map(|(item, _)| item.body());
+        let (mut bodies, mut erased) = (Vec::with_capacity(batch.len()), 0);
+        for (_, mut body) in self.source.read_published(names, usize::MAX).await {
+            match self.view.keys.open(&mut body).await {
+                Ok(()) if erased == 0 => bodies.push(body),
+                Err(KeyError::Erased(_)) if bodies.is_empty() => erased += 1,
+                Err(error) if error.is_temporary() && bodies.is_empty() && erased == 0 => {
+                    return Err(Stall::Key);
+                }
+                Ok(()) | Err(_) => break,
+            }
+        }
+        Ok((bodies, erased))
+    }
+
     /// Renders the first items of a batch. It stops at one that cannot be read: the high-water mark must not pass it.
     async fn render(
         self,
         queue: &QueueRecord,
         batch: &[(Item, u64)],
+        published: Vec<Bytes>,
     ) -> Result<(Vec<(u64, SendMessage)>, Vec<Bytes>), Stall> {
-        let names = batch.iter().map(|(item, _)| item.body());
-        let published = self.source.read_published(names, usize::MAX).await;
+        let sealer = self
+            .view
+            .keys
+            .sealer(queue.tenant)
+            .await
+            .map_err(|_| Stall::Key)?;
         let mut budget = Budget::new(self.batch_bytes());
         let rendered = batch
             .iter()
             .zip(published)
-            .map_while(|((item, sequence), (_, body))| {
+            .map_while(|((item, sequence), body)| {
                 let (message, body) = (self.settings.render)(item, *sequence, &body, queue)?;
-                let fits = budget.take(body.len());
-                fits.then(|| ((item.number, message), Bytes::from(body)))
+                let body = match &sealer {
+                    Some(sealer) => sealer.seal(&body),
+                    None => Bytes::from(body),
+                };
+                budget
+                    .take(body.len())
+                    .then_some(((item.number, message), body))
             });
         let (messages, bodies): (Vec<_>, Vec<_>) = rendered.unzip();
         match messages.is_empty() {
@@ -223,12 +259,24 @@ impl Lane<'_> {
         }
     }
 
-    fn note_taken(self, destination: Destination, batch: &[(Item, u64)]) {
+    /// Passes the items of a deleted publisher, which would block the outbox for ever.
+    fn drop_erased(self, destination: Destination, items: &[(Item, u64)]) {
+        self.advance(destination, items);
+        let mut counts = self.relays.counts();
+        counts.deliveries.failed += items.len() as u64;
+        counts.dropped += items.len() as u64;
+    }
+
+    fn advance(self, destination: Destination, batch: &[(Item, u64)]) {
         let state = self.relays.of(self.source.partition());
         state
             .taken()
             .extend(batch.last().map(|(item, _)| (destination, item.number)));
         state.progress.notify_waiters();
+    }
+
+    fn note_taken(self, destination: Destination, batch: &[(Item, u64)]) {
+        self.advance(destination, batch);
         let counts = &mut self.relays.counts().deliveries;
         for (item, _) in batch {
             match item.purpose {

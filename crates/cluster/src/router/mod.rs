@@ -79,6 +79,10 @@ pub enum CallError {
     /// A restore is adding the queue's messages. Try again later. No effect.
     #[error("the queue or topic is being restored from a backup")]
     Restoring,
+    /// An encryption key is missing, or its service is unreachable. Try again later. No effect: the messages of a receive
+    /// returned to their queue, uncounted.
+    #[error("an encryption key is unavailable")]
+    KeyUnavailable,
     /// The queue was deleted.
     #[error("the queue was deleted")]
     QueueGone,
@@ -208,6 +212,13 @@ impl Router {
     /// Returns what a receive handed out and no client will see to its queue. Does not wait for it.
     pub fn return_unread(&self, receive: UnreadReceive) {
         self.unread.add(receive);
+    }
+
+    /// Returns the messages of a receive when the guard is dropped before [`ReceiveGuard::answered`].
+    pub(crate) fn guard_unread(&self, receive: UnreadReceive) -> ReceiveGuard<'_> {
+        let mut guard = ReceiveGuard::new(&self.unread, Some(receive));
+        guard.attempted();
+        guard
     }
 
     /// Sends a command until it is answered or its time is over.

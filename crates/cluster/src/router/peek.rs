@@ -60,6 +60,7 @@ impl Router {
             after: look.after.map(place_to_wire),
             message_group: look.message_group.clone().unwrap_or_default(),
             filter: filter_to_wire(look.filter).into(),
+            known_formats: hikyaku_queue::FormatLevel::LATEST.0,
         };
         let answer = self.peers.peek(leader, request, ATTEMPT_LIMIT).await;
         match answer.ok()?.result? {

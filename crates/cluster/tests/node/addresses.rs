@@ -152,6 +152,7 @@ impl Kept {
             entropy,
             catalogue: Arc::clone(&self.catalogue) as _,
             time_notes: None,
+            wrapping: hikyaku_cluster::WrappingKeys::default(),
             observer: None,
         };
         let node = Node::start(settings, parts).await?;
@@ -219,6 +220,7 @@ async fn start_router(wires: &Wires, contacts: &[&str]) -> Arc<Node> {
         entropy: Arc::new(SystemEntropy),
         catalogue: Arc::new(MemoryCopy::default()),
         time_notes: None,
+        wrapping: hikyaku_cluster::WrappingKeys::default(),
         observer: None,
     };
     Node::start(settings, parts).await.expect("starts")

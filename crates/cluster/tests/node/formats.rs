@@ -22,7 +22,7 @@ const SETTLE: Duration = Duration::from_secs(10);
 const OUTSIDER: u64 = 9;
 
 /// A new cluster, and connections to it on which a test writes the requests of another release.
-async fn cluster_and_outsider() -> (Vec<Arc<Node>>, Peers) {
+pub async fn cluster_and_outsider() -> (Vec<Arc<Node>>, Peers) {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
     sleep(SETTLE).await;

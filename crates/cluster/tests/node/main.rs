@@ -5,6 +5,7 @@ mod audit;
 mod catalogues;
 mod catch_up;
 mod connectivity;
+mod encryption;
 mod entries;
 mod forced;
 mod formats;
@@ -43,7 +44,7 @@ use bytes::Bytes;
 use hikyaku_cluster::{
     CallError, Clock, ControlError, HandleError, MemoryCopy, Node, NodeParts, NodeSettings,
     Outgoing, PartitionLimits, PeerWallClock, ReceiveRequest, Received, SendFailure, SystemClock,
-    SystemEntropy, TimeNotes,
+    SystemEntropy, TimeNotes, WrappingKeys,
 };
 use hikyaku_metadata::{
     Attributes, CreateQueue, CreateQueueError, PlacementLimits, PurgeQueueError, QueueRecord,
@@ -103,6 +104,23 @@ async fn starting(
     clock: Arc<dyn Clock>,
     time_notes: Option<Arc<dyn TimeNotes>>,
 ) -> Arc<Node> {
+    starting_with_keys(
+        disk,
+        cooldown_ms,
+        clock,
+        time_notes,
+        WrappingKeys::default(),
+    )
+    .await
+}
+
+async fn starting_with_keys(
+    disk: &Arc<SimDisk>,
+    cooldown_ms: Option<u64>,
+    clock: Arc<dyn Clock>,
+    time_notes: Option<Arc<dyn TimeNotes>>,
+    wrapping: WrappingKeys,
+) -> Arc<Node> {
     let log = Log::open(Arc::clone(disk) as _, LogConfig::small(), Work::Task).expect("opens");
     let peers = Peers::new(Arc::new(Wires::default()), Identity::new(7), []);
     let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
@@ -119,6 +137,7 @@ async fn starting(
         entropy: Arc::new(SystemEntropy),
         catalogue: Arc::new(MemoryCopy::default()),
         time_notes,
+        wrapping,
         observer: None,
     };
     Node::start(settings, parts).await.expect("starts")

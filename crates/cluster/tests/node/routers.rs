@@ -42,6 +42,7 @@ pub async fn start_router(net: Arc<dyn Net>, message_bytes_max: usize) -> Arc<No
         entropy: Arc::new(SystemEntropy),
         catalogue: Arc::new(MemoryCopy::default()),
         time_notes: None,
+        wrapping: hikyaku_cluster::WrappingKeys::default(),
         observer: None,
     };
     parts.peers.set_message_bytes_max(message_bytes_max);

@@ -87,6 +87,7 @@ impl Start {
             entropy: Arc::new(SystemEntropy),
             catalogue: Arc::new(MemoryCopy::default()),
             time_notes: None,
+            wrapping: hikyaku_cluster::WrappingKeys::default(),
             observer: None,
         };
         let started = Node::start(settings, parts).await.expect("starts");

@@ -124,6 +124,10 @@ impl Metrics {
             gauge hikyaku_ready "Whether /readyz reports this node or router as ready." => u8::from(is_ready);
             gauge hikyaku_condition[kind] "Whether a health condition is raised on this node or router, by kind." =>
                 conditions;
+            gauge hikyaku_encryption_enabled "Whether the cluster encrypts the messages of all tenants." =>
+                u8::from(node.catalogue().activation().is_some());
+            counter hikyaku_encryption_key_errors_total[reason]
+                "Failed attempts of this node or router to wrap or unwrap a data key, by reason." => node.key_errors();
             gauge hikyaku_queues "Queues in the cluster." => node.catalogue().queue_count();
             gauge hikyaku_state_bytes "Memory used by queue state on this node." => node.state_bytes();
             gauge hikyaku_body_memory_bytes "Memory used by message bodies of requests and responses in progress." =>

@@ -27,6 +27,11 @@ impl Handler for ListQueueNumbers {
         let truncated = records.len() > page_size;
         records.truncate(page_size);
         let numbers = node.queue_numbers(tenant).await;
+        let encrypted = node.catalogue().encrypts(tenant);
+        let has_always_encrypted = node
+            .catalogue()
+            .activation()
+            .is_some_and(|it| it.is_from_start());
         let queues = records.iter().map(|record| {
             let found = numbers.queues.get(&record.descriptor.id);
             let found = found.copied().unwrap_or_default();
@@ -45,6 +50,8 @@ impl Handler for ListQueueNumbers {
                 paused: Some(record.descriptor.paused.queue),
                 paused_message_groups: Some(record.descriptor.paused.message_groups.clone()),
                 partitions: Some(record.descriptor.spread.len()),
+                encrypted: Some(encrypted),
+                may_have_plaintext: Some(!has_always_encrypted),
             }
         });
         Ok(QueuePage {

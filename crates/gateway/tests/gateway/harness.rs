@@ -140,6 +140,7 @@ impl TestServer {
             entropy: Arc::new(SystemEntropy),
             catalogue: Arc::new(MemoryCopy::default()),
             time_notes: None,
+            wrapping: hikyaku_cluster::WrappingKeys::default(),
             observer: None,
         };
         let node = Node::start(settings, parts).await.unwrap();

@@ -3,6 +3,7 @@
 //! A file has the command, its errors, its effect and the encoding of both.
 
 pub(crate) mod cluster;
+pub(crate) mod encryption;
 pub(crate) mod move_task;
 pub(crate) mod queue;
 pub(crate) mod replica;
@@ -35,6 +36,9 @@ use crate::{
     StartMoveError, StartMoveTask, StartMoveTaskError, Subscribe, TagQueue, TagQueueError,
     TenantState, TokenError, TopicError, UntagQueue, UntagQueueError, UpdateTenant,
     UpdateTenantError, UpdateTopic, WidenSpread,
+};
+use crate::{
+    AddDataKey, BootstrapEncrypted, EnableEncryption, EncryptionError, MergeKeyRing, Reseal,
 };
 
 /// A command together with the type of its reply.
@@ -211,6 +215,16 @@ commands! {
     52 RestoreSubscription -> RecordRestored(Result<(), RestoreError>),
     /// Ends the restore of a queue or topic.
     53 FinishRestore -> RestoreFinished(Result<u64, RestoreError>),
+    /// Enables encryption for all tenants.
+    55 EnableEncryption -> KeysChanged(Result<(), EncryptionError>),
+    /// Raises the format level of a new cluster, and enables encryption.
+    56 BootstrapEncrypted -> FormatsRaised,
+    /// Gives a tenant a data key.
+    57 AddDataKey -> KeysChanged(Result<(), EncryptionError>),
+    /// Replaces the wrappings of a tenant's data keys and secrets.
+    58 Reseal -> KeysChanged(Result<(), EncryptionError>),
+    /// Brings back lost data keys.
+    59 MergeKeyRing -> KeysChanged(Result<(), EncryptionError>),
 }
 
 /// For callers that choose the command at run time.
@@ -257,6 +271,7 @@ impl Command {
                 | Self::MoveTaskReported(_)
                 | Self::MoveTaskBlocked(_)
                 | Self::RaiseFormats(_)
+                | Self::BootstrapEncrypted(_)
                 | Self::SetTimeOfDay(_)
                 | Self::AcceptTransfers(_)
                 | Self::RecordKeyUse(_)

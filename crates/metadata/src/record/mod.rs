@@ -5,6 +5,7 @@ pub(crate) mod certificate;
 pub(crate) mod cluster;
 pub(crate) mod fingerprint;
 pub(crate) mod hidden;
+pub(crate) mod key_ring;
 pub(crate) mod limits;
 pub(crate) mod move_task;
 pub(crate) mod node;

@@ -1,4 +1,4 @@
-//! The secrets of access keys, encrypted so that no checkpoint, log or backup reveals them.
+//! The secrets of access keys, and data keys, encrypted so that no checkpoint, log or backup reveals them.
 //!
 //! Verifying a signature needs the secret itself, so it is encrypted and not hashed: with AES-SIV
 //! and a sealing key that the operator gives to every node and that is never part of the metadata.
@@ -22,6 +22,7 @@ pub const SEALING_KEY_BYTES: usize = 64;
 
 /// Separates this use of the key from all others.
 const SECRET_LABEL: &[u8] = b"hikyaku access key secret 1";
+const DATA_KEY_LABEL: &[u8] = b"hikyaku data key 1";
 const NUMBER_LABEL: &[u8] = b"hikyaku sealing key number 1";
 
 /// A secret that only the holder of its sealing key can read.
@@ -49,6 +50,8 @@ pub struct SealingKeys(Arc<RwLock<Pair>>);
 struct Pair {
     current: SealingKey,
     previous: Option<SealingKey>,
+    /// Whether `previous` is the new key of a rotation, which does not seal yet.
+    is_switch_pending: bool,
 }
 
 /// Why a secret cannot be opened.
@@ -101,7 +104,11 @@ impl SealingKey {
 impl SealingKeys {
     /// Seals with `current`; opens with either.
     pub fn new(current: SealingKey, previous: Option<SealingKey>) -> Self {
-        Self(Arc::new(RwLock::new(Pair { current, previous })))
+        Self(Arc::new(RwLock::new(Pair {
+            current,
+            previous,
+            is_switch_pending: false,
+        })))
     }
 
     /// The number of the key that seals.
@@ -116,14 +123,28 @@ impl SealingKeys {
         keys.map(SealingKey::number).collect()
     }
 
+    /// Whether one of the keys has this number.
+    pub fn has(&self, number: u32) -> bool {
+        let pair = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        std::iter::once(&pair.current)
+            .chain(&pair.previous)
+            .any(|it| it.number == number)
+    }
+
     /// Replaces the keys, and goes on sealing with the same one if it is among the new ones.
     pub fn learn(&self, others: &Self) {
         let mut pair = others.pair();
         let current = self.current();
         if let Some(previous) = pair.previous.take_if(|it| it.number == current) {
             pair.previous = Some(std::mem::replace(&mut pair.current, previous));
+            pair.is_switch_pending = true;
         }
         self.put(pair);
+    }
+
+    /// Whether a new key was learned, and the old one still seals.
+    pub fn is_switch_pending(&self) -> bool {
+        self.pair().is_switch_pending
     }
 
     /// Replaces the keys, including the one that seals.
@@ -143,10 +164,18 @@ impl SealingKeys {
 
     /// Seals the secret of a tenant's access key.
     pub fn seal(&self, tenant: TenantId, key: &str, secret: &str) -> SealedSecret {
+        self.seal_as(SECRET_LABEL, tenant, key.as_bytes(), secret.as_bytes())
+    }
+
+    /// Wraps a tenant's data key.
+    pub fn wrap_data_key(&self, tenant: TenantId, id: u64, key: &[u8]) -> SealedSecret {
+        self.seal_as(DATA_KEY_LABEL, tenant, &id.to_be_bytes(), key)
+    }
+
+    fn seal_as(&self, label: &[u8], tenant: TenantId, id: &[u8], secret: &[u8]) -> SealedSecret {
         let tenant = tenant.number().to_be_bytes();
-        let headers = [SECRET_LABEL, &tenant, key.as_bytes()];
         let current = self.pair().current;
-        let sealed = current.cipher().encrypt(headers, secret.as_bytes());
+        let sealed = current.cipher().encrypt([label, &tenant, id], secret);
         SealedSecret {
             key: current.number,
             bytes: sealed.expect("three headers and a line are within AES-SIV's limits"),
@@ -163,15 +192,38 @@ impl SealingKeys {
         key: &str,
         sealed: &SealedSecret,
     ) -> Result<Zeroizing<String>, StaysSealed> {
+        let secret = self.open_as(SECRET_LABEL, tenant, key.as_bytes(), sealed)?;
+        let secret = str::from_utf8(&secret).map_err(|_| StaysSealed::Damaged)?;
+        Ok(Zeroizing::new(secret.to_owned()))
+    }
+
+    /// Unwraps a tenant's data key.
+    ///
+    /// # Errors
+    /// When it was wrapped with an unknown key, or is not this data key.
+    pub fn unwrap_data_key(
+        &self,
+        tenant: TenantId,
+        id: u64,
+        wrapped: &SealedSecret,
+    ) -> Result<Zeroizing<Vec<u8>>, StaysSealed> {
+        self.open_as(DATA_KEY_LABEL, tenant, &id.to_be_bytes(), wrapped)
+    }
+
+    fn open_as(
+        &self,
+        label: &[u8],
+        tenant: TenantId,
+        id: &[u8],
+        sealed: &SealedSecret,
+    ) -> Result<Zeroizing<Vec<u8>>, StaysSealed> {
         let pair = self.pair();
         let mut keys = std::iter::once(&pair.current).chain(&pair.previous);
         let opener = keys.find(|it| it.number == sealed.key);
         let opener = opener.ok_or(StaysSealed::OtherKey(sealed.key))?;
         let tenant = tenant.number().to_be_bytes();
-        let headers = [SECRET_LABEL, &tenant, key.as_bytes()];
-        let secret = opener.cipher().decrypt(headers, &sealed.bytes);
-        let secret = String::from_utf8(secret.map_err(|_| StaysSealed::Damaged)?);
-        Ok(Zeroizing::new(secret.map_err(|_| StaysSealed::Damaged)?))
+        let secret = opener.cipher().decrypt([label, &tenant, id], &sealed.bytes);
+        secret.map(Zeroizing::new).map_err(|_| StaysSealed::Damaged)
     }
 }
 

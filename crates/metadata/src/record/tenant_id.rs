@@ -61,6 +61,11 @@ impl TenantId {
         Self(first + random % (Self::LIMIT - first))
     }
 
+    /// The id with this [number](Self::number), if it has at most twelve digits.
+    pub fn from_number(number: u64) -> Option<Self> {
+        (number < Self::LIMIT).then_some(Self(number))
+    }
+
     /// The id as a number, for messages between nodes.
     pub fn number(self) -> u64 {
         self.0

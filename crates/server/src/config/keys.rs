@@ -82,14 +82,26 @@ keys! {
         "Access keys restricted by an IAM user policy (ACCESS_KEY_ID:NAME:POLICY_FILE,...). Other keys have full \
          access to their tenant's queues";
     auth.sealing_key_file =>
-        "File with the key that encrypts the secrets of access keys created by `hikyaku key`: 128 hexadecimal digits, \
-         identical on every node. During a rotation, put the previous key on a second line. If empty, such access \
-         keys are disabled";
+        "File with the key that encrypts data keys and the secrets of access keys created by `hikyaku key`: 128 \
+         hexadecimal digits, identical on every node. During a rotation, put the previous key on a second line. If \
+         empty, such access keys are disabled";
     auth.strict_region => "Reject requests signed for any region other than the configured one";
     auth.anonymous => "Allow unsigned requests where a queue's policy grants access to Principal \"*\"";
     auth.organisation_id =>
         "Value of aws:PrincipalOrgID in policies, for all accounts. If empty, a condition on that key never matches in \
          an Allow and always matches in a Deny";
+    encryption.on_bootstrap =>
+        "Encrypt the messages of a new cluster if auth.sealing_key_file or encryption.transit.address is set. Has no \
+         effect on an existing cluster";
+    encryption.transit.address =>
+        "Vault or OpenBao server that wraps data keys, https://HOST[:PORT]. Plain http requires a loopback host. If \
+         empty, the sealing key wraps them";
+    encryption.transit.token_file => "File with the token for encryption.transit.address. It is read for every request";
+    encryption.transit.mount => "Path of the Transit secrets engine";
+    encryption.transit.key_prefix => "Prefix of the Transit key names. Each tenant's key is this prefix and its id";
+    encryption.transit.ca_file =>
+        "PEM file with the CA certificates used to verify the server. If empty, those of the system are used";
+    encryption.transit.namespace => "Namespace of the Transit secrets engine. If empty, the root namespace is used";
     admin.listen =>
         "Listen address of the admin port, ADDRESS:PORT. A non-loopback address requires a token and TLS. If empty, \
          the admin port is disabled";

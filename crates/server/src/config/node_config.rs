@@ -11,6 +11,7 @@ use super::admin::AdminConfig;
 use super::auth::AuthConfig;
 use super::clients::{PageOrigin, PublicUrl};
 use super::cluster::{ClusterConfig, Roles};
+use super::encryption::EncryptionConfig;
 use super::limits::Limits;
 use super::log::LogOutput;
 use super::metrics::MetricsConfig;
@@ -41,6 +42,8 @@ pub struct Config {
     pub cluster: ClusterConfig,
     /// Access keys and rules of authentication.
     pub auth: AuthConfig,
+    /// Encryption at rest.
+    pub encryption: EncryptionConfig,
     /// The port of operators.
     pub admin: AdminConfig,
     /// TLS on the port of clients.
@@ -74,6 +77,7 @@ impl Default for Config {
             roles: Roles { storage: true },
             cluster: ClusterConfig::default(),
             auth: AuthConfig::default(),
+            encryption: EncryptionConfig::default(),
             admin: AdminConfig::default(),
             tls: TlsConfig::default(),
             limits: Limits::default(),

@@ -7,6 +7,7 @@ use hikyaku_metadata::{MAX_REPLICATION, REMOVAL_MEMORY_MS};
 use hikyaku_storage::FIRST_SEGMENT_MIN;
 
 use super::cluster::PeerAddress;
+use super::encryption::is_segment;
 use super::limits::MESSAGE_BYTES;
 use super::metrics::QUEUES_MAX as SHOWN_QUEUES_MAX;
 use super::node_config::Config;
@@ -68,6 +69,7 @@ impl Config {
         holds(is_region(&self.region), "region", rule, Nothing)?;
         self.check_cluster()?;
         self.check_auth()?;
+        self.check_transit()?;
         self.check_tls()?;
         self.check_admin()?;
         self.check_limits()?;
@@ -111,6 +113,38 @@ impl Config {
         let can_trace = cfg!(feature = "otlp") || self.traces.endpoint.is_none();
         let rule = "requires a binary built with `--features otlp`";
         holds(can_trace, "traces.endpoint", rule, Nothing)
+    }
+
+    fn check_transit(&self) -> Result<(), Disagreement> {
+        let transit = &self.encryption.transit;
+        together(&[
+            (transit.address.is_some(), "encryption.transit.address"),
+            (
+                transit.token_file.is_some(),
+                "encryption.transit.token_file",
+            ),
+        ])?;
+        let rule = "must begin with a letter or digit, and may contain only letters, digits, hyphens, underscores and dots";
+        holds(
+            is_segment(&transit.key_prefix),
+            "encryption.transit.key_prefix",
+            rule,
+            Nothing,
+        )?;
+        let is_path = |it: &str| it.trim_matches('/').split('/').all(is_segment);
+        let rule = "must be a path of letters, digits, hyphens, underscores and dots";
+        holds(
+            is_path(&transit.mount),
+            "encryption.transit.mount",
+            rule,
+            Nothing,
+        )?;
+        holds(
+            transit.namespace.as_deref().is_none_or(is_path),
+            "encryption.transit.namespace",
+            rule,
+            Nothing,
+        )
     }
 
     fn check_tls(&self) -> Result<(), Disagreement> {

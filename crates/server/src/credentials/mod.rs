@@ -5,3 +5,4 @@ pub(crate) mod operator_token;
 pub(crate) mod reload;
 pub(crate) mod sealing_keys;
 pub(crate) mod tls;
+pub(crate) mod transit;

@@ -1,4 +1,4 @@
-//! The keys that encrypt ("seal") the secrets of access keys in the metadata, read from a file.
+//! The keys that encrypt ("seal") data keys and the secrets of access keys in the metadata, read from a file.
 //!
 //! The file has one line, or two during a rotation: secrets are sealed with the first key and opened with both. Each key
 //! is 64 random bytes in hexadecimal. Every node has the same file.

@@ -2,6 +2,8 @@
 
 pub(super) mod audit;
 mod cluster;
+mod encryption;
+mod erasure;
 mod key_policy;
 pub(super) mod keys;
 mod limits;
@@ -80,6 +82,11 @@ handlers! {
 
     GetCluster => cluster::get,
     ListQueues => queues::list,
+
+    GetEncryption => encryption::get,
+    EnableEncryption => encryption::enable,
+    Reseal => encryption::reseal,
+    RotateDataKey => encryption::rotate,
 
     CreateKey => keys::create,
     GetKey => keys::get,

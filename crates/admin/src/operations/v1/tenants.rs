@@ -9,7 +9,7 @@ use hikyaku_metadata::{
 };
 use tonic::Status;
 
-use super::limits;
+use super::{erasure, limits};
 use crate::operations::request::{
     invalid, invalid_cursor, no_such_tenant, page, page_size, unavailable,
 };
@@ -209,6 +209,7 @@ fn to_json(node: &Node, record: &TenantRecord) -> v1::Tenant {
         effective_limits: limits::effective(catalogue.limits_of(record.tenant)),
         queues: catalogue.queue_count_of(record.tenant) as u64,
         keys: record.keys.len() as u64,
+        erasure: erasure::of(record, catalogue.activation()),
     }
 }
 

@@ -55,9 +55,9 @@ impl<'a> PendingReceive<'a> {
         self.batches.is_empty()
     }
 
-    /// Whether a partition knows that the queue was deleted. The others will hear of it too.
-    pub fn is_queue_gone(&self) -> bool {
-        self.empty.is_queue_gone()
+    /// Whether other partitions would fail too: the queue was deleted, or a key is unavailable.
+    pub fn cannot_continue(&self) -> bool {
+        self.empty.is_queue_gone() || self.empty.throttled == Some(CallError::KeyUnavailable)
     }
 
     /// The messages. When there are none, the result that the empty answers make together.
@@ -85,7 +85,7 @@ struct EmptyAnswers {
     over_in_flight_limit: bool,
     attempt_spent: bool,
     failure: Option<CallError>,
-    /// A failure for lack of resources, which an empty response of another partition must not hide.
+    /// A failure for lack of resources or of a key, which an empty response of another partition must not hide.
     throttled: Option<CallError>,
 }
 
@@ -100,7 +100,11 @@ impl EmptyAnswers {
             Err(error) if self.is_queue_gone() => {
                 tracing::debug!(%error, "receive failed because the queue was deleted");
             }
-            Err(error @ (CallError::Overloaded | CallError::NoRoom { .. })) => {
+            Err(
+                error @ (CallError::Overloaded
+                | CallError::NoRoom { .. }
+                | CallError::KeyUnavailable),
+            ) => {
                 self.throttled = Some(error);
             }
             Err(error) => self.failure = Some(error),

@@ -21,10 +21,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::pending_receive::{Batch, PartitionAnswer, PendingReceive};
 use super::{ReceiveError, ReceiveRequest, Received, Redriven, UNFOUNDED, unexpected};
+use crate::encryption::cipher::is_ciphertext;
 use crate::limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 use crate::node::Node;
 use crate::partition::Delivered;
-use crate::router::{CallError, IN_FLIGHT_MAX_AGE, Request};
+use crate::router::{CallError, IN_FLIGHT_MAX_AGE, Request, UnreadReceive};
 
 /// How long one of several partitions may take to answer a receive that does not wait. Longer than a change
 /// of leader. Then the others are asked.
@@ -58,6 +59,8 @@ impl Node {
         request: ReceiveRequest,
     ) -> Result<Vec<Received>, ReceiveError> {
         let sealer = self.catalogue().sealer().ok_or(UNFOUNDED)?;
+        let keys = &self.view().keys;
+        keys.prepare(queue.tenant).await.map_err(CallError::from)?;
         let delivered = self.take(queue, &request).await?;
         let received = delivered.into_iter().map(|delivered| {
             let origin = delivered.delivery.origin.as_deref();
@@ -167,7 +170,7 @@ impl Receive<'_> {
         let answer = self.receive_now(*first, self.request.max, None).await;
         pending.add(answer);
         self.fill(&mut pending, others).await;
-        if pending.is_empty() && !pending.is_queue_gone() && self.until > Instant::now() {
+        if pending.is_empty() && !pending.cannot_continue() && self.until > Instant::now() {
             self.wait_for_messages(&mut pending, &partitions, None)
                 .await;
         }
@@ -176,7 +179,7 @@ impl Receive<'_> {
 
     /// Gets the missing messages from partitions that have some now.
     async fn fill(&self, pending: &mut PendingReceive<'_>, others: &[PartitionId]) {
-        if self.missing(pending) == 0 || pending.is_queue_gone() {
+        if self.missing(pending) == 0 || pending.cannot_continue() {
             return;
         }
         let mut ends = (!pending.is_empty()).then(|| Instant::now() + FILL_TIMEOUT);
@@ -222,7 +225,7 @@ impl Receive<'_> {
             .iter()
             .map(|partition| self.probe(*partition, Duration::ZERO));
         let mut probes: FuturesUnordered<_> = probes.collect();
-        while pending.is_empty() && !pending.is_queue_gone() {
+        while pending.is_empty() && !pending.cannot_continue() {
             let answer = match timeout_at(self.until + GRACE, probes.next()).await {
                 Ok(Some(Ok(partition))) if !self.left().is_zero() => {
                     probes.push(self.probe(partition, POLL_PAUSE));
@@ -344,14 +347,35 @@ impl Receive<'_> {
             .await?;
         match routed.reply {
             Reply::Received(_) if routed.delivered.is_empty() => Ok(PartitionAnswer::Empty),
-            Reply::Received(_) => Ok(PartitionAnswer::Messages(Batch {
-                receive: routed.receive,
-                delivered: routed.delivered,
-            })),
+            Reply::Received(_) => {
+                let (receive, mut delivered) = (routed.receive, routed.delivered);
+                if delivered.iter().any(|it| is_ciphertext(&it.body)) {
+                    self.decrypt(receive, &mut delivered).await?;
+                }
+                Ok(PartitionAnswer::Messages(Batch { receive, delivered }))
+            }
             Reply::OverInFlightLimit => Ok(PartitionAnswer::OverInFlightLimit),
             Reply::AttemptSpent => Ok(PartitionAnswer::AttemptSpent),
             reply => Err(unexpected(&reply)),
         }
+    }
+
+    /// If this fails or is cancelled, the messages return to their queue, uncounted.
+    async fn decrypt(
+        &self,
+        receive: UnreadReceive,
+        messages: &mut [Delivered],
+    ) -> Result<(), CallError> {
+        let guard = self.node.router().guard_unread(receive);
+        for message in messages {
+            self.node
+                .view()
+                .keys
+                .open_unless_lost(&mut message.body)
+                .await?;
+        }
+        guard.answered();
+        Ok(())
     }
 
     /// Waits until the queue has fewer messages in flight than it may. `false` when the time is over.

@@ -48,12 +48,12 @@ impl Receive<'_> {
                     .receive_now(partition, self.request.max, Some(attempt))
                     .await;
                 pending.add(answer);
-                if !pending.is_empty() || pending.is_queue_gone() {
+                if !pending.is_empty() || pending.cannot_continue() {
                     break;
                 }
             }
         }
-        if pending.is_empty() && !pending.is_queue_gone() && self.until > Instant::now() {
+        if pending.is_empty() && !pending.cannot_continue() && self.until > Instant::now() {
             self.wait_for_messages(&mut pending, &partitions, Some(attempt))
                 .await;
         }

@@ -46,8 +46,7 @@ impl Node {
             return vec![Err(SendFailure::Call(CallError::Restoring)); count];
         }
         if !queue.is_fifo() {
-            let (_, request) = self.send_request(queue, whole(messages));
-            return match self.send_anywhere(queue, request).await {
+            return match self.send_anywhere(queue, whole(messages)).await {
                 Ok(answers) => answers.into_iter().map(|it| Ok(it?)).collect(),
                 Err(error) => vec![Err(SendFailure::Call(error)); count],
             };
@@ -77,8 +76,11 @@ impl Node {
         &self,
         queue: &QueueRecord,
         partition: PartitionId,
-        part: Part,
+        mut part: Part,
     ) -> (Vec<usize>, Result<Answers, CallError>) {
+        if let Err(error) = self.seal_part(queue, &mut part).await {
+            return (part.places, Err(error));
+        }
         let (places, mut request) = self.send_request(queue, part);
         request.partition = partition;
         let answers = match self.send_to(&request).await {
@@ -95,8 +97,10 @@ impl Node {
     async fn send_anywhere(
         &self,
         queue: &QueueRecord,
-        mut request: Request,
+        mut part: Part,
     ) -> Result<Answers, CallError> {
+        self.seal_part(queue, &mut part).await?;
+        let (_, mut request) = self.send_request(queue, part);
         let mut newer: Option<Arc<QueueRecord>> = None;
         for _ in 0..MOVES_MAX {
             let record = newer.as_deref().unwrap_or(queue);
@@ -119,6 +123,13 @@ impl Node {
             }
         }
         Err(CallError::Unavailable { no_effect: true })
+    }
+
+    async fn seal_part(&self, queue: &QueueRecord, part: &mut Part) -> Result<(), CallError> {
+        let keys = &self.view().keys;
+        Ok(keys
+            .seal_messages(queue, &mut part.messages, &mut part.bodies)
+            .await?)
     }
 
     /// `None` when the partition no longer belongs to the queue. The command had no effect then.

@@ -5,7 +5,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    DEFAULT_TENANT_NAME, Limits, PlanRecord, QueueRecord, TenantId, TenantRecord, TokenRecord,
+    Activation, DEFAULT_TENANT_NAME, Limits, PlanRecord, QueueRecord, TenantId, TenantRecord,
+    TokenRecord,
 };
 
 use super::Catalogue;
@@ -59,6 +60,26 @@ impl Catalogue {
     /// The limits in effect for a tenant: its own, and otherwise its plan's.
     pub fn limits_of(&self, tenant: TenantId) -> Limits {
         self.read().records.limits_of(tenant)
+    }
+
+    /// When the cluster began to encrypt; `None` if it does not.
+    pub fn activation(&self) -> Option<Activation> {
+        self.read()
+            .records
+            .tenants
+            .get(&TenantId::DEFAULT)?
+            .ring
+            .activation
+    }
+
+    /// Whether a tenant's new messages are encrypted: all are after the activation, and before it those of a tenant that
+    /// was restored with data keys.
+    pub fn encrypts(&self, tenant: TenantId) -> bool {
+        let state = self.read();
+        let ring = |tenant| state.records.tenants.get(&tenant).map(|it| &it.ring);
+        let is_active = ring(TenantId::DEFAULT).is_some_and(|it| it.activation.is_some());
+        tenant != TenantId::SYSTEM
+            && (is_active || ring(tenant).is_some_and(|it| !it.wrappers.is_empty()))
     }
 
     /// The number of a tenant's queues.

@@ -9,6 +9,7 @@ use hikyaku_sns::error::{ErrorCode, SnsError};
 
 use super::call::Call;
 use crate::limits::quotas::{self, Quota, QuotaExceeded};
+use crate::services::sqs::errors::KEY_UNAVAILABLE;
 
 impl From<QuotaExceeded> for SnsError {
     fn from(exceeded: QuotaExceeded) -> Self {
@@ -93,6 +94,9 @@ pub(super) fn of_call(error: CallError) -> SnsError {
             format!("Try again later: {error}."),
         )
         .into(),
+        CallError::KeyUnavailable => {
+            AwsError::new(CommonCode::ServiceUnavailable, KEY_UNAVAILABLE).into()
+        }
         CallError::QueueGone => SnsError::no_topic(Action::Publish),
     }
 }

@@ -14,6 +14,10 @@ use hikyaku_sqs::error::{ErrorCode, SqsError};
 
 use crate::limits::quotas::QuotaExceeded;
 
+/// Why a key is unavailable is for operators only.
+pub(crate) const KEY_UNAVAILABLE: &str =
+    "The encryption key of the messages is unavailable. Try again later.";
+
 impl From<QuotaExceeded> for SqsError {
     fn from(exceeded: QuotaExceeded) -> Self {
         match exceeded {
@@ -36,6 +40,7 @@ pub(crate) fn of_call(error: CallError) -> SqsError {
             ErrorCode::ServiceUnavailable,
             format!("Try again later: {error}."),
         ),
+        CallError::KeyUnavailable => SqsError::new(ErrorCode::ServiceUnavailable, KEY_UNAVAILABLE),
         CallError::QueueGone => SqsError::queue_does_not_exist(),
     }
 }
@@ -77,6 +82,7 @@ fn is_without_effect(error: CallError) -> bool {
     match error {
         CallError::Unavailable { no_effect } => no_effect,
         CallError::Overloaded | CallError::NoRoom { .. } | CallError::Restoring => true,
+        CallError::KeyUnavailable => true,
         CallError::DiskFull | CallError::MemoryFull | CallError::QueueGone => true,
     }
 }
@@ -89,6 +95,7 @@ pub(crate) fn of_entry_call(error: CallError) -> SqsError {
         | CallError::NoRoom { .. }
         | CallError::MemoryFull
         | CallError::Restoring
+        | CallError::KeyUnavailable
         | CallError::DiskFull => SqsError::internal(),
         CallError::QueueGone => SqsError::queue_does_not_exist(),
     }

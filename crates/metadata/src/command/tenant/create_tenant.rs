@@ -61,6 +61,16 @@ impl CreateTenant {
             Some(owner) => return Err(CreateTenantError::NameTaken(owner)),
             None => {}
         }
+        let known = state.tenant(self.tenant);
+        if let Some(unnamed) = known.filter(|it| it.is_unnamed() && !it.state.is_gone()) {
+            let mut record = unnamed.clone();
+            record.name = self.name;
+            if settings != TenantSettings::default() {
+                record.settings = settings;
+            }
+            state.put_tenant(record);
+            return Ok(false);
+        }
         let is_system =
             self.tenant == TenantId::SYSTEM && state.formats.supports(Feature::Journals);
         if is_system || self.tenant == TenantId::DEFAULT || state.tenant(self.tenant).is_some() {

@@ -5,7 +5,7 @@ use crate::record::tenant::TenantState;
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
 
-/// Sets the state of a tenant. Deleting it drops its access keys and tokens at once. While it has queues, which
+/// Sets the state of a tenant. Deleting it drops its access keys, data keys and tokens at once. While it has queues, which
 /// housekeeping drops, it is *deleting*, and the reply says so.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetTenantState {
@@ -52,6 +52,7 @@ impl SetTenantState {
         record.state = self.state;
         if self.state.is_gone() {
             record.keys.clear();
+            record.ring.drop_keys();
             state.remove_tokens_of(self.tenant);
             record.state = match state.names.contains_key(&self.tenant)
                 || state

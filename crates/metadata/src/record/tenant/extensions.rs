@@ -1,4 +1,4 @@
-//! Stores the level 6 parts of a tenant in its extension block.
+//! Stores the parts of a tenant from level 6 on in its extension block.
 //!
 //! A restricted key is stored only there, never among the keys that every release reads. An older router would ignore
 //! its policy and expiry and treat it as the tenant's root; this way it does not know the key at all.
@@ -6,6 +6,7 @@
 use super::{AccessKeyRecord, TenantRecord};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
+use crate::record::key_ring::KeyRing;
 use crate::record::tenant_settings::{KeyRestrictions, TenantSettings};
 use hikyaku_queue::{ExtensionTag, Extensions, Feature, FormatLevel};
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 const SETTINGS: ExtensionTag = ExtensionTag::new(Feature::TenantLimits, 1);
 const RESTRICTED_KEYS: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys, 2);
 const KEY_USE: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys, 3);
+const RING: ExtensionTag = ExtensionTag::new(Feature::Encryption, 16);
 
 const VERSION: u8 = 1;
 
@@ -38,12 +40,14 @@ impl TenantRecord {
         block.set(SETTINGS, pack(&self.settings));
         block.set(RESTRICTED_KEYS, pack(&restricted));
         block.set(KEY_USE, pack(&used));
+        block.set(RING, pack(&self.ring));
         block
     }
 
     /// Moves the fields of a block that was just read to their places.
     pub(super) fn unpack_extensions(&mut self) -> Result<(), DecodeError> {
         self.settings = unpack(&mut self.extensions, SETTINGS)?;
+        self.ring = unpack(&mut self.extensions, RING)?;
         let restricted: RestrictedKeys = unpack(&mut self.extensions, RESTRICTED_KEYS)?;
         for (id, (mut key, restrictions)) in restricted {
             key.restrictions = restrictions;
@@ -60,6 +64,9 @@ impl TenantRecord {
 
     pub(super) fn downgrade_extensions(&mut self, level: FormatLevel) {
         self.extensions.downgrade(level);
+        if !level.supports(Feature::Encryption) {
+            self.ring = KeyRing::default();
+        }
         if !level.supports(Feature::TenantLimits) {
             self.settings = TenantSettings::default();
         }

@@ -2,8 +2,8 @@
 //!
 //! A tenant's keys are part of its record, so catalogue copies get both at once. A record is never
 //! dropped, so that no id is used again; after the tenant's deletion it has no keys, and its name is free. A
-//! tenant that exists only in the configuration of nodes has no record, nor has the default tenant
-//! until it gets a key or a setting.
+//! tenant that exists only in the configuration of nodes has no record until it gets a data key, nor has the
+//! default tenant until it gets a key or a setting.
 //!
 //! Invariants: no two tenants that are not deleted have the same name; an access key belongs to one
 //! tenant; a tenant that is being deleted has no keys, and a deleted one has no queues either.
@@ -14,6 +14,7 @@ use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, variants};
 use crate::record::fingerprint::{Fingerprint, Fnv};
+use crate::record::key_ring::KeyRing;
 use crate::record::sealed_secret::SealedSecret;
 use crate::record::tenant_id::TenantId;
 use crate::record::tenant_settings::{KeyRestrictions, TenantSettings};
@@ -76,6 +77,8 @@ pub struct TenantRecord {
     pub revision: u64,
     /// Its plan, limits and labels.
     pub settings: TenantSettings,
+    /// Its data keys.
+    pub ring: KeyRing,
     /// Tagged fields that have no field of their own above.
     pub extensions: Extensions,
 }
@@ -190,8 +193,14 @@ impl TenantRecord {
             keys: BTreeMap::new(),
             revision: 0,
             settings: TenantSettings::default(),
+            ring: KeyRing::default(),
             extensions: Extensions::default(),
         }
+    }
+
+    /// Whether the record was created only to hold the data keys of a configured tenant. Its name is then its id.
+    pub fn is_unnamed(&self) -> bool {
+        TenantId::parse(&self.name).is_ok()
     }
 
     /// Encodes the record for catalogue copies, in the lowest version that can hold it.
@@ -235,6 +244,7 @@ impl TenantRecord {
             keys: Coded::read(reader)?,
             revision: Coded::read(reader)?,
             settings: TenantSettings::default(),
+            ring: KeyRing::default(),
             extensions: match extended {
                 true => Coded::read(reader)?,
                 false => Extensions::default(),

@@ -1,0 +1,156 @@
+//! Operations on encryption at rest.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hikyaku_admin_api::v1::{self, time};
+use hikyaku_cluster::{AuditRule, ChangeKeysError, KeyError, Node};
+use hikyaku_metadata::{SealingKeys, TenantId, Wrapper};
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::operations::request::{invalid_cursor, no_such_tenant, unavailable};
+use crate::service::Call;
+
+/// The most tenants of one reseal request, and the time after which it starts no further one.
+const RESEAL_TENANTS_MAX: usize = 100;
+const RESEAL_TIME: Duration = Duration::from_secs(2);
+
+pub(super) async fn get(call: &Call<'_>, _: v1::GetEncryption) -> Result<v1::Encryption, Status> {
+    let node = &call.service.node()?;
+    node.read_barrier().await.map_err(unavailable)?;
+    Ok(state(node))
+}
+
+pub(super) async fn enable(
+    call: &mut Call<'_>,
+    _: v1::EnableEncryption,
+) -> Result<v1::Encryption, Status> {
+    let node = &call.service.node()?;
+    call.audit.begin(AuditRule::Buffered).await?;
+    node.enable_encryption().await.map_err(failed)?;
+    Ok(state(node))
+}
+
+pub(super) async fn rotate(
+    call: &mut Call<'_>,
+    request: v1::RotateDataKey,
+) -> Result<v1::DataKey, Status> {
+    let node = &call.service.node()?;
+    let tenant = call.tenant(node, &request.tenant).await?;
+    node.read_barrier().await.map_err(unavailable)?;
+    if tenant == TenantId::SYSTEM || !node.catalogue().tenant_ids().contains(&tenant) {
+        return Err(no_such_tenant(&request.tenant));
+    }
+    if !node.catalogue().encrypts(tenant) {
+        return Err(Status::failed_precondition(
+            "encryption is not enabled: run `hikyaku encryption enable`",
+        ));
+    }
+    let abandons = request.rotation.abandon_missing;
+    call.audit.record("abandon_missing", abandons);
+    call.audit.begin(AuditRule::Buffered).await?;
+    let id = node
+        .rotate_data_key(tenant, abandons)
+        .await
+        .map_err(failed)?;
+    Ok(v1::DataKey {
+        tenant: tenant.to_string(),
+        id: format!("{id:016x}"),
+    })
+}
+
+pub(super) async fn reseal(
+    call: &mut Call<'_>,
+    request: v1::Reseal,
+) -> Result<v1::Resealed, Status> {
+    let after = request.cursor.as_deref().map(TenantId::parse).transpose();
+    let after = after.map_err(|_| invalid_cursor())?;
+    let node = &call.service.node()?;
+    if node
+        .wrapping_keys()
+        .sealing
+        .as_ref()
+        .is_some_and(SealingKeys::is_switch_pending)
+    {
+        return Err(Status::failed_precondition(
+            "this node still seals with the previous key: once every node has the new file, send each SIGHUP or restart it",
+        ));
+    }
+    call.audit.begin(AuditRule::Buffered).await?;
+    node.read_barrier().await.map_err(unavailable)?;
+    let due = node
+        .catalogue()
+        .tenants_after(after, RESEAL_TENANTS_MAX + 1, |it| node.needs_reseal(it));
+    let (mut resealed, started) = (v1::Resealed::default(), Instant::now());
+    for (done, tenant) in (1..).zip(due.iter().map(|it| it.tenant)) {
+        match node.reseal(tenant).await {
+            Ok((data_keys, access_keys)) => {
+                resealed.data_keys += data_keys as u64;
+                resealed.access_keys += access_keys as u64;
+            }
+            Err(ChangeKeysError::Key(KeyError::Missing(cause))) => {
+                resealed.failures.push(format!("tenant {tenant}: {cause}"))
+            }
+            Err(error) => return Err(failed(error)),
+        }
+        if done < due.len() && (done == RESEAL_TENANTS_MAX || started.elapsed() >= RESEAL_TIME) {
+            resealed.next_cursor = Some(tenant.to_string());
+            break;
+        }
+    }
+    call.audit.record("data_keys", resealed.data_keys);
+    call.audit.record("access_keys", resealed.access_keys);
+    Ok(resealed)
+}
+
+fn state(node: &Node) -> v1::Encryption {
+    let mut counts = BTreeMap::<String, (u64, u64)>::new();
+    for record in node.catalogue().tenants_after(None, usize::MAX, |_| true) {
+        for key in record.ring.keys.values().filter(|it| !it.is_abandoned) {
+            counts.entry(name(&key.wrapped.wrapper)).or_default().0 += 1;
+        }
+        for key in record.keys.values() {
+            counts
+                .entry(name(&Wrapper::Sealing(key.sealed.key)))
+                .or_default()
+                .1 += 1;
+        }
+    }
+    let activation = node.catalogue().activation();
+    let keys = counts
+        .into_iter()
+        .map(|(name, (data_keys, access_keys))| v1::WrappingKey {
+            name,
+            data_keys,
+            access_keys,
+        });
+    v1::Encryption {
+        enabled: activation.is_some(),
+        enabled_at: activation.map(|it| time::format(it.at_ms)),
+        wrapping_key: node
+            .wrapping_keys()
+            .wrapper_for(TenantId::DEFAULT)
+            .as_ref()
+            .map(name),
+        wrapping_keys: keys.collect(),
+    }
+}
+
+fn name(wrapper: &Wrapper) -> String {
+    match wrapper {
+        Wrapper::Sealing(number) => format!("sealing:{number:08x}"),
+        Wrapper::Transit(_) => "transit".to_owned(),
+    }
+}
+
+fn failed(error: ChangeKeysError) -> Status {
+    match error {
+        ChangeKeysError::Unavailable(_) | ChangeKeysError::Key(KeyError::Unreachable(_)) => {
+            Status::unavailable(error.to_string())
+        }
+        ChangeKeysError::Key(_) | ChangeKeysError::Rejected(_) => {
+            Status::failed_precondition(error.to_string())
+        }
+    }
+}

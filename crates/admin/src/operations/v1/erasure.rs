@@ -1,0 +1,78 @@
+//! The report on a deleted tenant. The cluster cannot see whether a key was destroyed, so it never claims an erasure.
+
+use hikyaku_admin_api::v1::{self, time};
+use hikyaku_metadata::{Activation, TenantRecord, TenantState, Wrapper};
+
+const RETAINED: &str = "Not erased: its id, name, labels, usage and audit records. Until they are overwritten or pruned, volumes \
+                        and backups also keep the names, attributes and tags of its queues and topics, its subscriptions, and the \
+                        ids, group ids, sizes and times of its messages.";
+
+/// `None` unless the tenant is deleted.
+pub(super) fn of(record: &TenantRecord, activation: Option<Activation>) -> Option<v1::Erasure> {
+    let deleted = match record.state {
+        TenantState::Active | TenantState::Suspended => return None,
+        TenantState::Deleting => {
+            "Deleted: its access keys, tokens and data keys. Its queues and topics are being deleted."
+        }
+        TenantState::Deleted => "Deleted: its access keys, tokens, data keys, queues and topics.",
+    };
+    let (ring, mut report) = (&record.ring, vec![deleted.to_owned()]);
+    let (mut transit_keys, mut sealing_keys) = (Vec::new(), Vec::new());
+    report.push(match (ring.wrappers.is_empty(), activation.is_some_and(Activation::is_from_start)) {
+        (true, true) => "It stored no messages in this cluster.",
+        (true, false) => "Its messages were not encrypted. They stay readable in volumes until they are overwritten, and in backups until those are pruned.",
+        (false, _) => "Volumes and backups still have its encrypted messages and wrapped data keys. They are unreadable once all of these steps are done:",
+    }.to_owned());
+    for wrapper in &ring.wrappers {
+        report.push(match wrapper {
+            Wrapper::Transit(path) => {
+                transit_keys.push(path.clone());
+                format!("- Destroy the Transit key: `vault write {path}/config deletion_allowed=true`, then `vault delete {path}`. Snapshots of Vault keep it.")
+            }
+            Wrapper::Sealing(number) => {
+                sealing_keys.push(format!("{number:08x}"));
+                format!(
+                    "- Destroy every copy of sealing key {number:08x}. If `hikyaku encryption status` lists it, first rotate the sealing \
+                     key, run `hikyaku encryption reseal`, and create a backup."
+                )
+            }
+        });
+    }
+    let encrypted_since = ring.plaintext_until_ms.map(time::format);
+    if let Some(since) = &encrypted_since {
+        report.push(format!("Messages that it stored before {since} were not encrypted, and these steps do not erase them."));
+    }
+    report.push(RETAINED.to_owned());
+    Some(v1::Erasure {
+        encrypted_since,
+        transit_keys,
+        sealing_keys,
+        report,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_metadata::TenantId;
+
+    use super::*;
+
+    #[test]
+    fn the_report_names_every_key_that_ever_wrapped_and_admits_plaintext() {
+        let mut record = TenantRecord::new(TenantId::DEFAULT, "acme".to_owned(), 0);
+        assert_eq!(of(&record, None), None);
+        record.state = TenantState::Deleted;
+        assert!(of(&record, None).unwrap().report[1].contains("were not encrypted"));
+
+        record.ring.wrappers = [
+            Wrapper::Sealing(10),
+            Wrapper::Transit("transit/keys/a".to_owned()),
+        ]
+        .into();
+        record.ring.plaintext_until_ms = Some(0);
+        let erasure = of(&record, None).unwrap();
+        assert_eq!(erasure.sealing_keys, ["0000000a"]);
+        assert_eq!(erasure.transit_keys, ["transit/keys/a"]);
+        assert!(erasure.report.concat().contains("before 1970-01-01"));
+    }
+}

@@ -1,0 +1,323 @@
+//! Data keys under a key service that fails, and peers that cannot decrypt.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use hikyaku_cluster::{
+    CallError, ChangeKeysError, ConditionKind, KeyBytes, KeyError, KeyService, Node, ReceiveError,
+    SendFailure, SystemClock, WrappingKeys,
+};
+use hikyaku_metadata::{
+    AddDataKey, EnableEncryption, MergeKeyRing, SetTenantState, TenantId, TenantState, WrappedKey,
+    Wrapper,
+};
+use hikyaku_proto::node as wire;
+use hikyaku_queue::{Command, Operation, RequestId};
+use hikyaku_storage::SimDisk;
+use tokio::time::sleep;
+
+use super::formats::cluster_and_outsider;
+use super::waits::until;
+use super::{
+    Expect, bodies, message, ordered, queue, send, starting_with_keys, try_send, up_to, waiting,
+};
+
+const DEFAULT: TenantId = TenantId::DEFAULT;
+const UNAVAILABLE: CallError = CallError::KeyUnavailable;
+const SETTLE: Duration = Duration::from_secs(5);
+
+/// Wraps by prefixing the serial number of the key.
+#[derive(Default)]
+struct Service {
+    keys: Mutex<BTreeMap<String, u8>>,
+    serial: AtomicU8,
+    is_down: AtomicBool,
+    calls: AtomicU32,
+}
+
+impl Service {
+    fn call<T: Send + 'static>(
+        &self,
+        run: impl FnOnce(&mut BTreeMap<String, u8>) -> Option<T>,
+    ) -> BoxFuture<'static, Result<T, KeyError>> {
+        self.calls.fetch_add(1, Ordering::Relaxed);
+        let missing = || KeyError::Missing("destroyed".to_owned());
+        Box::pin(std::future::ready(
+            match self.is_down.load(Ordering::Relaxed) {
+                true => Err(KeyError::Unreachable("down".to_owned())),
+                false => run(&mut self.keys.lock().expect("no panic")).ok_or_else(missing),
+            },
+        ))
+    }
+}
+
+impl KeyService for Service {
+    fn key_name(&self, tenant: TenantId) -> String {
+        tenant.to_string()
+    }
+
+    fn wrap<'a>(
+        &'a self,
+        name: &'a str,
+        plaintext: &'a [u8],
+    ) -> BoxFuture<'a, Result<Vec<u8>, KeyError>> {
+        self.call(|keys| {
+            let create = || self.serial.fetch_add(1, Ordering::Relaxed);
+            Some(
+                [
+                    &[*keys.entry(name.to_owned()).or_insert_with(create)],
+                    plaintext,
+                ]
+                .concat(),
+            )
+        })
+    }
+
+    fn unwrap<'a>(
+        &'a self,
+        name: &'a str,
+        wrapped: &'a [u8],
+    ) -> BoxFuture<'a, Result<KeyBytes, KeyError>> {
+        self.call(|keys| Some(wrapped.strip_prefix(&[*keys.get(name)?])?.to_vec().into()))
+    }
+}
+
+async fn start(disk: &Arc<SimDisk>, service: &Arc<Service>) -> Arc<Node> {
+    let wrapping = WrappingKeys {
+        sealing: None,
+        service: Some(Arc::clone(service) as _),
+        on_bootstrap: true,
+    };
+    let node = starting_with_keys(disk, None, Arc::new(SystemClock::new()), None, wrapping).await;
+    until("the node is ready", || node.is_ready()).await;
+    node
+}
+
+async fn wait_for_condition(node: &Node, kind: ConditionKind, is_raised: bool) {
+    until(kind.name(), || {
+        node.conditions().is_raised(kind) == is_raised
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_fails_requests_without_counting_or_flooding_the_service() {
+    let (disk, service) = (Arc::new(SimDisk::new(1)), Arc::<Service>::default());
+    service.is_down.store(true, Ordering::Relaxed);
+    let node = start(&disk, &service).await;
+    let orders = queue(&node, "orders", false).await;
+    for _ in 0..20 {
+        assert_eq!(
+            try_send(&node, &orders, vec![message(1)]).await,
+            Err(SendFailure::Call(UNAVAILABLE))
+        );
+    }
+    assert_eq!(service.calls.load(Ordering::Relaxed), 1);
+    wait_for_condition(&node, ConditionKind::KeyServiceUnreachable, true).await;
+    service.is_down.store(false, Ordering::Relaxed);
+    wait_for_condition(&node, ConditionKind::KeyServiceUnreachable, false).await;
+    send(&node, &orders, vec![message(1)]).await;
+
+    // A key that was unwrapped outlasts an outage.
+    service.is_down.store(true, Ordering::Relaxed);
+    sleep(Duration::from_secs(400)).await;
+    assert!(
+        node.conditions()
+            .is_raised(ConditionKind::KeyServiceUnreachable)
+    );
+    send(&node, &orders, vec![message(2)]).await;
+    let received = node.received(&orders, up_to(10)).await;
+    assert_eq!(bodies(&received), [1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_poll_returns_uncounted_what_it_cannot_decrypt() {
+    let service = Arc::<Service>::default();
+    let other = start(&Arc::new(SimDisk::new(1)), &service).await;
+    queue(&other, "orders", false).await;
+    let owner = TenantId::from_random(1);
+    let body = other
+        .seal(owner, Bytes::from_static(&[7]))
+        .await
+        .expect("sealed");
+    let ring = other
+        .catalogue()
+        .tenant(owner)
+        .expect("has a key")
+        .ring
+        .clone();
+
+    // The queue's own tenant has no key, so nothing fails before the receive.
+    let node = start(&Arc::new(SimDisk::new(2)), &service).await;
+    let orders = queue(&node, "orders", false).await;
+    node.control()
+        .execute(MergeKeyRing {
+            tenant: owner,
+            ring,
+        })
+        .await
+        .expect("responds")
+        .expect("merged");
+    let handle = node
+        .router()
+        .partition(orders.descriptor.spread[0])
+        .expect("hosted");
+    let head = hikyaku_queue::SendMessage {
+        id: message(7).id,
+        size_bytes: 1,
+        delay_ms: Some(1_000),
+        message_group: None,
+        deduplication_id: None,
+        options: Default::default(),
+    };
+    let command = Command {
+        request_id: RequestId(1),
+        not_after: u64::MAX,
+        queue: orders.descriptor.id,
+        descriptor_version: orders.descriptor.version,
+        operation: Operation::Send {
+            messages: vec![head],
+        },
+    };
+    assert!(
+        handle
+            .submit(command, vec![body], None, None, false)
+            .await
+            .is_ok()
+    );
+    service.is_down.store(true, Ordering::Relaxed);
+    for _ in 0..3 {
+        assert_eq!(
+            node.receive(&orders, waiting(20)).await.err(),
+            Some(ReceiveError::Call(UNAVAILABLE))
+        );
+    }
+    service.is_down.store(false, Ordering::Relaxed);
+    sleep(SETTLE).await;
+    let received = node.received(&orders, up_to(1)).await;
+    assert_eq!((bodies(&received), received[0].receive_count), (vec![7], 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_destroyed_key_is_not_recreated_until_an_operator_abandons_it() {
+    let service = Arc::<Service>::default();
+    let node = start(&Arc::new(SimDisk::new(1)), &service).await;
+    let orders = queue(&node, "orders.fifo", true).await;
+    send(&node, &orders, vec![ordered("a", 1)]).await;
+    node.rotate_data_key(DEFAULT, false).await.expect("rotated");
+    assert!(send(&node, &orders, vec![ordered("a", 1)]).await[0].duplicate);
+
+    service.keys.lock().expect("no panic").clear();
+    sleep(Duration::from_secs(400)).await;
+    assert!(node.conditions().is_raised(ConditionKind::KeyMissing));
+    assert_eq!(
+        try_send(&node, &orders, vec![ordered("b", 2)]).await,
+        Err(SendFailure::Call(UNAVAILABLE))
+    );
+    assert_eq!(
+        node.receive(&orders, up_to(1)).await.err(),
+        Some(ReceiveError::Call(UNAVAILABLE))
+    );
+    let missing = ChangeKeysError::Key(KeyError::Missing("destroyed".to_owned()));
+    assert_eq!(
+        node.rotate_data_key(DEFAULT, false).await,
+        Err(missing.clone())
+    );
+    assert_eq!(node.reseal(DEFAULT).await, Err(missing));
+    assert!(service.keys.lock().expect("no panic").is_empty());
+
+    node.rotate_data_key(DEFAULT, true).await.expect("rotated");
+    send(&node, &orders, vec![ordered("b", 2)]).await;
+    assert!(bodies(&node.received(&orders, up_to(10)).await).contains(&2));
+    wait_for_condition(&node, ConditionKind::KeyMissing, false).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cached_key_opens_nothing_once_its_tenant_is_deleted() {
+    let node = start(&Arc::new(SimDisk::new(1)), &Arc::default()).await;
+    queue(&node, "orders", false).await;
+    let (tenant, text) = (TenantId::from_random(1), Bytes::from_static(b"text"));
+    let body = node.seal(tenant, text.clone()).await.expect("sealed");
+    assert_eq!(node.open(body.clone()).await, Ok(text.clone()));
+    let delete = SetTenantState {
+        tenant,
+        state: TenantState::Deleted,
+    };
+    node.set_tenant_state(delete).await.expect("deleted");
+    assert_eq!(node.open(body).await, Err(KeyError::Erased(tenant)));
+    assert_eq!(node.seal(tenant, text).await, Err(KeyError::Erased(tenant)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn processes_that_cannot_encrypt_store_no_plaintext() {
+    let (nodes, outsider) = cluster_and_outsider().await;
+    let (node, orders) = (&nodes[0], queue(&nodes[0], "orders", false).await);
+    let partition = orders.descriptor.spread[0];
+    let is_accepted = async |id| {
+        let command = Command {
+            request_id: RequestId(id),
+            not_after: u64::MAX,
+            queue: orders.descriptor.id,
+            descriptor_version: 1,
+            operation: Operation::AskEmpty,
+        };
+        let request = wire::SubmitRequest {
+            partition: partition.0,
+            command: command.encode().into(),
+            budget_ms: 5_000,
+            known_formats: 9,
+            ..Default::default()
+        };
+        let leadership = node
+            .router()
+            .partition(partition)
+            .expect("hosted")
+            .leadership();
+        let response = outsider
+            .submit(leadership.leader_node.expect("elected"), request, SETTLE)
+            .await;
+        matches!(
+            response.expect("responds").result,
+            Some(wire::submit_response::Result::Answer(_))
+        )
+    };
+    assert!(is_accepted(1).await);
+    assert!(matches!(
+        node.enable_encryption().await,
+        Err(ChangeKeysError::Key(KeyError::Missing(_)))
+    ));
+
+    // As a node with a key would.
+    let wrapped = WrappedKey {
+        wrapper: Wrapper::Sealing(10),
+        bytes: Vec::new(),
+    };
+    let add = AddDataKey {
+        tenant: DEFAULT,
+        id: 1,
+        wrapped,
+        is_rotation: false,
+        abandoned: BTreeSet::new(),
+    };
+    node.control()
+        .execute(EnableEncryption)
+        .await
+        .expect("responds")
+        .expect("enabled");
+    node.control()
+        .execute(add)
+        .await
+        .expect("responds")
+        .expect("added");
+    wait_for_condition(node, ConditionKind::KeyMissing, true).await;
+    sleep(SETTLE).await;
+    assert!(!is_accepted(2).await);
+    assert_eq!(
+        try_send(node, &orders, vec![message(1)]).await,
+        Err(SendFailure::Call(UNAVAILABLE))
+    );
+}

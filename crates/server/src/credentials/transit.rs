@@ -1,0 +1,247 @@
+//! The client of the Transit API of Vault and OpenBao, which wraps data keys.
+//!
+//! It uses only `encrypt`, which creates a key that does not exist, and `decrypt`. It never deletes a key. A key's name
+//! is its path on the server, `MOUNT/keys/NAME`, so old data keys stay usable when the configured mount or prefix changes.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::future::BoxFuture;
+use hikyaku_cluster::{KeyBytes, KeyError, KeyService};
+use hikyaku_metadata::TenantId;
+use reqwest::header::{CONTENT_TYPE, HeaderValue};
+use reqwest::redirect::Policy;
+use reqwest::{Client, StatusCode};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use crate::blocking::blocking;
+use crate::config::TransitConfig;
+use crate::text_file::{read_pem, read_text};
+
+/// The timeout of one request. A client's request may be waiting for it.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The longest response: a hundred times that of a wrapped key.
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
+
+/// Why the Transit client cannot be created.
+#[derive(Debug, thiserror::Error)]
+pub enum TransitError {
+    /// A file cannot be read, or holds something else.
+    #[error("cannot read the Transit {what} from {}: {reason}", path.display())]
+    File {
+        /// What it should hold.
+        what: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        reason: String,
+    },
+    /// The HTTP client cannot be built.
+    #[error("cannot create the Transit client: {0}")]
+    Client(String),
+}
+
+/// A connection pool to one server.
+pub(crate) struct Transit {
+    client: Client,
+    address: String,
+    token_file: PathBuf,
+    /// `MOUNT/keys/PREFIX`.
+    name_prefix: String,
+    namespace: Option<String>,
+}
+
+impl Transit {
+    /// `None` if no server is configured. It does not connect, so a node starts during an outage.
+    pub(crate) fn open(config: &TransitConfig) -> Result<Option<Self>, TransitError> {
+        let (Some(address), Some(token_file)) = (&config.address, &config.token_file) else {
+            return Ok(None);
+        };
+        read_token(token_file)?;
+        let tls =
+            ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+                .with_safe_default_protocol_versions()
+                .expect("the provider supports TLS 1.2 and 1.3")
+                .with_root_certificates(roots(config.ca_file.as_deref())?)
+                .with_no_client_auth();
+        // A redirect or a proxy would get the token.
+        let client = Client::builder()
+            .tls_backend_preconfigured(tls)
+            .redirect(Policy::none())
+            .no_proxy()
+            .timeout(TIMEOUT);
+        Ok(Some(Self {
+            client: client
+                .build()
+                .map_err(|error| TransitError::Client(root_cause(&error)))?,
+            address: address.0.clone(),
+            token_file: token_file.clone(),
+            name_prefix: format!(
+                "{}/keys/{}",
+                config.mount.trim_matches('/'),
+                config.key_prefix
+            ),
+            namespace: config.namespace.clone(),
+        }))
+    }
+
+    /// Runs `encrypt` or `decrypt` with a key, and returns this field of the result.
+    async fn call(
+        &self,
+        operation: &str,
+        name: &str,
+        input: Value,
+        field: &str,
+    ) -> Result<Zeroizing<String>, KeyError> {
+        let unreachable = |cause: &str| {
+            KeyError::Unreachable(format!(
+                "cannot use Transit key {name} at {}: {cause}",
+                self.address
+            ))
+        };
+        let (mount, key) = name
+            .rsplit_once("/keys/")
+            .ok_or_else(|| unreachable("the name is invalid"))?;
+        let (status, body) = self
+            .post(&format!("{mount}/{operation}/{key}"), &input)
+            .await
+            .map_err(|it| unreachable(&it))?;
+        let mut output: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if let Some(Value::String(text)) = output
+            .pointer_mut(&format!("/data/{field}"))
+            .filter(|_| status.is_success())
+        {
+            return Ok(Zeroizing::new(std::mem::take(text)));
+        }
+        let reason = output["errors"][0]
+            .as_str()
+            .unwrap_or("no Transit response");
+        let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
+        match status {
+            // The key does not exist, or is another key of the same name.
+            StatusCode::BAD_REQUEST if output["errors"].is_array() => Err(KeyError::Missing(
+                format!("Transit key {name} cannot {operation}: {reason}"),
+            )),
+            _ => Err(unreachable(&format!(
+                "status {}: {reason}",
+                status.as_u16()
+            ))),
+        }
+    }
+
+    async fn post(&self, path: &str, input: &Value) -> Result<(StatusCode, KeyBytes), String> {
+        let token_file = self.token_file.clone();
+        let token = blocking(move || read_token(&token_file))
+            .await
+            .map_err(|it| it.to_string())?;
+        let request = self.client.post(format!("{}/v1/{path}", self.address));
+        let mut request = request
+            .header("x-vault-token", token)
+            .header("x-vault-request", "true")
+            .header(CONTENT_TYPE, "application/json");
+        if let Some(namespace) = &self.namespace {
+            request = request.header("x-vault-namespace", namespace);
+        }
+        let mut response = request
+            .body(input.to_string())
+            .send()
+            .await
+            .map_err(|it| root_cause(&it))?;
+        let mut body = KeyBytes::default();
+        while let Some(chunk) = response.chunk().await.map_err(|it| root_cause(&it))? {
+            body.extend_from_slice(&chunk);
+            if body.len() > RESPONSE_BYTES_MAX {
+                return Err("the response is too large".to_owned());
+            }
+        }
+        Ok((response.status(), body))
+    }
+}
+
+impl KeyService for Transit {
+    fn key_name(&self, tenant: TenantId) -> String {
+        format!("{}{tenant}", self.name_prefix)
+    }
+
+    fn wrap<'a>(
+        &'a self,
+        name: &'a str,
+        plaintext: &'a [u8],
+    ) -> BoxFuture<'a, Result<Vec<u8>, KeyError>> {
+        Box::pin(async move {
+            let input = json!({ "plaintext": STANDARD.encode(plaintext) });
+            Ok(self
+                .call("encrypt", name, input, "ciphertext")
+                .await?
+                .as_bytes()
+                .to_vec())
+        })
+    }
+
+    fn unwrap<'a>(
+        &'a self,
+        name: &'a str,
+        wrapped: &'a [u8],
+    ) -> BoxFuture<'a, Result<KeyBytes, KeyError>> {
+        Box::pin(async move {
+            let input = json!({ "ciphertext": String::from_utf8_lossy(wrapped) });
+            let text = self.call("decrypt", name, input, "plaintext").await?;
+            let invalid =
+                |_| KeyError::Unreachable(format!("Transit key {name} returned invalid Base64"));
+            STANDARD
+                .decode(text.as_bytes())
+                .map(Zeroizing::new)
+                .map_err(invalid)
+        })
+    }
+}
+
+/// White space around a token is not part of it.
+fn read_token(path: &Path) -> Result<HeaderValue, TransitError> {
+    let failed = |reason| TransitError::File {
+        what: "token",
+        path: path.to_owned(),
+        reason,
+    };
+    let text = read_text(path).map_err(|it| failed(it.to_string()))?;
+    let token = HeaderValue::from_str(text.trim())
+        .ok()
+        .filter(|it| !it.is_empty());
+    let mut token = token.ok_or_else(|| failed("expected one line".to_owned()))?;
+    token.set_sensitive(true);
+    Ok(token)
+}
+
+fn roots(ca_file: Option<&Path>) -> Result<RootCertStore, TransitError> {
+    let mut roots = RootCertStore::empty();
+    let Some(path) = ca_file else {
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        return Ok(roots);
+    };
+    let failed = |reason| TransitError::File {
+        what: "CA certificates",
+        path: path.to_owned(),
+        reason,
+    };
+    let pem = read_pem(path).map_err(|it| failed(it.to_string()))?;
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
+    match roots.is_empty() {
+        true => Err(failed("it has no certificate in PEM".to_owned())),
+        false => Ok(roots),
+    }
+}
+
+/// The innermost error, such as a refused connection. The outer ones only repeat the URL.
+fn root_cause(error: &(dyn Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |it| (*it).source());
+    chain.last().unwrap_or(error).to_string()
+}
