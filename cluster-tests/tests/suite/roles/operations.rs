@@ -44,6 +44,10 @@ fn table(name: &str, tenant: &str, key: &str) -> Vec<(&'static str, &'static str
         ("ListUsage", ALL_ROLES, json!({})),
         ("ListAudit", "read_only tenant", json!({ "tenant": tenant })),
         ("ListAudit", "read_only tenant", json!({})),
+        ("GetEncryption", "read_only", json!({})),
+        ("EnableEncryption", "", json!({})),
+        ("Reseal", "", json!({})),
+        ("RotateDataKey", "", json!({ "tenant": tenant, "rotation": {} })),
         ("DeleteTenant", "provisioning", json!({ "tenant": tenant })),
     ]
 }

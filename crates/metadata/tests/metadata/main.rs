@@ -7,6 +7,7 @@
 
 mod attributes;
 mod encodings;
+mod encryption;
 mod fixtures;
 mod formats;
 mod harness;

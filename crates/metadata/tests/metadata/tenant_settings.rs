@@ -15,7 +15,7 @@ use hikyaku_metadata::{
 const FIVE: FormatLevel = FormatLevel(5);
 const SIX: FormatLevel = FormatLevel(6);
 
-fn at_level(formats: FormatLevel) -> Cluster {
+pub fn at_level(formats: FormatLevel) -> Cluster {
     let mut cluster = Cluster::founded();
     let known_by = cluster.metadata.members().collect();
     run(&mut cluster, RaiseFormats { formats, known_by });
@@ -23,7 +23,7 @@ fn at_level(formats: FormatLevel) -> Cluster {
 }
 
 /// Applies a command, and checks that its reply and the new state survive their encodings.
-fn run<C: TypedCommand>(cluster: &mut Cluster, command: C) -> C::Reply {
+pub fn run<C: TypedCommand>(cluster: &mut Cluster, command: C) -> C::Reply {
     let reply = cluster.ask(SECOND, command.into());
     assert_eq!(Reply::decode(&reply.encode()), Ok(reply));
     assert_eq!(
