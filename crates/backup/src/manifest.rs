@@ -59,7 +59,7 @@ pub struct Contents {
     pub history: u64,
     /// Messages that are left out because no replica could read them.
     pub corrupted: u64,
-    /// The sealing keys that its secrets are encrypted with.
+    /// The sealing keys that its secrets and data keys are encrypted with.
     pub sealing_keys: Vec<String>,
 }
 

@@ -14,7 +14,9 @@ mod writer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use hikyaku_metadata::{BUFFER_PREFIX, RecordChange, Records, TenantId, Update, is_hidden_name};
+use hikyaku_metadata::{
+    BUFFER_PREFIX, RecordChange, Records, TenantId, Update, Wrapper, is_hidden_name,
+};
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::{Destination, Partition, PartitionId, QueueId};
 
@@ -355,10 +357,17 @@ fn omit_unfinished(first: &Records, last: &mut Records) -> Vec<String> {
 fn count(records: &Records, contents: &mut Contents) {
     let tenants = || records.tenants.values().filter(|it| !it.state.is_gone());
     contents.tenants = tenants().count() as u64;
-    let keys: BTreeSet<_> = tenants()
+    let secrets = tenants()
         .flat_map(|it| it.keys.values())
-        .map(|it| it.sealed.key)
-        .collect();
+        .map(|it| it.sealed.key);
+    let data_keys = tenants()
+        .flat_map(|it| it.ring.keys.values())
+        .filter(|it| !it.is_abandoned);
+    let data_keys = data_keys.filter_map(|it| match it.wrapped.wrapper {
+        Wrapper::Sealing(number) => Some(number),
+        Wrapper::Transit(_) => None,
+    });
+    let keys: BTreeSet<_> = secrets.chain(data_keys).collect();
     contents.sealing_keys = keys.iter().map(|it| format!("{it:08x}")).collect();
     for queue in records
         .queues

@@ -262,6 +262,7 @@ pub(super) fn take_later_keys(saved: &mut Records, later: &Records) {
             .keys()
             .filter_map(|id| Some((id.clone(), later.keys.get(id)?.clone())))
             .collect();
+        record.ring.take_newer_wrappings(&later.ring);
         saved.apply(RecordChange::Tenant(Update::Put(Arc::new(record))));
     }
 }

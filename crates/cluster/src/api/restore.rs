@@ -1,6 +1,7 @@
 //! Adds the messages of a backup to the queues that a restore has created.
 //!
-//! A message goes to the same partition on every attempt, whose high-water mark skips it if it is already there.
+//! Each is decrypted, and encrypted again if this cluster encrypts. A message goes to the same partition on every
+//! attempt, whose high-water mark skips it if it is already there.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +14,7 @@ use hikyaku_queue::{
 
 use super::messages::unexpected;
 use super::queues::ControlError;
+use crate::encryption::error::KeyError;
 use crate::node::Node;
 use crate::partition::{DELIVERED_MAX, stamp, unstamp};
 use crate::router::{CallError, Request};
@@ -53,8 +55,8 @@ pub enum IncomingKind {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RestoreMessagesError {
     /// A message can never be read here. Nothing of the batch was added.
-    #[error("message {0} cannot be read: {1}")]
-    Unreadable(u64, String),
+    #[error("a message cannot be read: {0}")]
+    Unreadable(String),
     /// The batch may succeed later.
     #[error("{0}")]
     Unavailable(String),
@@ -108,9 +110,12 @@ impl Node {
         let starting = || RestoreMessagesError::Unavailable("the node is starting".to_owned());
         let formats = self.relays().settings().ok_or_else(starting)?;
         let number = message.number;
-        let undecodable =
-            || RestoreMessagesError::Unreadable(number, "its format is unknown".to_owned());
+        let undecodable = || RestoreMessagesError::Unreadable("its format is unknown".to_owned());
         let (stamp_ms, body) = unstamp(message.body).ok_or_else(undecodable)?;
+        let body = self.open(body).await.map_err(|error| match error {
+            KeyError::Unreachable(text) => RestoreMessagesError::Unavailable(text),
+            lost => RestoreMessagesError::Unreadable(lost.to_string()),
+        })?;
         let (decoded, kind, sent_at_ms) = match message.kind {
             IncomingKind::Waiting {
                 state,
@@ -130,6 +135,8 @@ impl Node {
             }
         };
         let (message, body) = decoded.ok_or_else(undecodable)?;
+        let sealed = self.seal(queue.tenant, body.into()).await;
+        let body = sealed.map_err(|error| RestoreMessagesError::Unavailable(error.to_string()))?;
         let body = stamp(&body, sent_at_ms.unwrap_or(stamp_ms));
         Ok((number, RestoredMessage { message, kind }, body))
     }

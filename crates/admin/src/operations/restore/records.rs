@@ -3,10 +3,10 @@
 use std::fmt::Display;
 
 use futures_util::future::try_join_all;
-use hikyaku_cluster::{AuditRule, ControlError, ControlUnavailable, Node};
+use hikyaku_cluster::{AuditRule, ControlError, ControlUnavailable, KeyError, Node};
 use hikyaku_metadata::{
     AddCertificate, CreateToken, FinishRestore, RecordChange, RecordKind, RestoreQueue,
-    RestoreSubscription, RestoreTenant, SetPlan, TenantId, TokenError, Update,
+    RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord, TokenError, Update,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
@@ -33,6 +33,7 @@ pub(in crate::operations) async fn restore(
             "too many records, or an invalid backup id",
         ));
     }
+    node.read_barrier().await.map_err(unavailable)?;
     let records: Vec<_> = request
         .records
         .iter()
@@ -44,30 +45,42 @@ pub(in crate::operations) async fn restore(
         call.audit.record("dry_run", true);
     }
     call.audit.begin(AuditRule::Stored).await?;
-    let (node, request, service) = (&*node, &request, call.service);
+    let (node, request) = (&*node, &request);
     let results = try_join_all(records.into_iter().map(|record| async move {
-        if !request.dry_run {
-            return restore_one(node, record, request)
+        match record {
+            _ if !request.dry_run => restore_one(node, record, request)
                 .await
-                .map_err(unavailable);
+                .map_err(unavailable),
+            RecordChange::Tenant(Update::Put(tenant)) => check_keys(node, &tenant).await,
+            _ => Ok(wire::RestoredRecord::default()),
         }
-        let RecordChange::Tenant(Update::Put(tenant)) = record else {
-            return Ok(wire::RestoredRecord::default());
-        };
-        let opened = tenant.keys.iter().try_for_each(|(id, key)| {
-            let sealing = service.sealing.as_ref();
-            let sealing =
-                sealing.ok_or("it has access keys, and the cluster has no sealing key")?;
-            let opened = sealing.open(tenant.tenant, id, &key.sealed);
-            opened
-                .map(drop)
-                .map_err(|error| format!("access key {id}: {error}"))
-        });
-        Ok(outcome(opened.map(|()| 0)))
     }));
     Ok(wire::RestoreRecordsResponse {
         results: results.await?,
     })
+}
+
+/// Whether this node can decrypt a tenant's data keys and secrets. An outage is an error, so that it skips no tenant.
+async fn check_keys(node: &Node, tenant: &TenantRecord) -> Result<wire::RestoredRecord, Status> {
+    match node.check_keys(tenant).await {
+        Ok(()) => {}
+        Err(KeyError::Unreachable(text)) => return Err(Status::unavailable(text)),
+        Err(missing) => return Ok(outcome(Err(missing))),
+    }
+    if !tenant.ring.is_empty() && node.catalogue().activation().is_none() {
+        return Err(Status::failed_precondition(
+            "the backup is encrypted, but this cluster would store it as plaintext; run `hikyaku encryption enable` first",
+        ));
+    }
+    let opened = tenant.keys.iter().try_for_each(|(id, key)| {
+        let sealing = node.wrapping_keys().sealing.as_ref();
+        let sealing = sealing.ok_or("it has access keys, and auth.sealing_key_file is not set")?;
+        let opened = sealing.open(tenant.tenant, id, &key.sealed);
+        opened
+            .map(drop)
+            .map_err(|error| format!("access key {id}: {error}"))
+    });
+    Ok(outcome(opened.map(|()| 0)))
 }
 
 fn decode(record: &wire::SavedRecord) -> Result<RecordChange, Status> {

@@ -36,6 +36,10 @@ impl RestoreTenant {
             }
             Some(_) | None => admitted(saved, state)?,
         };
+        let namesake = state.tenants.named(&record.name);
+        if let Some(other) = namesake.filter(|it| *it != record.tenant && !record.state.is_gone()) {
+            return Err(CreateTenantError::NameTaken(other).into());
+        }
         let mut owners = record.keys.keys().filter_map(|key| state.owner_of_key(key));
         if let Some(other) = owners.find(|it| it.tenant != record.tenant) {
             return Err(RestoreError::KeyTaken(other.tenant));
@@ -48,7 +52,12 @@ impl RestoreTenant {
 }
 
 fn merged(mut record: TenantRecord, saved: TenantRecord, merges: bool) -> TenantRecord {
+    record.ring.merge(&saved.ring);
+    record.ring.take_newer_wrappings(&saved.ring);
     if merges {
+        if record.is_unnamed() && is_name(&saved.name) {
+            record.name = saved.name;
+        }
         for (id, key) in saved.keys {
             record.keys.entry(id).or_insert(key);
         }
@@ -65,7 +74,8 @@ fn admitted(
     state: &ClusterState,
 ) -> Result<TenantRecord, CreateTenantError> {
     let is_default = record.tenant == TenantId::DEFAULT;
-    if !is_name(&record.name) || is_default != (record.name == DEFAULT_TENANT_NAME) {
+    let is_named = is_name(&record.name) || record.name == record.tenant.to_string();
+    if !is_named || is_default != (record.name == DEFAULT_TENANT_NAME) {
         return Err(CreateTenantError::InvalidName);
     }
     let is_in_use = record.state.is_gone() && state.names.contains_key(&record.tenant);
@@ -75,15 +85,20 @@ fn admitted(
     {
         return Err(CreateTenantError::IdTaken);
     }
+    // Whether a cluster encrypts is its own setting. An erasure has to know every wrapping key.
+    record.ring.activation = None;
+    if let Some(deleted) = state.tenant(record.tenant) {
+        record.ring.merge(&deleted.ring);
+    }
     if record.state.is_gone() {
+        record.ring.drop_keys();
         record.state = TenantState::Deleted;
         record.keys.clear();
         return Ok(record);
     }
-    match state.tenants.named(&record.name) {
-        Some(owner) if owner != record.tenant => Err(CreateTenantError::NameTaken(owner)),
-        _ if state.tenants.living_count() >= TENANTS_MAX => Err(CreateTenantError::TooMany),
-        _ => Ok(record),
+    match state.tenants.living_count() < TENANTS_MAX {
+        true => Ok(record),
+        false => Err(CreateTenantError::TooMany),
     }
 }
 
