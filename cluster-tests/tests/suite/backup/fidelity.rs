@@ -28,10 +28,16 @@ async fn describe(node: &Node) -> anyhow::Result<Vec<(String, Value)>> {
         let line = format!("queue show {queue}");
         all.push((line.clone(), node.run(&line).await?));
     }
-    for line in ["plan list", "key list", "token list", "tenant show acme"] {
+    // A token counts as created by the restore, and the age of a message starts again with its retention.
+    for (line, renewed) in [
+        ("plan list", None),
+        ("key list", None),
+        ("token list", Some("/0/created_at_ms")),
+        ("tenant show acme", Some("/oldest_seconds")),
+    ] {
         let mut shown = node.run(line).await?;
-        if let Some(fields) = shown.as_object_mut() {
-            fields.retain(|name, _| name != "usage");
+        if let Some(value) = renewed.and_then(|it| shown.pointer_mut(it)) {
+            *value = Value::Null;
         }
         all.push((line.to_owned(), shown));
     }
