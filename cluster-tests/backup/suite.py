@@ -77,8 +77,8 @@ class Backups(unittest.TestCase):
     def test_a_backup_survives_a_killed_leader_and_restores_into_one_node_and_five(self) -> None:
         with Cluster(self.servers, 3) as cluster:
             workload = Workload(cluster)
-            workload.fill(3000)
-            workload.back_up_and_kill_a_leader(self.store, "killed", "--rate=1")
+            workload.fill(1400)
+            workload.back_up_and_kill_a_leader(self.store, "killed", "--rate=0.5")
             self.assert_encrypted(cluster)
         location = self.store.location("killed")
         self.assertEqual(self.store.objects_with(MARKER, "killed"), [])

@@ -21,6 +21,7 @@ MARKER = "marker-c41d7e90b2"
 ATTRIBUTES = {"note": {"DataType": "String", "StringValue": MARKER}}
 BODY_BYTES = 1024
 FILLER = secrets.token_urlsafe(1 << 20)
+OBJECT_BYTES = 4 << 20
 THREADS = 8
 GROUPS_PER_SENDER = 5
 # How long a drain waits for a missing message, which may be an undelivered publish.
@@ -157,7 +158,7 @@ class Workload:
     def back_up_and_kill_a_leader(self, store: Store, prefix: str, *flags: str) -> Process:
         """Takes a backup under load. Half-way, it kills the node that the command uses, which leads a queue."""
         location = store.location(prefix)
-        with self.load(sends_per_second=60):
+        with self.load(sends_per_second=40):
             sent = len(self.latencies)
             eventually("the load", lambda: len(self.latencies) > sent + 20)
             # The three queues are on the first three partitions.
@@ -165,7 +166,9 @@ class Workload:
             self.cluster.nodes.sort(key=lambda node: node is not leader)
             with self.lock:
                 self.acknowledged_before, self.deleted_before = set(self.acknowledged), set(self.deleted)
-            half = (len(self.acknowledged_before) - len(self.deleted_before)) * BODY_BYTES / 2
+            size = (len(self.acknowledged_before) - len(self.deleted_before)) * BODY_BYTES
+            # The object that crosses the middle may be the last one of a small backup.
+            half = max(size / 4, size / 2 - OBJECT_BYTES)
             backup = self.cluster.command("backup", "create", location, *flags)
             eventually(
                 "half of the backup",

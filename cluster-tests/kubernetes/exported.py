@@ -55,6 +55,8 @@ def serving(binary: Path, folder: Path) -> Iterator[tuple[int, int]]:
     pair = ["-keyout", str(folder / "tls.key"), "-out", str(folder / "tls.crt")]
     key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "1"]
     names = ["-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost,DNS:metrics.hikyaku"]
+    # The CLI rejects a CA's certificate as that of a server.
+    names += ["-addext", "basicConstraints=critical,CA:FALSE"]
     subprocess.run(["openssl", "req", "-x509", *key, *names, *pair], capture_output=True, check=True)
     port, peers, admin = free_ports(3)
     flags = {
