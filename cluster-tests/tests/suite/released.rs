@@ -19,6 +19,7 @@ use queue_url::url;
 
 mod options;
 mod queue_url;
+mod restored;
 mod tenancy;
 mod topics;
 mod upgrade;
@@ -263,6 +264,17 @@ async fn a_cluster_of_format_level_8_opens_whole() -> anyhow::Result<()> {
 async fn a_cluster_of_format_level_9_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-9-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 9).await?;
+    topics::check(&servers[2]).await?;
+    tenancy::check(&servers[1]).await?;
+    check_paused(&servers).await?;
+    options::check(&servers[1]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_10_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-10-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 10).await?;
+    restored::check(&servers[0]).await?;
     topics::check(&servers[2]).await?;
     tenancy::check(&servers[1]).await?;
     check_paused(&servers).await?;

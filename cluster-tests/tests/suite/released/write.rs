@@ -157,6 +157,8 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
         server.argue(&[
             "--auth-sealing-key-file",
             &sealing_key.display().to_string(),
+            "--encryption-on-bootstrap",
+            "false",
         ]);
     }
     Server::restart_all(&mut servers).await?;
@@ -179,6 +181,7 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
     let pause = ["queue", "pause", "old-paused"];
     operate(&admin, &pause).await?.well()?;
     super::tenancy::fill(&servers[0]).await?;
+    super::restored::fill(&servers[0]).await?;
     super::options::fill(&servers[0]).await?;
     super::topics::fill(&servers[0]).await?;
     super::options::start_replay(&servers[0])?;
