@@ -1,7 +1,7 @@
 //! `hikyaku backup` with a directory and development servers.
 
 mod contents;
-mod damage;
+mod corruption;
 mod fidelity;
 mod fixture;
 mod interruptions;

@@ -351,3 +351,71 @@ async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Re
     ensure!(!node.stores("from-leaving")?);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_data_key_is_wrapped_only_by_the_sealing_key_in_use() -> anyhow::Result<()> {
+    let mut node = Node::start(&[]).await?;
+    for line in [
+        "queue create q",
+        "send q first",
+        "tenant create late",
+        "queue create q --tenant late",
+    ] {
+        node.run(line).await?;
+    }
+    let in_use = node.run("encryption status").await?["wrapping_key"].clone();
+
+    node.restart_with(&[2]).await?;
+    let rotated = node.try_run("encryption rotate late").await?;
+    ensure!(
+        rotated.code != 0 && rotated.said.contains("does not have it"),
+        "{rotated:?}"
+    );
+
+    node.restart_with(&[2, 1]).await?;
+    node.run("send q second --tenant late").await?;
+    let keys = node.run("encryption status").await?["wrapping_keys"].clone();
+    assert_eq!(
+        keys,
+        json!([{ "name": in_use, "data_keys": 2, "access_keys": 0 }])
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_encrypts_a_plaintext_backup_but_claims_no_erasure_of_it() -> anyhow::Result<()> {
+    let (plain, node) = tokio::try_join!(
+        Node::start(&["--encryption-on-bootstrap", "false"]),
+        Node::start(&[])
+    )?;
+    let (folder, send) = (
+        tempfile::tempdir()?,
+        format!("send q {MARKER} --tenant acme"),
+    );
+    let location = folder.path().display();
+    for line in ["tenant create acme", "queue create q --tenant acme", &send] {
+        plain.run(line).await?;
+    }
+    plain.run(&format!("backup create {location}")).await?;
+    node.run(&format!("backup restore {location}")).await?;
+    let peeked = node.run("peek q --tenant acme").await?;
+    ensure!(
+        peeked[0]["Body"] == MARKER && !node.stores(MARKER)?,
+        "{peeked}"
+    );
+
+    node.run(&format!("backup create {location}/encrypted"))
+        .await?;
+    let decrypted = plain
+        .try_run(&format!(
+            "backup restore {location}/encrypted --skip-existing"
+        ))
+        .await?;
+    ensure!(
+        decrypted.said.contains("encryption enable"),
+        "{decrypted:?}"
+    );
+    let erasure = node.run("tenant delete acme --yes").await?["erasure"].clone();
+    ensure!(erasure["encrypted_since"].is_string(), "{erasure}");
+    Ok(())
+}

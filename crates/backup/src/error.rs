@@ -5,7 +5,7 @@ use serde::Serialize;
 /// An object that is not as it was written.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, thiserror::Error)]
 #[error("{object} is {problem}")]
-pub struct Damage {
+pub struct Corruption {
     /// Its path in the location.
     pub object: String,
     /// What is wrong with it.
@@ -19,8 +19,8 @@ pub enum BackupError {
     #[error("{0}")]
     Invalid(String),
     /// An object is missing, truncated or altered.
-    #[error("the backup is damaged: {0}")]
-    Damaged(#[from] Damage),
+    #[error("the backup is corrupted: {0}")]
+    Corrupted(#[from] Corruption),
     /// The store failed.
     #[error("cannot access the backup location: {0}")]
     Store(String),

@@ -24,7 +24,7 @@ mod verify;
 
 pub use cluster::Cluster;
 pub use create::{CreateOptions, Created, create};
-pub use error::{BackupError, Damage};
+pub use error::{BackupError, Corruption};
 pub use location::Location;
 pub use manifest::{Backup, Contents, Manifest};
 pub use pace::{Pace, Progress};

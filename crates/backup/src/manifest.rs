@@ -4,7 +4,7 @@ use chrono::DateTime;
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{BackupError, Damage, Result};
+use crate::error::{BackupError, Corruption, Result};
 use crate::object::{ALTERED, Digest, Object};
 
 /// The folder of all manifests.
@@ -59,6 +59,9 @@ pub struct Contents {
     pub history: u64,
     /// Messages that are left out because no replica could read them.
     pub corrupted: u64,
+    /// The backups that were still being restored into the cluster. Their queues are left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfinished_restores: Vec<String>,
     /// The sealing keys that its secrets and data keys are encrypted with.
     pub sealing_keys: Vec<String>,
 }
@@ -84,6 +87,13 @@ pub(crate) enum SectionKind {
 #[derive(Deserialize)]
 struct Header {
     format: u32,
+}
+
+impl Contents {
+    /// Whether nothing is left out.
+    pub fn is_complete(&self) -> bool {
+        self.corrupted == 0 && self.unfinished_restores.is_empty()
+    }
 }
 
 impl Manifest {
@@ -116,12 +126,12 @@ impl Backup {
     /// Checks and reads the manifest that is stored under an id.
     ///
     /// # Errors
-    /// If it is damaged, or of a later format.
+    /// If it is corrupted, or of a later format.
     pub fn decode(id: &str, bytes: &[u8]) -> Result<Self> {
         if id.rsplit('-').next() != Some(&checksum(bytes)) {
-            return Err(Self::damage(id, format!("truncated or {ALTERED}")).into());
+            return Err(Self::corruption(id, format!("truncated or {ALTERED}")).into());
         }
-        let malformed = |error| Self::damage(id, format!("malformed: {error}"));
+        let malformed = |error| Self::corruption(id, format!("malformed: {error}"));
         let Header { format } = serde_json::from_slice(bytes).map_err(malformed)?;
         if format > FORMAT {
             return Err(BackupError::Invalid(format!(
@@ -150,9 +160,9 @@ impl Backup {
         Path::from(format!("{BACKUPS}/{id}.json"))
     }
 
-    pub(crate) fn damage(id: &str, problem: String) -> Damage {
+    pub(crate) fn corruption(id: &str, problem: String) -> Corruption {
         let object = Self::path(id).into();
-        Damage { object, problem }
+        Corruption { object, problem }
     }
 }
 
@@ -192,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_format_is_rejected_and_not_called_damaged() {
+    fn a_later_format_is_rejected_and_not_called_corrupted() {
         let (id, bytes) = encoded(FORMAT + 1);
         let error = Backup::decode(&id, &bytes).unwrap_err();
         assert!(matches!(error, BackupError::Invalid(text) if text.contains("newer")));
@@ -209,7 +219,7 @@ mod tests {
                 true => bytes.truncate(position),
                 false => bytes[position] ^= flip,
             }
-            prop_assert!(matches!(Backup::decode(&id, &bytes), Err(BackupError::Damaged(_))));
+            prop_assert!(matches!(Backup::decode(&id, &bytes), Err(BackupError::Corrupted(_))));
         }
     }
 }

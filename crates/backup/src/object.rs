@@ -6,7 +6,7 @@ use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::error::Damage;
+use crate::error::Corruption;
 
 /// The folder of all objects.
 pub(crate) const OBJECTS: &str = "objects";
@@ -41,8 +41,8 @@ impl Digest {
         Path::from(format!("{OBJECTS}/{self}"))
     }
 
-    pub fn damage(self, problem: impl Into<String>) -> Damage {
-        Damage {
+    pub fn corruption(self, problem: impl Into<String>) -> Corruption {
+        Corruption {
             object: self.path().into(),
             problem: problem.into(),
         }
@@ -51,7 +51,7 @@ impl Digest {
 
 impl Object {
     /// Checks the size that the store reports; `None` stands for a missing object.
-    pub fn check_size(self, found: Option<u64>) -> Result<(), Damage> {
+    pub fn check_size(self, found: Option<u64>) -> Result<(), Corruption> {
         let problem = match found {
             None => "missing".to_owned(),
             Some(size) if size == self.size => return Ok(()),
@@ -60,7 +60,7 @@ impl Object {
             }
             Some(size) => format!("altered: it has {size} bytes instead of {}", self.size),
         };
-        Err(self.sha256.damage(problem))
+        Err(self.sha256.corruption(problem))
     }
 }
 

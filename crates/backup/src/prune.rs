@@ -19,7 +19,7 @@ const CONCURRENT_DELETES: usize = 16;
 /// the cluster that it replaces.
 #[derive(Clone, Debug, Default)]
 pub struct Retention {
-    /// The latest ones. A damaged or incomplete backup does not count.
+    /// The latest ones. A corrupted or incomplete backup does not count.
     pub last: usize,
     /// Those that began at or after this time, in ms since the epoch.
     pub since_ms: Option<u64>,
@@ -43,7 +43,7 @@ pub struct Pruned {
 /// Deletes the backups that the retention does not keep.
 ///
 /// # Errors
-/// If the store fails, or a manifest is damaged: the objects that it needs are then unknown.
+/// If the store fails, or a manifest is corrupted: the objects that it needs are then unknown.
 pub async fn prune(
     repository: &Repository,
     retention: &Retention,
@@ -90,10 +90,10 @@ async fn delete(
 
 /// The backups to delete, and the files that the others do not need.
 async fn survey(repository: &Repository, retention: &Retention) -> Result<(Pruned, Vec<Path>)> {
-    let (backups, damaged) = repository.backups().await?;
-    if let Some((_, damage)) = damaged.first() {
+    let (backups, corrupted) = repository.backups().await?;
+    if let Some((_, corruption)) = corrupted.first() {
         return Err(BackupError::Invalid(format!(
-            "{damage}, so the objects that it needs are unknown; repair or delete that file first"
+            "{corruption}, so the objects that it needs are unknown; repair or delete that file first"
         )));
     }
     let is_selected = |it: &Backup| {
@@ -110,6 +110,15 @@ async fn survey(repository: &Repository, retention: &Retention) -> Result<(Prune
     }
     let inventory = repository.inventory().await?;
     let (mut pruned, mut needed) = (Pruned::default(), BTreeSet::new());
+    // The only copy of a queue that is being restored. The backup of another cluster may be the one that says so.
+    let latest: BTreeMap<_, _> = backups
+        .iter()
+        .map(|it| (&it.manifest.cluster, it))
+        .collect();
+    let in_use = latest
+        .values()
+        .flat_map(|it| &it.manifest.contents.unfinished_restores);
+    let in_use: BTreeSet<_> = in_use.collect();
     let mut intact = BTreeMap::<&str, usize>::new();
     for backup in backups.iter().rev() {
         let manifest = &backup.manifest;
@@ -117,12 +126,16 @@ async fn survey(repository: &Repository, retention: &Retention) -> Result<(Prune
         let is_recent = retention
             .since_ms
             .is_some_and(|it| manifest.started_at_ms >= it);
-        if *newer >= retention.last && !is_recent && is_selected(backup) {
+        if *newer >= retention.last
+            && !is_recent
+            && is_selected(backup)
+            && !in_use.contains(&backup.id)
+        {
             pruned.deleted.insert(0, backup.id.clone());
             continue;
         }
         *newer +=
-            usize::from(manifest.contents.corrupted == 0 && absent(backup, &inventory).is_empty());
+            usize::from(manifest.contents.is_complete() && absent(backup, &inventory).is_empty());
         pruned.kept += 1;
         needed.extend(manifest.objects().map(|it| it.sha256));
     }

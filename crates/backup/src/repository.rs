@@ -9,7 +9,7 @@ use hikyaku_proto::Message;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 
-use crate::error::{BackupError, Damage, Result};
+use crate::error::{BackupError, Corruption, Result};
 use crate::location::Location;
 use crate::manifest::{BACKUPS, Backup};
 use crate::object::{ALTERED, Digest, OBJECTS, Object};
@@ -36,11 +36,11 @@ impl Repository {
         Ok(Self { location, store })
     }
 
-    /// All backups, oldest first, and the ids and problems of those whose manifests are damaged.
+    /// All backups, oldest first, and the ids and problems of those whose manifests are corrupted.
     ///
     /// # Errors
     /// If the store fails, or a backup has a later format.
-    pub async fn backups(&self) -> Result<(Vec<Backup>, Vec<(String, Damage)>)> {
+    pub async fn backups(&self) -> Result<(Vec<Backup>, Vec<(String, Corruption)>)> {
         let files = self.list(BACKUPS).await?;
         let ids = files
             .iter()
@@ -49,18 +49,20 @@ impl Repository {
         let mut all = ids
             .map(async |id| (id, self.backup(id).await))
             .buffered(CONCURRENT_READS);
-        let (mut backups, mut damaged) = (Vec::new(), Vec::new());
+        let (mut backups, mut corrupted) = (Vec::new(), Vec::new());
         while let Some((id, backup)) = all.next().await {
             match backup {
                 Ok(backup) => backups.extend(backup),
-                Err(BackupError::Damaged(damage)) => damaged.push((id.to_owned(), damage)),
+                Err(BackupError::Corrupted(corruption)) => {
+                    corrupted.push((id.to_owned(), corruption))
+                }
                 Err(error) => return Err(error),
             }
         }
         backups.sort_by(|one, other| {
             (one.manifest.started_at_ms, &one.id).cmp(&(other.manifest.started_at_ms, &other.id))
         });
-        Ok((backups, damaged))
+        Ok((backups, corrupted))
     }
 
     async fn backup(&self, id: &str) -> Result<Option<Backup>> {
@@ -72,25 +74,25 @@ impl Repository {
     /// clusters have backups here: after a disaster it may be that of the new, empty cluster.
     ///
     /// # Errors
-    /// If there is no such backup, or its manifest is damaged.
+    /// If there is no such backup, or its manifest is corrupted.
     pub async fn choose(&self, id: Option<&str>, of_one_cluster: bool) -> Result<Backup> {
         if let Some(id) = id {
             if !Backup::is_id(id) {
                 let text = format!("{id:?} is not a backup id; `hikyaku backup list` shows them");
                 return Err(BackupError::Invalid(text));
             }
-            let missing = || Backup::damage(id, format!("missing from {}", self.location));
+            let missing = || Backup::corruption(id, format!("missing from {}", self.location));
             return self
                 .backup(id)
                 .await?
                 .ok_or_else(|| BackupError::Invalid(missing().to_string()));
         }
-        let (mut backups, damaged) = self.backups().await?;
+        let (mut backups, corrupted) = self.backups().await?;
         // Ids begin with a time in seconds.
         let latest = backups.last().map_or("", |it| &it.id[..15]);
-        if let Some((_, damage)) = damaged.into_iter().find(|(id, _)| id.as_str() > latest) {
+        if let Some((_, corruption)) = corrupted.into_iter().find(|(id, _)| id.as_str() > latest) {
             return Err(BackupError::Invalid(format!(
-                "the latest backup is damaged: {damage}; choose another with --backup"
+                "the latest backup is corrupted: {corruption}; choose another with --backup"
             )));
         }
         let by_cluster: BTreeMap<_, _> = backups
@@ -165,17 +167,17 @@ impl Repository {
         let bytes = self.read(&object.sha256.path()).await?;
         object.check_size(bytes.as_ref().map(|it| it.len() as u64))?;
         let bytes = bytes.filter(|it| Digest::of(it) == object.sha256);
-        Ok(bytes.ok_or_else(|| object.sha256.damage(ALTERED))?)
+        Ok(bytes.ok_or_else(|| object.sha256.corruption(ALTERED))?)
     }
 
     pub(crate) async fn message<M: Message + Default>(&self, object: Object) -> Result<M> {
         let decoded = M::decode(self.object(object).await?);
-        Ok(decoded.map_err(|error| object.sha256.damage(format!("malformed: {error}")))?)
+        Ok(decoded.map_err(|error| object.sha256.corruption(format!("malformed: {error}")))?)
     }
 }
 
 /// The objects of a backup that are missing or have another size.
-pub(crate) fn absent(backup: &Backup, inventory: &Inventory) -> Vec<Damage> {
+pub(crate) fn absent(backup: &Backup, inventory: &Inventory) -> Vec<Corruption> {
     let check = |it: Object| it.check_size(inventory.get(&it.sha256).copied()).err();
     backup.manifest.objects().filter_map(check).collect()
 }

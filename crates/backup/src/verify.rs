@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt, stream};
 
 use crate::catalogue;
-use crate::error::{BackupError, Damage, Result};
+use crate::error::{BackupError, Corruption, Result};
 use crate::manifest::Backup;
 use crate::pace::Pace;
 use crate::repository::{CONCURRENT_READS, Repository};
 
-/// Reads every object of these backups once. Returns the damaged objects of each.
+/// Reads every object of these backups once. Returns the corrupted objects of each.
 ///
 /// # Errors
 /// If the store fails, or this release cannot decode a catalogue.
@@ -18,7 +18,7 @@ pub async fn verify(
     repository: &Repository,
     backups: &[Backup],
     pace: &mut Pace<'_>,
-) -> Result<Vec<Vec<Damage>>> {
+) -> Result<Vec<Vec<Corruption>>> {
     let objects: BTreeSet<_> = backups
         .iter()
         .flat_map(|it| it.manifest.objects())
@@ -28,12 +28,12 @@ pub async fn verify(
         .map(read)
         .buffered(CONCURRENT_READS)
         .enumerate();
-    let mut damaged = BTreeMap::new();
+    let mut corrupted = BTreeMap::new();
     while let Some((position, (object, result))) = results.next().await {
         pace.step("objects", position + 1, objects.len());
         match result {
             Ok(bytes) => pace.transferred(bytes, 0).await,
-            Err(BackupError::Damaged(damage)) => _ = damaged.insert(object, damage),
+            Err(BackupError::Corrupted(corruption)) => _ = corrupted.insert(object, corruption),
             Err(error) => return Err(error),
         }
     }
@@ -41,7 +41,7 @@ pub async fn verify(
     for Backup { manifest, .. } in backups {
         let own: BTreeSet<_> = manifest
             .objects()
-            .filter_map(|it| damaged.get(&it))
+            .filter_map(|it| corrupted.get(&it))
             .cloned()
             .collect();
         if own.is_empty() {

@@ -49,7 +49,7 @@ async fn a_killed_restore_rejects_sends_and_resumes_without_duplicates() -> anyh
     let location = source.location();
     source.fill(QUEUES[0], 20, 100).await?;
     source.fill(QUEUES[1], 24, 100_000).await?;
-    source.backup("create", &location).await?;
+    let created = source.backup("create", &location).await?;
 
     // After its first 2 MiB, it waits for 40 s.
     let mut killed = target.spawn_backup("restore --rate 0.05", &location)?;
@@ -58,10 +58,23 @@ async fn a_killed_restore_rejects_sends_and_resumes_without_duplicates() -> anyh
     ensure!(target.count(QUEUES[1]).await? < 24);
     rejected(&target.try_run("send a new").await?, "restore")?;
     assert_eq!(target.run("receive a").await?, json!([]));
-    let partial = target.backup("create", &target.location()).await?;
-    ensure!(partial["queues"] == 0, "{partial}");
 
-    let restored = target.backup("restore", &location).await?;
+    // A scheduled backup and prune must not delete the only copy.
+    let partial = target.try_backup("create", &location).await?;
+    rejected(&partial, "being restored")?;
+    let partial = partial.shown;
+    ensure!(
+        partial["queues"] == 0 && partial["messages"] == 0,
+        "{partial}"
+    );
+    let prune = format!("prune --keep 0 --cluster {}", text(&created, "cluster")?);
+    assert_eq!(
+        target.backup(&prune, &location).await?["deleted"],
+        json!([])
+    );
+
+    let restore = format!("restore --backup {}", text(&created, "id")?);
+    let restored = target.backup(&restore, &location).await?;
     ensure!(restored["messages"] == 44, "{restored}");
     for queue in QUEUES {
         let (before, after) = tokio::try_join!(source.messages(queue), target.messages(queue))?;

@@ -85,3 +85,42 @@ async fn one_tenant_is_restored_and_a_deleted_one_only_by_its_name() -> anyhow::
     assert_eq!(tenants, ["default", "acme"]);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_backup_gives_no_access_that_a_later_one_had_revoked() -> anyhow::Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    let location = source.location();
+    source
+        .run_all(&[
+            "tenant create acme",
+            "tenant create beta",
+            "key create beta",
+        ])
+        .await?;
+    let first = source.backup("create", &location).await?;
+    let keys = source.run("key list --tenant beta").await?;
+    source
+        .run(&format!("key delete {}", text(&keys[0], "access_key_id")?))
+        .await?;
+    source.backup("create", &location).await?;
+    source
+        .run_all(&["tenant suspend acme", "tenant delete beta --yes"])
+        .await?;
+    source.backup("create", &location).await?;
+
+    let restore = format!("restore --backup {}", text(&first, "id")?);
+    let warnings = target.backup(&restore, &location).await?["warnings"].to_string();
+    ensure!(warnings.contains("tenant beta was deleted"), "{warnings}");
+    for tenant in ["acme", "beta"] {
+        assert_eq!(
+            target.run(&format!("tenant show {tenant}")).await?["state"],
+            "suspended"
+        );
+    }
+    assert!(
+        names(&target, "key list --tenant beta", "key")
+            .await?
+            .is_empty()
+    );
+    Ok(())
+}

@@ -18,7 +18,6 @@ const AVERAGE_RECORDS: u64 = 512;
 pub(super) struct Lists {
     open: wire::SavedMessages,
     written: Vec<Object>,
-    pub messages: u64,
 }
 
 impl Lists {
@@ -38,7 +37,6 @@ impl Lists {
         }
         message.location = Some(location);
         self.open.messages.push(message);
-        self.messages += 1;
         if location.digest.is_multiple_of(AVERAGE_MESSAGES)
             || self.open.messages.len() == LIST_MESSAGES_MAX
         {

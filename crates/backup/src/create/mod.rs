@@ -49,6 +49,9 @@ pub struct Created {
     pub warnings: Vec<String>,
 }
 
+/// The number of messages by queue and kind.
+type Counts = BTreeMap<(u64, SectionKind), u64>;
+
 /// A backup in progress.
 struct Run<'a, 'b, 'c, C> {
     cluster: &'a mut C,
@@ -57,6 +60,7 @@ struct Run<'a, 'b, 'c, C> {
     /// The catalogue at the start.
     catalogue: Catalogue,
     manifest: Manifest,
+    counts: Counts,
     /// The snapshots of the first stage that have outbox items.
     outboxes: Vec<(Partition, StoredBodies)>,
     /// For each outbox, by destination and source: the highest number that its queue had taken when it was copied.
@@ -105,6 +109,7 @@ pub async fn create(
                 ..Manifest::default()
             },
             catalogue,
+            counts: Counts::new(),
             outboxes: Vec::new(),
             marks: BTreeMap::new(),
         };
@@ -229,24 +234,11 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             .await?;
 
         let history = queues.iter().flat_map(|it| messages::history(&state, *it));
-        self.manifest.contents.history += self
-            .list(SectionKind::History, partition, history, &bodies)
+        self.list(SectionKind::History, partition, history, &bodies)
             .await?;
-        let owner = |queue: &QueueId| self.catalogue.records.queues.get(queue).map(|it| it.tenant);
-        let (journals, queues): (Vec<_>, Vec<_>) = queues
-            .into_iter()
-            .partition(|it| owner(it) == Some(TenantId::SYSTEM));
-        let waiting = |queues: Vec<QueueId>| {
-            queues
-                .into_iter()
-                .flat_map(|it| messages::waiting(&state, it))
-        };
-        self.list(SectionKind::Messages, partition, waiting(journals), &bodies)
-            .await?;
-        self.manifest.contents.messages += self
-            .list(SectionKind::Messages, partition, waiting(queues), &bodies)
-            .await?;
-        Ok(())
+        let waiting = queues.iter().flat_map(|it| messages::waiting(&state, *it));
+        self.list(SectionKind::Messages, partition, waiting, &bodies)
+            .await
     }
 
     /// Lists the outbox items that their queues had not taken when they were copied.
@@ -256,37 +248,36 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             let destinations = state.outboxes().ends().map(|(to, ..)| to);
             let items =
                 destinations.flat_map(|to| messages::items(&state, to, marks[&(to, state.id())]));
-            self.manifest.contents.messages += self
-                .list(SectionKind::Outboxes, state.id().0, items, &bodies)
+            self.list(SectionKind::Outboxes, state.id().0, items, &bodies)
                 .await?;
         }
         Ok(())
     }
 
-    /// Adds a section with those messages whose bodies are stored. Returns how many it has.
+    /// Adds a section with those messages whose bodies are stored.
     async fn list(
         &mut self,
         kind: SectionKind,
         partition: u32,
         messages: impl Iterator<Item = wire::SavedMessage>,
         bodies: &StoredBodies,
-    ) -> Result<u64> {
+    ) -> Result<()> {
         let mut lists = Lists::default();
         for message in messages {
             if let Some(place) = bodies.find(message.name) {
+                *self.counts.entry((message.queue, kind)).or_default() += 1;
                 lists.push(message, place, &mut self.writer).await?;
             }
         }
-        let count = lists.messages;
         let lists = lists.finish(&mut self.writer).await?;
-        if count > 0 {
+        if !lists.is_empty() {
             self.manifest.sections.push(Section {
                 kind,
                 partition,
                 lists,
             });
         }
-        Ok(count)
+        Ok(())
     }
 
     /// The catalogue is read last, so that it has the queue and the data key of every message.
@@ -294,10 +285,18 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         self.pace.step("catalogue", 0, 0);
         let mut last = catalogue::of_cluster(self.cluster, self.pace).await?;
         self.check_cluster(&last.cluster)?;
-        let mut warnings = omit_unfinished(&self.catalogue.records, &mut last.records);
+        let (omitted, sources) = omit_unfinished(&self.catalogue.records, &mut last.records);
+        let mut warnings = Vec::new();
+        if !omitted.is_empty() {
+            warnings.push(format!(
+                "left out, because their restore is unfinished: {}",
+                some_of(&omitted)
+            ));
+        }
         let records: Vec<_> = last.records.all().iter().map(catalogue::saved).collect();
         let (mut manifest, mut writer) = (self.manifest, self.writer);
-        count(&last.records, &mut manifest.contents);
+        count(&last.records, &self.counts, &mut manifest.contents);
+        manifest.contents.unfinished_restores.extend(sources);
         manifest.catalogue = write_catalogue(&records, &mut writer).await?;
         manifest.packs = writer.packs.iter().copied().collect();
         manifest.format_level = last.format_level;
@@ -315,7 +314,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             return Err(BackupError::Store(text));
         }
         writer.file(&Backup::path(&backup.id), bytes).await?;
-        if backup.manifest.contents.corrupted == 0 {
+        if backup.manifest.contents.is_complete() {
             let request = wire::RecordBackupRequest {
                 backup: backup.id.clone(),
             };
@@ -334,27 +333,26 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
 }
 
 /// Removes the queues whose restore had not finished when the backup began: a part of their messages must not pass for all.
-fn omit_unfinished(first: &Records, last: &mut Records) -> Vec<String> {
-    let is_unfinished = |queue: &&hikyaku_metadata::QueueRecord| {
+/// Returns their names, and the backups that they come from.
+fn omit_unfinished(first: &Records, last: &mut Records) -> (Vec<String>, BTreeSet<String>) {
+    let (mut ids, mut names, mut backups) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for queue in last.queues.values() {
         let before = first.queues.get(&queue.descriptor.id);
-        queue.restore_origin().is_some() && before.is_none_or(|it| it.is_restoring())
-    };
-    let unfinished = last.queues.values().filter(is_unfinished);
-    let (ids, names): (Vec<_>, Vec<_>) = unfinished
-        .map(|it| (it.descriptor.id, it.name.clone()))
-        .unzip();
-    ids.into_iter()
-        .for_each(|id| last.apply(RecordChange::Queue(Update::Remove(id))));
-    let warning = || {
-        format!(
-            "left out, because their restore is unfinished: {}",
-            some_of(&names)
-        )
-    };
-    (!names.is_empty()).then(warning).into_iter().collect()
+        if let Some(origin) = queue.restore_origin()
+            && before.is_none_or(|it| it.is_restoring())
+        {
+            ids.push(queue.descriptor.id);
+            names.push(queue.name.clone());
+            backups.insert(origin.backup);
+        }
+    }
+    for id in ids {
+        last.apply(RecordChange::Queue(Update::Remove(id)));
+    }
+    (names, backups)
 }
 
-fn count(records: &Records, contents: &mut Contents) {
+fn count(records: &Records, counts: &Counts, contents: &mut Contents) {
     let tenants = || records.tenants.values().filter(|it| !it.state.is_gone());
     contents.tenants = tenants().count() as u64;
     let secrets = tenants()
@@ -374,6 +372,14 @@ fn count(records: &Records, contents: &mut Contents) {
         .values()
         .filter(|it| it.tenant != TenantId::SYSTEM)
     {
+        let of_kind = |kind| {
+            counts
+                .get(&(queue.descriptor.id.0, kind))
+                .copied()
+                .unwrap_or(0)
+        };
+        contents.messages += of_kind(SectionKind::Messages) + of_kind(SectionKind::Outboxes);
+        contents.history += of_kind(SectionKind::History);
         contents.queues += u64::from(!is_hidden_name(&queue.name));
         contents.topics += u64::from(queue.topic_name().is_some());
     }

@@ -1,6 +1,6 @@
 //! The index of a pack, by which a later or repeated backup finds the bodies that are stored already.
 //!
-//! No restore needs one, so a damaged index is ignored.
+//! No restore needs one, so a corrupted index is ignored.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use hikyaku_proto::{Message, admin as wire};

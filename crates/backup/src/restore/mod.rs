@@ -8,6 +8,8 @@ pub(crate) mod plan;
 mod reader;
 mod records;
 
+use std::collections::BTreeSet;
+
 use hikyaku_metadata::{Feature, FormatLevel, Records, RestoreError, TenantId, is_hidden_name};
 use hikyaku_proto::admin as wire;
 use serde::Serialize;
@@ -30,7 +32,7 @@ pub struct RestoreOptions {
     pub selection: Selection,
     /// Whether to leave out what exists in the cluster, instead of failing.
     pub skips_existing: bool,
-    /// Whether to leave out what is damaged or cannot be decrypted, instead of failing.
+    /// Whether to leave out what is corrupted or cannot be decrypted, instead of failing.
     pub skips_unreadable: bool,
     /// Whether to run only the checks.
     pub dry_run: bool,
@@ -64,7 +66,7 @@ pub struct Restored {
 /// Restores a backup, or continues an interrupted restore of it.
 ///
 /// # Errors
-/// If something exists, a key is missing, an object is damaged, or the cluster or the store fails.
+/// If something exists, a key is missing, an object is corrupted, or the cluster or the store fails.
 pub async fn restore(
     repository: &Repository,
     backup: &Backup,
@@ -75,18 +77,19 @@ pub async fn restore(
     let manifest = &backup.manifest;
     pace.step("checks", 0, 0);
     let inventory = repository.inventory().await?;
-    let damaged = absent(backup, &inventory);
+    let corrupted = absent(backup, &inventory);
     if options.selection == Selection::Everything
         && !options.skips_unreadable
-        && !damaged.is_empty()
+        && !corrupted.is_empty()
     {
         return Err(BackupError::Invalid(format!(
-            "nothing was restored, because the backup is damaged: {}. Choose another with --backup, or restore the rest \
+            "nothing was restored, because the backup is corrupted: {}. Choose another with --backup, or restore the rest \
              with --skip-unreadable",
-            some_of(&damaged)
+            some_of(&corrupted)
         )));
     }
-    let (saved, warning) = saved_records(repository, backup).await?;
+    let mut saved = catalogue::of_backup(repository, manifest).await?;
+    let (deleted, warnings) = apply_later_backups(repository, backup, &mut saved).await?;
     let target = catalogue::of_cluster(cluster, pace).await?;
     if manifest.format_level > target.format_level.max(Feature::Restore.level().0) {
         let text = format!(
@@ -103,7 +106,10 @@ pub async fn restore(
     };
     let mut plan = Plan::new(&sides, &options.selection)?;
     plan.check_conflicts(options.skips_existing)?;
-    plan.warnings.extend(warning);
+    plan.warnings.extend(warnings);
+    if options.selection == Selection::Everything {
+        plan.suspend(&deleted, &target.records);
+    }
     let request = wire::RestoreRecordsRequest {
         backup: backup.id.clone(),
         merges: plan.merges,
@@ -161,37 +167,43 @@ pub async fn restore(
     Ok(summary(backup, plan, counts))
 }
 
-/// The catalogue of a backup, with the keys of its cluster's latest one. Returns a warning if that is damaged.
-async fn saved_records(
+/// Applies the revocations and rotations of the cluster's later backups to a catalogue. Returns the tenants that were
+/// deleted since, and warnings.
+async fn apply_later_backups(
     repository: &Repository,
     backup: &Backup,
-) -> Result<(Records, Option<String>)> {
-    let mut saved = catalogue::of_backup(repository, &backup.manifest).await?;
-    let later = async {
-        let (mut all, _) = repository.backups().await?;
-        all.retain(|it| it.manifest.cluster == backup.manifest.cluster);
-        match all.last().filter(|it| it.id != backup.id) {
-            Some(latest) => catalogue::of_backup(repository, &latest.manifest).await,
-            None => Ok(Records::default()),
+    saved: &mut Records,
+) -> Result<(BTreeSet<TenantId>, Vec<String>)> {
+    let living = saved.tenants.values().filter(|it| !it.state.is_gone());
+    let mut pending: BTreeSet<_> = living.map(|it| it.tenant).collect();
+    let (mut deleted, mut warnings) = (BTreeSet::new(), Vec::new());
+    let (all, _) = repository.backups().await?;
+    let later = all.iter().rev().take_while(|it| it.id != backup.id);
+    for later in later.filter(|it| it.manifest.cluster == backup.manifest.cluster) {
+        if pending.is_empty() {
+            break;
         }
-    };
-    match later.await {
-        Ok(later) => take_later_keys(&mut saved, &later),
-        Err(error @ BackupError::Store(_)) => return Err(error),
-        Err(error) => {
-            let warning = format!(
-                "keys that were revoked since may be valid again; the latest backup is unreadable: {error}"
-            );
-            return Ok((saved, Some(warning)));
+        match catalogue::of_backup(repository, &later.manifest).await {
+            Ok(records) => {
+                take_later_keys(saved, &records, &mut pending);
+                let is_gone =
+                    |it: &&TenantId| records.tenants.get(it).is_some_and(|it| it.state.is_gone());
+                deleted.extend(pending.iter().filter(is_gone));
+            }
+            Err(error @ BackupError::Store(_)) => return Err(error),
+            Err(error) => warnings.push(format!(
+                "keys that were revoked before backup {} may be valid again: {error}",
+                later.id
+            )),
         }
     }
-    Ok((saved, None))
+    Ok((deleted, warnings))
 }
 
 fn unfinished(error: BackupError) -> BackupError {
     BackupError::Invalid(format!(
         "{error}. The restore is unfinished, and its queues stay closed; run the same command again to continue, with \
-         --skip-unreadable to leave out what is damaged or cannot be decrypted"
+         --skip-unreadable to leave out what is corrupted or cannot be decrypted"
     ))
 }
 
@@ -206,6 +218,11 @@ fn summary(backup: &Backup, plan: Plan, counts: Counts) -> Restored {
     if corrupted > 0 {
         warnings.push(format!(
             "the backup lacks {corrupted} messages that were corrupted in its cluster"
+        ));
+    }
+    for source in &backup.manifest.contents.unfinished_restores {
+        warnings.push(format!(
+            "the backup lacks the queues that were being restored from backup {source}"
         ));
     }
     Restored {

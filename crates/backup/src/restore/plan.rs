@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hikyaku_metadata::{
     BUFFER_PREFIX, DEFAULT_TENANT_NAME, Endpoint, QueueRecord, RecordChange, Records,
-    SubscriptionRecord, TenantId, TenantRecord, Update, is_hidden_name,
+    SubscriptionRecord, TenantId, TenantRecord, TenantState, Update, is_hidden_name,
 };
 use hikyaku_queue::QueueId;
 
@@ -221,6 +221,22 @@ impl Plan {
         }
     }
 
+    /// Suspends those of these tenants that the restore would create.
+    pub fn suspend(&mut self, tenants: &BTreeSet<TenantId>, target: &Records) {
+        let is_new = |it: &TenantRecord| target.tenants.get(&it.tenant).is_none();
+        for record in self
+            .tenants
+            .iter_mut()
+            .filter(|it| tenants.contains(&it.tenant) && is_new(it))
+        {
+            record.state = TenantState::Suspended;
+            let name = &record.name;
+            self.warnings.push(format!(
+                "tenant {name} was deleted after the backup, and is restored as suspended; resume it or delete it again"
+            ));
+        }
+    }
+
     /// Leaves out tenants with all that they own.
     pub fn exclude(&mut self, tenants: &BTreeSet<TenantId>) {
         self.tenants.retain(|it| !tenants.contains(&it.tenant));
@@ -250,19 +266,25 @@ impl Plan {
     }
 }
 
-/// Gives the tenants of a backup the keys that they have in a later one: secrets are sealed again after a rotation, and
-/// a revoked key must not come back. A tenant that was deleted since keeps its own.
-pub(super) fn take_later_keys(saved: &mut Records, later: &Records) {
+/// Brings the tenants of a backup up to a later one that still has them: keys are sealed again after a rotation, and
+/// neither a revoked key nor a suspended tenant must become usable. Removes these tenants from `pending`.
+pub(super) fn take_later_keys(
+    saved: &mut Records,
+    later: &Records,
+    pending: &mut BTreeSet<TenantId>,
+) {
     for later in later.tenants.values().filter(|it| !it.state.is_gone()) {
-        let Some(mut record) = saved.tenants.get(&later.tenant).cloned() else {
+        let record = saved
+            .tenants
+            .get(&later.tenant)
+            .filter(|it| pending.remove(&it.tenant));
+        let Some(mut record) = record.cloned() else {
             continue;
         };
-        record.keys = record
-            .keys
-            .keys()
-            .filter_map(|id| Some((id.clone(), later.keys.get(id)?.clone())))
-            .collect();
+        let kept = |id: &String| Some((id.clone(), later.keys.get(id)?.clone()));
+        record.keys = record.keys.keys().filter_map(kept).collect();
         record.ring.take_newer_wrappings(&later.ring);
+        record.state = later.state;
         saved.apply(RecordChange::Tenant(Update::Put(Arc::new(record))));
     }
 }

@@ -8,7 +8,7 @@ use futures_util::{StreamExt, stream};
 use hikyaku_proto::admin as wire;
 use object_store::ObjectStore;
 
-use crate::error::{BackupError, Damage, Result};
+use crate::error::{BackupError, Corruption, Result};
 use crate::manifest::{LIST_MESSAGES_MAX, Manifest};
 use crate::object::{ALTERED, Digest, Object};
 use crate::repository::{CONCURRENT_READS, Inventory, Repository};
@@ -25,8 +25,8 @@ pub(super) struct Reader<'a> {
     repository: &'a Repository,
     packs: BTreeMap<Digest, Object>,
     inventory: Inventory,
-    /// With `--skip-unreadable`, the damaged objects so far.
-    pub skipped: Option<BTreeSet<Damage>>,
+    /// With `--skip-unreadable`, the corrupted objects so far.
+    pub skipped: Option<BTreeSet<Corruption>>,
 }
 
 impl Listed {
@@ -57,13 +57,13 @@ impl<'a> Reader<'a> {
 
     fn tolerate(&mut self, error: BackupError) -> Result<()> {
         match (error, &mut self.skipped) {
-            (BackupError::Damaged(damage), Some(skipped)) => _ = skipped.insert(damage),
+            (BackupError::Corrupted(corruption), Some(skipped)) => _ = skipped.insert(corruption),
             (error, _) => return Err(error),
         }
         Ok(())
     }
 
-    /// The messages of a list; none if it is damaged and skipped.
+    /// The messages of a list; none if it is corrupted and skipped.
     pub async fn list(&mut self, object: Object) -> Result<VecDeque<Listed>> {
         match self
             .repository
@@ -97,11 +97,11 @@ impl<'a> Reader<'a> {
         Ok(resolved.ok_or_else(|| {
             object
                 .sha256
-                .damage("malformed: it names bodies that the backup lacks")
+                .corruption("malformed: it names bodies that the backup lacks")
         })?)
     }
 
-    /// The checked body of each message; `None` for one that is damaged and skipped.
+    /// The checked body of each message; `None` for one that is corrupted and skipped.
     pub async fn bodies(&mut self, messages: &[&Listed]) -> Result<Vec<Option<Bytes>>> {
         let mut by_pack = BTreeMap::<Object, Vec<usize>>::new();
         for (position, message) in messages.iter().enumerate() {
@@ -122,7 +122,7 @@ impl<'a> Reader<'a> {
             for (position, body) in positions.into_iter().zip(read) {
                 match Digest::of(&body).short() == messages[position].location.digest {
                     true => bodies[position] = Some(body),
-                    false => self.tolerate(pack.sha256.damage(ALTERED).into())?,
+                    false => self.tolerate(pack.sha256.corruption(ALTERED).into())?,
                 }
             }
         }
@@ -142,7 +142,7 @@ impl<'a> Reader<'a> {
             .await
         {
             Err(object_store::Error::NotFound { .. }) => {
-                return Err(pack.sha256.damage("missing").into());
+                return Err(pack.sha256.corruption("missing").into());
             }
             read => read?.pop().unwrap_or_default(),
         };

@@ -41,6 +41,9 @@ enum Command {
         /// Give up data keys whose wrapping key is lost, and the messages encrypted with them.
         #[arg(long)]
         abandon_missing: bool,
+        /// Do not prompt for confirmation of --abandon-missing.
+        #[arg(long, requires = "abandon_missing")]
+        yes: bool,
     },
 }
 
@@ -54,7 +57,15 @@ impl Encryption {
             Command::Rotate {
                 tenant,
                 abandon_missing,
-            } => block_on(rotate(args, tenant, v1::Rotation { abandon_missing })),
+                yes,
+            } => {
+                confirm(
+                    "give up every data key of this tenant that the responding node cannot unwrap, even if only its \
+                     configuration is wrong, and lose their messages",
+                    yes || !abandon_missing,
+                )?;
+                block_on(rotate(args, tenant, v1::Rotation { abandon_missing }))
+            }
         }
     }
 }

@@ -68,7 +68,7 @@ impl Node {
         {
             Some(record) => self.check_keys(&record).await?,
             None => {
-                let trial = keys.generate(tenant).await?;
+                let trial = keys.generate(tenant, false).await?;
                 keys.unwrap(tenant, trial.id, &trial.wrapped).await?;
             }
         }
@@ -101,7 +101,7 @@ impl Node {
         let add = AddDataKey {
             is_rotation: true,
             abandoned,
-            ..keys.generate(tenant).await?
+            ..keys.generate(tenant, abandons_missing).await?
         };
         let id = add.id;
         keys.unwrap(tenant, id, &add.wrapped).await?;
@@ -131,7 +131,7 @@ impl Node {
     pub fn needs_reseal(&self, record: &TenantRecord) -> bool {
         let wrapping = self.wrapping_keys();
         let current = wrapping.sealing.as_ref().map(|it| it.current());
-        let mut data_keys = record.ring.keys.values().filter(|it| !it.is_abandoned);
+        let mut data_keys = record.ring.keys.values();
         record
             .keys
             .values()

@@ -7,16 +7,19 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use hikyaku_metadata::{Feature, FinishRestore, QueueRecord, RestoreError};
+use hikyaku_metadata::{
+    Feature, FinishRestore, KeyRing, MergeKeyRing, QueueRecord, RestoreError, TenantId,
+};
 use hikyaku_queue::{
     Item, MessageState, Name, Operation, PartitionId, Reply, Restore, RestoredAs, RestoredMessage,
 };
 
 use super::messages::unexpected;
 use super::queues::ControlError;
+use crate::encryption::cipher::is_ciphertext;
 use crate::encryption::error::KeyError;
 use crate::node::Node;
-use crate::partition::{DELIVERED_MAX, stamp, unstamp};
+use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, stamp, unstamp};
 use crate::router::{CallError, Request};
 
 /// About the most bytes of bodies in one command.
@@ -81,6 +84,12 @@ impl Node {
         messages: Vec<Incoming>,
         skips_unreadable: bool,
     ) -> Result<u32, RestoreMessagesError> {
+        if messages
+            .iter()
+            .any(|it| !it.body.get(SENT_AT_BYTES..).is_some_and(is_ciphertext))
+        {
+            self.note_plaintext(queue.tenant).await?;
+        }
         let (mut parts, mut skipped) = (BTreeMap::<_, Vec<_>>::new(), 0);
         for message in messages {
             let prepared = match self.prepare(queue, message).await {
@@ -100,6 +109,23 @@ impl Node {
         let parts = parts.into_iter();
         try_join_all(parts.map(|(to, part)| self.restore_into(queue, to, part))).await?;
         Ok(skipped)
+    }
+
+    /// Records that a backup has plaintext of a tenant that encrypts here, so that no erasure is claimed for it.
+    async fn note_plaintext(&self, tenant: TenantId) -> Result<(), RestoreMessagesError> {
+        let is_noted = self
+            .catalogue()
+            .tenant(tenant)
+            .is_some_and(|it| it.ring.plaintext_until_ms.is_some());
+        if is_noted || !self.catalogue().encrypts(tenant) {
+            return Ok(());
+        }
+        let ring = KeyRing {
+            plaintext_until_ms: Some(self.clock().wall_ms()),
+            ..KeyRing::default()
+        };
+        let merged = self.execute(MergeKeyRing { tenant, ring }).await;
+        merged.map_err(|error| RestoreMessagesError::Unavailable(error.to_string()))
     }
 
     async fn prepare(

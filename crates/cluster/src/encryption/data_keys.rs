@@ -165,13 +165,21 @@ impl DataKeys {
     }
 
     /// Generates and wraps a data key, and returns the command that adds it as a tenant's first.
-    pub async fn generate(&self, tenant: TenantId) -> Result<AddDataKey, KeyError> {
+    /// Unless it `replaces_lost` keys, it is wrapped as the cluster's others are.
+    pub async fn generate(
+        &self,
+        tenant: TenantId,
+        replaces_lost: bool,
+    ) -> Result<AddDataKey, KeyError> {
+        let in_use = self.catalogue.wrapper_in_use().filter(|_| !replaces_lost);
+        let wrapping = self.wrapping.following(tenant, in_use);
+        let wrapping = wrapping.inspect_err(|error| self.count(error))?;
         let (id, mut secret) = (
             self.entropy.draw_nonzero_u64(),
             Zeroizing::new([0; DATA_KEY_BYTES]),
         );
         self.entropy.fill(&mut *secret);
-        let wrapped = self.wrapping.wrap(tenant, id, &*secret).await;
+        let wrapped = wrapping.wrap(tenant, id, &*secret).await;
         Ok(AddDataKey {
             tenant,
             id,
@@ -261,7 +269,7 @@ impl DataKeys {
         {
             return Ok(None);
         }
-        let add = match self.generate(tenant).await {
+        let add = match self.generate(tenant, false).await {
             Ok(add) => add,
             Err(error) => return Ok(Some(error)),
         };

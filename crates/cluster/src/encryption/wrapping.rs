@@ -55,6 +55,26 @@ impl WrappingKeys {
         self.on_bootstrap && (self.sealing.is_some() || self.service.is_some())
     }
 
+    /// The keys for a new data key in a cluster that uses this wrapper. A process with a wrong or outdated configuration
+    /// must not wrap with a key that the others lack, or that is about to be destroyed. Only a reseal changes the wrapper.
+    pub(super) fn following(
+        &self,
+        tenant: TenantId,
+        in_use: Option<Wrapper>,
+    ) -> Result<Self, KeyError> {
+        let Some(wrapper) = in_use.filter(|_| self.service.is_none()) else {
+            return Ok(self.clone());
+        };
+        let sealing = match (&wrapper, &self.sealing) {
+            (Wrapper::Sealing(number), Some(keys)) => keys.sealing_with(*number),
+            _ => None,
+        };
+        Ok(Self {
+            sealing: Some(sealing.ok_or_else(|| not_configured(tenant, &wrapper))?),
+            ..self.clone()
+        })
+    }
+
     /// Wraps a data key. The caller must have just unwrapped the tenant's other keys, or a service would silently replace a
     /// destroyed key.
     pub(crate) async fn wrap(

@@ -131,6 +131,13 @@ impl SealingKeys {
             .any(|it| it.number == number)
     }
 
+    /// A copy that seals with the key of this number, if that is one of them.
+    pub fn sealing_with(&self, number: u32) -> Option<Self> {
+        let Pair { current, previous, .. } = self.pair();
+        let mut keys = std::iter::once(current).chain(previous);
+        Some(Self::new(keys.find(|it| it.number == number)?, None))
+    }
+
     /// Replaces the keys, and goes on sealing with the same one if it is among the new ones.
     pub fn learn(&self, others: &Self) {
         let mut pair = others.pair();

@@ -22,7 +22,7 @@ const CONCURRENT_QUEUES: usize = 64;
 /// The longest name of a queue, in bytes.
 const QUEUE_NAME_MAX: usize = 128;
 
-pub(in crate::operations) async fn restore(
+pub(crate) async fn restore(
     call: &mut Call<'_>,
     request: wire::RestoreMessagesRequest,
 ) -> Result<wire::RestoreMessagesResponse, Status> {

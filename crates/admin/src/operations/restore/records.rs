@@ -23,7 +23,7 @@ const RECORDS_MAX: usize = 256;
 /// The longest id of a backup, in bytes.
 const BACKUP_ID_MAX: usize = 64;
 
-pub(in crate::operations) async fn restore(
+pub(crate) async fn restore(
     call: &mut Call<'_>,
     request: wire::RestoreRecordsRequest,
 ) -> Result<wire::RestoreRecordsResponse, Status> {
@@ -157,7 +157,7 @@ fn outcome(result: Result<u64, impl Display>) -> wire::RestoredRecord {
     wire::RestoredRecord { queue, error }
 }
 
-pub(in crate::operations) async fn finish(
+pub(crate) async fn finish(
     call: &mut Call<'_>,
     request: wire::FinishRestoreRequest,
 ) -> Result<wire::FinishRestoreResponse, Status> {

@@ -5,7 +5,8 @@ use hikyaku_metadata::{Activation, TenantRecord, TenantState, Wrapper};
 
 const RETAINED: &str = "Not erased: its id, name, labels, usage and audit records. Until they are overwritten or pruned, volumes \
                         and backups also keep the names, attributes and tags of its queues and topics, its subscriptions, and the \
-                        ids, group ids, sizes and times of its messages.";
+                        ids, group ids, sizes and times of its messages, and the deduplication ids in queues and topics that are \
+    older than the cluster's encryption.";
 
 /// `None` unless the tenant is deleted.
 pub(super) fn of(record: &TenantRecord, activation: Option<Activation>) -> Option<v1::Erasure> {

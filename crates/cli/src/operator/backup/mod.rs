@@ -48,7 +48,7 @@ struct At {
 struct Create {
     #[command(flatten)]
     at: At,
-    /// Read and write everything again. This replaces damaged objects.
+    /// Read and write everything again. This replaces corrupted objects.
     #[arg(long)]
     full: bool,
     /// The maximum rate of reading from the cluster; 0 for no limit.
@@ -87,7 +87,7 @@ struct Restore {
     /// Leave out the queues and topics that exist in the cluster, instead of failing.
     #[arg(long)]
     skip_existing: bool,
-    /// Leave out what is damaged or cannot be decrypted, instead of failing.
+    /// Leave out what is corrupted or cannot be decrypted, instead of failing.
     #[arg(long)]
     skip_unreadable: bool,
     /// The maximum rate of writing to the cluster; 0 for no limit.
@@ -169,6 +169,11 @@ impl Create {
                 "A restore needs sealing key {keys}, which is not in the backup. Keep a copy outside the cluster."
             ));
         }
+        if let Some(source) = contents.unfinished_restores.first() {
+            bail!(Unhealthy(format!(
+                "the backup lacks queues that are being restored; finish `hikyaku backup restore --backup {source}`, or delete them"
+            )));
+        }
         match contents.corrupted {
             0 => Ok(()),
             count => bail!(Unhealthy(format!(
@@ -180,12 +185,12 @@ impl Create {
 
 async fn list(at: At, args: &ConnectionArgs) -> anyhow::Result<()> {
     let repository = Repository::open(at.location, false).map_err(failure)?;
-    let (backups, damaged) = repository.backups().await.map_err(failure)?;
+    let (backups, corrupted) = repository.backups().await.map_err(failure)?;
     args.output.print(&view::backups(&backups, None), || {
         backups.iter().map(view::json).collect()
     })?;
-    let damaged: Vec<_> = damaged.iter().map(|(_, it)| it.to_string()).collect();
-    ensure!(damaged.is_empty(), Unhealthy(damaged.join("; ")));
+    let corrupted: Vec<_> = corrupted.iter().map(|(_, it)| it.to_string()).collect();
+    ensure!(corrupted.is_empty(), Unhealthy(corrupted.join("; ")));
     Ok(())
 }
 
@@ -215,28 +220,28 @@ impl Verify {
             failure(repository.no_backups())
         );
         let mut report = view::progress();
-        let damaged =
+        let corrupted =
             backup::verify(&repository, &backups, &mut Pace::new(None, &mut report)).await;
         drop(report);
         let mut results: Vec<_> = backups
             .into_iter()
             .map(|it| it.id)
-            .zip(damaged.map_err(failure)?)
+            .zip(corrupted.map_err(failure)?)
             .collect();
         results.extend(
             unreadable
                 .into_iter()
-                .map(|(id, damage)| (id, vec![damage])),
+                .map(|(id, corruption)| (id, vec![corruption])),
         );
         view::verified(&results, &args.output)?;
         match results
             .iter()
-            .filter(|(_, damaged)| !damaged.is_empty())
+            .filter(|(_, corrupted)| !corrupted.is_empty())
             .count()
         {
             0 => Ok(()),
             count => bail!(Unhealthy(format!(
-                "damaged backups: {count}. Take a new one with `hikyaku backup create --full`"
+                "corrupted backups: {count}. Take a new one with `hikyaku backup create --full`"
             ))),
         }
     }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use hikyaku_admin_api::v1::time;
-use hikyaku_backup::{Backup, Damage, Progress, Pruned, Restored};
+use hikyaku_backup::{Backup, Corruption, Progress, Pruned, Restored};
 use serde_json::{Value, json};
 
 use crate::operator::output::{OutputArgs, is_interactive, note};
@@ -89,20 +89,20 @@ pub fn json(Backup { id, manifest }: &Backup) -> Value {
     value
 }
 
-/// The damaged objects of each backup.
-pub fn verified(results: &[(String, Vec<Damage>)], output: &OutputArgs) -> anyhow::Result<()> {
+/// The corrupted objects of each backup.
+pub fn verified(results: &[(String, Vec<Corruption>)], output: &OutputArgs) -> anyhow::Result<()> {
     let mut table = Table::new(&["ID", "RESULT"]);
-    for (id, damaged) in results {
-        if damaged.is_empty() {
+    for (id, corrupted) in results {
+        if corrupted.is_empty() {
             table.row([id.as_str(), "intact"]);
         }
-        damaged
+        corrupted
             .iter()
             .for_each(|it| table.row([id.clone(), it.to_string()]));
     }
     let each = results
         .iter()
-        .map(|(id, it)| json!({"id": id, "intact": it.is_empty(), "damaged": it}));
+        .map(|(id, it)| json!({"id": id, "intact": it.is_empty(), "corrupted": it}));
     output.print(&table, || each.collect())
 }
 

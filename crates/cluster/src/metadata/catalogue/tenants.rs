@@ -46,6 +46,15 @@ impl Catalogue {
         wanted.take(limit).cloned().collect()
     }
 
+    /// The wrapper of the first tenant that has a data key, which a reseal changes first.
+    pub(crate) fn wrapper_in_use(&self) -> Option<hikyaku_metadata::Wrapper> {
+        let first = self
+            .tenants_after(None, 1, |it| !it.ring.is_empty())
+            .pop()?;
+        let current = first.ring.keys.get(&first.ring.current?)?;
+        Some(current.wrapped.wrapper.clone())
+    }
+
     /// The default tenant, and all others that have a name or queues. Those of the configuration have no record.
     pub fn tenant_ids(&self) -> BTreeSet<TenantId> {
         let state = self.read();

@@ -35,11 +35,12 @@ impl AddDataKey {
         }
         if ring.is_empty() {
             let default = state.tenant(TenantId::DEFAULT);
-            ring.plaintext_until_ms = match default.and_then(|it| it.ring.activation) {
+            let before_activation = match default.and_then(|it| it.ring.activation) {
                 Some(activation) if activation.is_from_start() => None,
                 Some(activation) => Some(activation.at_ms),
                 None => Some(now_ms),
             };
+            ring.plaintext_until_ms = ring.plaintext_until_ms.max(before_activation);
         }
         for (id, key) in &mut ring.keys {
             key.is_abandoned |= self.abandoned.contains(id);

@@ -44,7 +44,7 @@ fn alter(path: &Path) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn verify_and_restore_name_each_damaged_file() -> anyhow::Result<()> {
+async fn verify_and_restore_name_each_corrupted_file() -> anyhow::Result<()> {
     let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
     let location = source.location();
     source.fill("q", 10, 10_000).await?;
