@@ -94,7 +94,7 @@ impl<'a> Lease<'a> {
     }
 
     /// Waits until no command of the other kind holds a lease.
-    pub async fn wait_for_others(&mut self) -> Result<()> {
+    pub async fn wait_for_others(&mut self, mut report: impl FnMut()) -> Result<()> {
         const PAUSE: Duration = Duration::from_secs(1);
         let deadline = Instant::now() + 4 * LIFE;
         while self.is_contested().await? {
@@ -103,6 +103,7 @@ impl<'a> Lease<'a> {
                     "`hikyaku backup prune` is still running; try again later".to_owned(),
                 ));
             }
+            report();
             tokio::time::sleep(PAUSE).await;
             self.renew().await?;
         }

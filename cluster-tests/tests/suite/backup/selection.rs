@@ -124,3 +124,39 @@ async fn an_older_backup_gives_no_access_that_a_later_one_had_revoked() -> anyho
     );
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_mixes_no_tenants_and_a_repeated_one_undoes_no_revocation() -> anyhow::Result<()>
+{
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    let location = source.location();
+    let setup = [
+        "tenant create acme --id 111111111111",
+        "key create acme",
+        "key create default",
+        "token create ops --role admin",
+    ];
+    source.run_all(&setup).await?;
+    source.backup("create", &location).await?;
+    target.run("tenant create other --id 111111111111").await?;
+    rejected(
+        &target
+            .try_backup("restore --tenant acme", &location)
+            .await?,
+        "belongs to tenant other",
+    )?;
+
+    target.backup("restore --skip-existing", &location).await?;
+    assert_eq!(
+        target.run("key list --tenant other").await?,
+        Value::Array(Vec::new())
+    );
+    let keys = target.run("key list --tenant default").await?;
+    let revoke = format!("key delete {}", text(&keys[0], "access_key_id")?);
+    target.run_all(&[&revoke, "token delete ops"]).await?;
+    target.backup("restore --skip-existing", &location).await?;
+    for list in ["key list", "token list"] {
+        assert_eq!(target.run(list).await?, Value::Array(Vec::new()), "{list}");
+    }
+    Ok(())
+}

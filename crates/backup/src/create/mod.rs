@@ -81,10 +81,14 @@ pub async fn create(
     let catalogue = catalogue::of_cluster(cluster, pace).await?;
     let mut lease = Lease::take(repository, Holder::Create).await?;
     let created = async {
-        if lease.is_contested().await? {
-            pace.step("waiting for prune", 0, 0);
-            lease.wait_for_others().await?;
-        }
+        let waiting = || {
+            pace.step(
+                "waiting for a prune; the lease of a killed one lasts 5 minutes",
+                0,
+                0,
+            )
+        };
+        lease.wait_for_others(waiting).await?;
         let inventory = match options.is_full {
             true => {
                 pack_index::delete_all(repository, &catalogue.cluster).await?;

@@ -47,7 +47,7 @@ impl Writer<'_, '_> {
     pub async fn keep_lease(&mut self) -> Result<()> {
         match self.lease.renew().await? {
             true => Ok(()),
-            false => self.lease.wait_for_others().await,
+            false => self.lease.wait_for_others(|| ()).await,
         }
     }
 }

@@ -102,6 +102,7 @@ pub async fn restore(
         backup: &backup.id,
         saved: &saved,
         target: &target.records,
+        source: &manifest.cluster,
         is_same_cluster: target.cluster == manifest.cluster,
     };
     let mut plan = Plan::new(&sides, &options.selection)?;
@@ -201,9 +202,16 @@ async fn apply_later_backups(
 }
 
 fn unfinished(error: BackupError) -> BackupError {
+    let text = error.to_string();
+    let flag = match error {
+        BackupError::Corrupted(_) => ", with --skip-unreadable to leave that out",
+        BackupError::Cluster(_) if text.contains("cannot be read") => {
+            ", with --skip-unreadable to leave that out"
+        }
+        _ => "",
+    };
     BackupError::Invalid(format!(
-        "{error}. The restore is unfinished, and its queues stay closed; run the same command again to continue, with \
-         --skip-unreadable to leave out what is corrupted or cannot be decrypted"
+        "{text}. Unfinished queues stay closed; run the same command again to continue{flag}"
     ))
 }
 

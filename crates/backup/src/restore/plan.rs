@@ -35,6 +35,8 @@ pub(super) struct Sides<'a> {
     pub backup: &'a str,
     pub saved: &'a Records,
     pub target: &'a Records,
+    /// The id of the cluster that was backed up.
+    pub source: &'a str,
     pub is_same_cluster: bool,
 }
 
@@ -83,6 +85,7 @@ impl Plan {
                 && !is_gone
                 && !excluded.contains(&tenant)
         };
+        plan.note_other_plans(sides);
         let existing = by_name(sides.target);
         if let (Selection::Queue { name, new_name, .. }, Some(tenant)) = (selection, only) {
             let queue = renamed(sides.saved, tenant, name, new_name.as_deref())?;
@@ -124,7 +127,14 @@ impl Plan {
             let existing = sides.target.tenants.get(&id);
             let is_alive = existing.is_some_and(|it| !it.state.is_gone());
             let conflict = match named.get(name) {
-                _ if saved.state.is_gone() || is_alive => None,
+                _ if saved.state.is_gone() => None,
+                _ if let Some(other) = existing.filter(|it| it.is_other_than(saved)) => {
+                    Some(format!(
+                        "the id {id} of tenant {name} belongs to tenant {} in the cluster",
+                        other.name
+                    ))
+                }
+                _ if is_alive => None,
                 Some(other) => Some(format!(
                     "tenant {name} has the id {other} in the cluster, and {id} in the backup"
                 )),
@@ -138,13 +148,30 @@ impl Plan {
                 excluded.insert(id);
             } else if !saved.state.is_gone() || existing.is_none() {
                 let mut record = saved.clone();
-                if is_alive && !self.merges {
+                let is_known = existing.is_some_and(|it| it.created_at_ms == saved.created_at_ms);
+                if is_alive && (is_known || !self.merges) {
                     record.keys.clear();
                 }
                 self.tenants.push(record);
             }
         }
         excluded
+    }
+
+    fn note_other_plans(&mut self, sides: &Sides<'_>) {
+        let used: BTreeSet<_> = self
+            .tenants
+            .iter()
+            .filter_map(|it| it.settings.plan.as_ref())
+            .collect();
+        for name in used {
+            let limits = |records: &Records| records.plans.get(name).map(|it| it.limits);
+            if limits(sides.target).is_some_and(|it| Some(it) != limits(sides.saved)) {
+                self.warnings.push(format!(
+                    "plan {name} exists with other limits, and keeps them"
+                ));
+            }
+        }
     }
 
     fn add_queue(&mut self, queue: QueueRecord, backup: &str, existing: &ByName<'_>) {
@@ -180,11 +207,18 @@ impl Plan {
         let topics: BTreeSet<_> = self.queues.iter().map(|it| it.descriptor.id).collect();
         let saved_queues = by_name(sides.saved);
         let is_alive = |tenant| {
+            let is_same = |it: &TenantRecord| {
+                sides
+                    .saved
+                    .tenants
+                    .get(&tenant)
+                    .is_none_or(|saved| !it.is_other_than(saved))
+            };
             sides
                 .target
                 .tenants
                 .get(&tenant)
-                .is_some_and(|it| !it.state.is_gone())
+                .is_some_and(|it| !it.state.is_gone() && is_same(it))
         };
         for record in sides.saved.subscriptions.values() {
             let Some(topic) = sides.saved.queues.get(&record.key.topic) else {
@@ -259,8 +293,8 @@ impl Plan {
             return Ok(());
         }
         Err(BackupError::Invalid(format!(
-            "nothing was restored, because a restore replaces nothing: {}. Delete these, leave them out with \
-             --skip-existing, or restore one queue under another name with --as",
+            "nothing was restored, because a restore replaces nothing: {}. Leave these out with --skip-existing, \
+             or restore a queue under another name with --queue and --as",
             some_of(&self.conflicts)
         )))
     }
@@ -357,6 +391,16 @@ fn renamed(
             "--as: the name of a queue has 1 to 80 letters, digits, hyphens and underscores{ending}"
         );
         return Err(BackupError::Invalid(text));
+    }
+    if queue
+        .settings
+        .redrive_target
+        .as_ref()
+        .is_some_and(|it| it.queue == new_name)
+    {
+        return Err(BackupError::Invalid(format!(
+            "--as: {new_name} is the queue's dead-letter queue"
+        )));
     }
     new_name.clone_into(&mut queue.name);
     Ok(queue)

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hikyaku_metadata::{DEFAULT_PLAN_NAME, RecordChange, TenantRecord, TokenRole, Update};
+use hikyaku_metadata::{
+    DEFAULT_PLAN_NAME, RecordChange, TenantId, TenantRecord, TokenRole, Update,
+};
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
 
@@ -143,10 +145,17 @@ impl<C: Cluster> RecordWriter<'_, C> {
                 .get(&it.tenant)
                 .is_none_or(|it| it.state.is_gone())
         };
-        let owners = plan
-            .tenants
-            .iter()
-            .filter(|it| !it.state.is_gone() && (plan.merges || is_new(it)));
+        // Tokens precede queues and journals. Where an earlier restore got that far, a missing token was deleted since.
+        let queues = || sides.target.queues.values();
+        let is_repeated =
+            queues().any(|it| it.tenant == TenantId::SYSTEM && it.name.contains(sides.source));
+        let earlier: BTreeSet<_> = queues()
+            .filter(|it| it.restore_origin().is_some())
+            .map(|it| it.tenant)
+            .collect();
+        let is_first = |tenant: &TenantId| !is_repeated && !earlier.contains(tenant);
+        let owners = plan.tenants.iter().filter(|it| !it.state.is_gone());
+        let owners = owners.filter(|it| is_new(it) || (plan.merges && is_first(&it.tenant)));
         let owners: BTreeSet<_> = owners.map(|it| it.tenant).collect();
         let tokens = sides
             .saved
@@ -154,11 +163,10 @@ impl<C: Cluster> RecordWriter<'_, C> {
             .by_key()
             .iter()
             .filter(|(_, it)| match it.role {
-                TokenRole::Tenant(owner) => {
+                TokenRole::Tenant(owner) if sides.saved.tenants.get(&owner).is_some() => {
                     owners.contains(&owner)
-                        || (plan.is_whole && sides.saved.tenants.get(&owner).is_none())
                 }
-                _ => plan.is_whole,
+                _ => plan.is_whole && !is_repeated,
             });
         self.write(
             tokens.map(|(name, it)| (format!("token {name}"), RecordChange::Token(put(it)))),

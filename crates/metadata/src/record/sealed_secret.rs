@@ -133,7 +133,9 @@ impl SealingKeys {
 
     /// A copy that seals with the key of this number, if that is one of them.
     pub fn sealing_with(&self, number: u32) -> Option<Self> {
-        let Pair { current, previous, .. } = self.pair();
+        let Pair {
+            current, previous, ..
+        } = self.pair();
         let mut keys = std::iter::once(current).chain(previous);
         Some(Self::new(keys.find(|it| it.number == number)?, None))
     }

@@ -189,6 +189,12 @@ async fn list(at: At, args: &ConnectionArgs) -> anyhow::Result<()> {
     args.output.print(&view::backups(&backups, None), || {
         backups.iter().map(view::json).collect()
     })?;
+    for backup in backups
+        .iter()
+        .filter(|it| !it.manifest.contents.is_complete())
+    {
+        note(&format!("backup {} is incomplete", backup.id));
+    }
     let corrupted: Vec<_> = corrupted.iter().map(|(_, it)| it.to_string()).collect();
     ensure!(corrupted.is_empty(), Unhealthy(corrupted.join("; ")));
     Ok(())
@@ -292,7 +298,7 @@ impl Restore {
         }
         if restored.already_restored > 0 {
             note(&format!(
-                "{} queues and topics were already restored from this backup",
+                "queues and topics already restored from this backup: {}; to restore one again, delete it or use --as",
                 restored.already_restored
             ));
         }

@@ -22,6 +22,13 @@ pub struct RestoreTenant {
     pub revives: bool,
 }
 
+impl TenantRecord {
+    /// Whether a record with the same id is of another tenant, whose keys and messages must not mix with this one's.
+    pub fn is_other_than(&self, saved: &Self) -> bool {
+        self.name != saved.name && !self.is_unnamed() && !saved.is_unnamed()
+    }
+}
+
 impl RestoreTenant {
     pub(crate) fn apply(self, state: &mut ClusterState) -> Result<(), RestoreError> {
         if !state.formats.supports(Feature::Restore) {
@@ -30,6 +37,7 @@ impl RestoreTenant {
         let saved = *self.record;
         let record = match state.tenant(saved.tenant) {
             Some(_) if saved.state.is_gone() => return Ok(()),
+            Some(it) if it.is_other_than(&saved) => return Err(CreateTenantError::IdTaken.into()),
             Some(it) if !it.state.is_gone() => merged(it.clone(), saved, self.merges),
             Some(it) if it.state == TenantState::Deleting || !self.revives => {
                 return Err(RestoreError::TenantDeleted(saved.tenant));
@@ -54,7 +62,9 @@ impl RestoreTenant {
 fn merged(mut record: TenantRecord, saved: TenantRecord, merges: bool) -> TenantRecord {
     record.ring.merge(&saved.ring);
     record.ring.take_newer_wrappings(&saved.ring);
-    if merges {
+    // The time of creation marks the merge, so that a repeated restore brings back no key that was revoked since.
+    if merges && record.created_at_ms != saved.created_at_ms {
+        record.created_at_ms = saved.created_at_ms;
         if record.is_unnamed() && is_name(&saved.name) {
             record.name = saved.name;
         }
