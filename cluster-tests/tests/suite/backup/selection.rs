@@ -153,7 +153,7 @@ async fn a_restore_mixes_no_tenants_and_a_repeated_one_undoes_no_revocation() ->
     );
     let keys = target.run("key list --tenant default").await?;
     let revoke = format!("key delete {}", text(&keys[0], "access_key_id")?);
-    target.run_all(&[&revoke, "token delete ops"]).await?;
+    target.run_all(&[&revoke, "token delete ops --yes"]).await?;
     target.backup("restore --skip-existing", &location).await?;
     for list in ["key list", "token list"] {
         assert_eq!(target.run(list).await?, Value::Array(Vec::new()), "{list}");
