@@ -60,6 +60,26 @@ pub(super) struct Plan {
     pub warnings: Vec<String>,
 }
 
+impl Sides<'_> {
+    /// Whether an earlier restore of the whole source cluster got as far as its journals.
+    pub fn is_repeated(&self) -> bool {
+        let mut queues = self.target.queues.values();
+        queues.any(|it| it.tenant == TenantId::SYSTEM && it.name.contains(self.source))
+    }
+
+    /// Whether a tenant of the cluster was restored before, which gave it its time of creation. Default tenants also have
+    /// equal times if their clusters were bootstrapped together.
+    fn has_restored(&self, saved: &TenantRecord, existing: &TenantRecord) -> bool {
+        if saved.tenant != TenantId::DEFAULT {
+            return existing.created_at_ms == saved.created_at_ms;
+        }
+        let is_restored =
+            |it: &QueueRecord| it.tenant == saved.tenant && it.restore_origin().is_some();
+        existing.created_at_ms.abs_diff(saved.created_at_ms) <= 1
+            && (self.is_repeated() || self.target.queues.values().any(is_restored))
+    }
+}
+
 impl Plan {
     pub fn new(sides: &Sides<'_>, selection: &Selection) -> Result<Self> {
         let only = match selection {
@@ -148,9 +168,12 @@ impl Plan {
                 excluded.insert(id);
             } else if !saved.state.is_gone() || existing.is_none() {
                 let mut record = saved.clone();
-                let is_known = existing.is_some_and(|it| it.created_at_ms == saved.created_at_ms);
-                if is_alive && (is_known || !self.merges) {
+                let living = existing.filter(|_| is_alive);
+                if living.is_some_and(|it| !self.merges || sides.has_restored(saved, it)) {
                     record.keys.clear();
+                } else if living.is_some_and(|it| it.created_at_ms == saved.created_at_ms) {
+                    // The cluster merges only a record with another time.
+                    record.created_at_ms = saved.created_at_ms.saturating_sub(1);
                 }
                 self.tenants.push(record);
             }
@@ -404,4 +427,36 @@ fn renamed(
     }
     new_name.clone_into(&mut queue.name);
     Ok(queue)
+}
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_metadata::TenantSettings;
+
+    use super::*;
+
+    #[test]
+    fn the_default_tenant_is_merged_into_a_cluster_that_was_bootstrapped_in_the_same_millisecond() {
+        let catalogue = |plan: Option<&str>| {
+            let mut tenant =
+                TenantRecord::new(TenantId::DEFAULT, DEFAULT_TENANT_NAME.to_owned(), 1_000);
+            tenant.settings = TenantSettings {
+                plan: plan.map(str::to_owned),
+                ..TenantSettings::default()
+            };
+            let mut records = Records::default();
+            records.apply(RecordChange::Tenant(Update::Put(Arc::new(tenant))));
+            records
+        };
+        let sides = Sides {
+            backup: "backup",
+            saved: &catalogue(Some("gold")),
+            target: &catalogue(None),
+            source: "source",
+            is_same_cluster: false,
+        };
+        let plan = Plan::new(&sides, &Selection::Everything).unwrap();
+        assert!(plan.merges);
+        assert_ne!(plan.tenants[0].created_at_ms, 1_000);
+    }
 }

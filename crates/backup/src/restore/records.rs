@@ -147,8 +147,7 @@ impl<C: Cluster> RecordWriter<'_, C> {
         };
         // Tokens precede queues and journals. Where an earlier restore got that far, a missing token was deleted since.
         let queues = || sides.target.queues.values();
-        let is_repeated =
-            queues().any(|it| it.tenant == TenantId::SYSTEM && it.name.contains(sides.source));
+        let is_repeated = sides.is_repeated();
         let earlier: BTreeSet<_> = queues()
             .filter(|it| it.restore_origin().is_some())
             .map(|it| it.tenant)

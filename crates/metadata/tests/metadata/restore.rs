@@ -246,13 +246,16 @@ fn a_suspended_tenant_stays_suspended_and_gets_its_queues() {
 #[test]
 fn an_existing_tenant_gets_access_keys_only_by_a_merge() {
     let mut cluster = finalized();
-    add_tenant(&mut cluster, 1, "renamed", &["K2"]);
-    let acme = saved_tenant(1, "acme", &["K1"]);
+    add_tenant(&mut cluster, 1, "acme", &["K2"]);
+    let mut acme = saved_tenant(1, "acme", &["K1"]);
+    acme.created_at_ms = cluster.metadata.tenant(tenant(1)).unwrap().created_at_ms + 1;
     for (merges, expected) in [(false, &["K2"][..]), (true, &["K1", "K2"])] {
         let reply = apply(&mut cluster, restore_tenant(&acme, merges, false));
         assert_eq!((reply, &keys(&cluster)[..]), (DONE, expected));
     }
-    assert_eq!(cluster.metadata.tenant(tenant(1)).unwrap().name, "renamed");
+    let other = restore_tenant(&saved_tenant(1, "other", &["K3"]), true, true);
+    let id_taken = failed(CreateTenantError::IdTaken);
+    assert_eq!(apply(&mut cluster, other), id_taken);
 }
 
 #[test]
