@@ -1,6 +1,6 @@
 //! Messages as a backup reads them from a partition, and the command that restores them.
 //!
-//! All times here are times of day, in ms since the epoch: log time means nothing in another cluster.
+//! All times here are wall-clock times, in ms since the epoch: log time means nothing in another cluster.
 
 use crate::coded::{fields, variants};
 use crate::ids::Name;

@@ -48,7 +48,7 @@ pub enum IncomingKind {
         /// The partition and the name of its latest redrive.
         redriven: Option<(PartitionId, Name)>,
     },
-    /// A message of a history, with its time of day.
+    /// A message of a history, with its wall-clock time.
     History(u64),
     /// An outbox item, with the `SequenceNumber` of its publish.
     Item(Item, u64),

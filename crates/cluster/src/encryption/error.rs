@@ -14,7 +14,7 @@ pub enum KeyError {
     /// The key service or the metadata leader did not respond, or the service rejected this process.
     #[error("{0}")]
     Unreachable(String),
-    /// The data key is gone for good: its tenant is deleted, or an operator has abandoned it.
+    /// The data key is permanently gone: its tenant is deleted, or an operator has abandoned it.
     #[error("the data key of tenant {0} was deleted or abandoned")]
     Erased(TenantId),
     /// The ciphertext was altered.

@@ -34,7 +34,7 @@ pub struct KeyRing {
 /// When a cluster began to encrypt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Activation {
-    /// The time of day, in ms since the epoch.
+    /// The wall-clock time, in ms since the epoch.
     pub at_ms: u64,
     /// The id of the first queue that was created afterwards.
     pub first_queue: QueueId,

@@ -16,7 +16,7 @@ impl Partition {
         slice.flat_map(move |it| it.export(self.applied.now, day))
     }
 
-    /// The history of a queue or topic in order, with times of day that are rounded up and never fall.
+    /// The history of a queue or topic in order, with wall-clock times that are rounded up and never fall.
     pub fn export_history(&self, queue: QueueId) -> impl Iterator<Item = (Name, u64)> {
         let history = self.slice(queue).and_then(|it| it.history());
         let all = history.into_iter().flat_map(|it| it.stamped());

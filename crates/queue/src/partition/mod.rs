@@ -70,8 +70,7 @@ struct Tombstone {
 #[derive(Debug)]
 pub struct Partition {
     id: PartitionId,
-    /// The first byte of every sequence number; a partition restored from a backup gets a higher
-    /// one.
+    /// The first byte of every sequence number.
     epoch: u8,
     applied: Applied,
     time_of_day: TimeOfDay,

@@ -14,7 +14,7 @@ use crate::slice::messages::Messages;
 use crate::slice::peek::{Found, WaitsFor};
 
 impl Slice {
-    /// Every message by name, then the scheduled ones. `day` converts a log time to the time of day.
+    /// Every message by name, then the scheduled ones. `day` converts a log time to wall-clock time.
     pub fn export(
         &self,
         now: u64,
@@ -67,7 +67,7 @@ impl Slice {
     }
 
     /// Adds a restored message. Its retention starts now, and its earlier receives do not count towards the queue's limit.
-    /// `log` converts a time of day to log time.
+    /// `log` converts a wall-clock time to log time.
     pub fn restore(
         &mut self,
         name: PackedName,
