@@ -8,6 +8,7 @@ use crate::cidr::Cidr;
 use crate::error::PatternError;
 use crate::event::Scalar;
 use crate::json::{Json, Node};
+use crate::number::Number;
 use crate::numeric::{self, Interval};
 use crate::rules::Rules;
 use crate::wildcard::Wildcard;
@@ -28,7 +29,7 @@ pub(crate) const OPERATORS: [&str; 8] = [
 pub(crate) enum Condition {
     Null,
     Bool(bool),
-    Number(f64),
+    Number(Number),
     String(String),
     Prefix(String),
     Suffix(String),
@@ -40,7 +41,7 @@ pub(crate) enum Condition {
     /// The operand of `anything-but`; both lists are sorted.
     OneOf {
         strings: Vec<String>,
-        numbers: Vec<f64>,
+        numbers: Vec<Number>,
     },
     AnythingBut(Box<Condition>),
     Exists {
@@ -83,7 +84,7 @@ impl Condition {
                 strings.binary_search_by(|it| it.as_str().cmp(text)).is_ok()
             }
             (Self::OneOf { numbers, .. }, Scalar::Number(number)) => {
-                numbers.binary_search_by(|it| it.total_cmp(&number)).is_ok()
+                numbers.binary_search(&number).is_ok()
             }
             (Self::AnythingBut(excluded), _) => !excluded.matches(value),
             (Self::Exists { even_if_empty }, Scalar::Null | Scalar::String("")) => *even_if_empty,
@@ -186,6 +187,6 @@ fn parse_list(list: Json<'_>) -> Result<Condition, PatternError> {
         return Err(PatternError::EmptyArray);
     }
     strings.sort_unstable();
-    numbers.sort_unstable_by(f64::total_cmp);
+    numbers.sort_unstable();
     Ok(Condition::OneOf { strings, numbers })
 }

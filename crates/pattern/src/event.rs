@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use crate::json::{Document, Json, Node, Span};
+use crate::number::Number;
 
 /// A JSON object that patterns are matched against.
 #[derive(Debug)]
@@ -42,7 +43,7 @@ pub(crate) struct Field {
 pub(crate) enum Scalar<S> {
     Null,
     Bool(bool),
-    Number(f64),
+    Number(Number),
     String(S),
 }
 

@@ -6,6 +6,8 @@
 use std::iter;
 use std::ops::Range;
 
+use crate::number::Number;
+
 /// A JSON value in document order. A member of an object is a string followed by its value.
 #[derive(Debug, Default)]
 pub(crate) struct Document {
@@ -125,10 +127,9 @@ impl<'a> Json<'a> {
         matches!(self.node(), Node::String(_)).then(|| self.token())
     }
 
-    pub(crate) fn as_number(self) -> Option<f64> {
+    pub(crate) fn as_number(self) -> Option<Number> {
         let text = matches!(self.node(), Node::Number(_)).then(|| self.token())?;
-        // The sum turns -0 into 0, so that equal numbers are also equal in the total order.
-        text.parse::<f64>().ok().map(|number| number + 0.0)
+        Number::parse(text)
     }
 
     /// The elements of an array.

@@ -15,6 +15,7 @@ mod condition;
 mod error;
 mod event;
 mod json;
+mod number;
 mod numeric;
 mod pattern;
 mod rules;

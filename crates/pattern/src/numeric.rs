@@ -1,14 +1,13 @@
 //! The operand of `numeric`: one comparison, or a lower and then an upper bound.
-//!
-//! Numbers are `f64`, which distinguishes all decimals of up to 15 significant digits.
 
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use crate::error::PatternError;
 use crate::json::Json;
+use crate::number::Number;
 
 /// The lower and the upper bound.
-pub(crate) type Interval = (Bound<f64>, Bound<f64>);
+pub(crate) type Interval = (Bound<Number>, Bound<Number>);
 
 pub(crate) fn parse(operand: Json<'_>) -> Result<Interval, PatternError> {
     if !operand.is_array() {
@@ -36,7 +35,7 @@ pub(crate) fn parse(operand: Json<'_>) -> Result<Interval, PatternError> {
 }
 
 /// Parses the terms that follow a lower bound.
-fn upper_bound(terms: &[Json<'_>], bottom: f64) -> Result<Bound<f64>, PatternError> {
+fn upper_bound(terms: &[Json<'_>], bottom: Number) -> Result<Bound<Number>, PatternError> {
     let Some(first) = terms.first() else {
         return Ok(Unbounded);
     };
@@ -57,7 +56,7 @@ fn upper_bound(terms: &[Json<'_>], bottom: f64) -> Result<Bound<f64>, PatternErr
 }
 
 /// The number after the operator with which `terms` begin.
-fn number(terms: &[Json<'_>], operator: &str) -> Result<f64, PatternError> {
+fn number(terms: &[Json<'_>], operator: &str) -> Result<Number, PatternError> {
     let number = terms.get(1).and_then(|term| term.as_number());
     number.ok_or_else(|| PatternError::NotNumeric(operator.to_owned()))
 }

@@ -38,6 +38,14 @@ fn a_literal_matches_the_same_type_and_value() {
 }
 
 #[test]
+fn ids_of_64_bits_are_compared_exactly() {
+    let (id, next) = ("1234567890123456789", "1234567890123456790");
+    check(id, "1234567890123456789 1.234567890123456789e18", next);
+    check(&format!(r#"{{"anything-but":[{id}]}}"#), next, id);
+    check(&format!(r#"{{"numeric":[">",{id}]}}"#), next, id);
+}
+
+#[test]
 fn string_operators_match_only_strings() {
     check(r#"{"prefix":"12"}"#, r#""12" "123""#, r#""1" "012" 123"#);
     check(r#"{"prefix":""}"#, r#""" "a""#, "null 1");

@@ -4,5 +4,6 @@ mod bounds;
 mod errors;
 mod json;
 mod matching;
+mod number;
 mod reference;
 mod support;
