@@ -38,10 +38,8 @@ def metrics(binary: Path) -> set[str]:
         queue = client.create_queue(QueueName="one")["QueueUrl"]
         client.send_message(QueueUrl=queue, MessageBody="a letter")
         connection = [f"--admin=localhost:{admin}", f"--ca-file={authority}"]
-        # `usage` waits for the format level at which a new cluster records its backups.
-        for command in (["usage"], ["backup", "create", f"{folder}/backups"]):
-            line = [str(binary), *command, *connection]
-            subprocess.run(line, env={}, stdout=subprocess.DEVNULL, check=True, timeout=60)
+        line = [str(binary), "backup", "create", f"{folder}/backups", *connection]
+        subprocess.run(line, env={}, stdout=subprocess.DEVNULL, check=True, timeout=60)
         context = ssl.create_default_context(cafile=authority)
         pages = [f"https://localhost:{port}/metrics"]
         pages += [f"https://localhost:{admin}/metrics/{name}" for name in ("queues", "tenants")]

@@ -133,7 +133,7 @@ fn contains(path: &Path, text: &[u8]) -> anyhow::Result<bool> {
 }
 
 /// Responds to the next request of a subscription with this status, and returns its JSON.
-async fn serve(endpoint: &TcpListener, status: u16) -> anyhow::Result<Value> {
+pub async fn serve(endpoint: &TcpListener, status: u16) -> anyhow::Result<Value> {
     let mut stream = BufReader::new(timeout(DEADLINE, endpoint.accept()).await??.0);
     let (mut line, mut length) = (String::new(), 0);
     while stream.read_line(&mut line).await? > 2 {
@@ -417,5 +417,61 @@ async fn a_restore_encrypts_a_plaintext_backup_but_claims_no_erasure_of_it() -> 
     );
     let erasure = node.run("tenant delete acme --yes").await?["erasure"].clone();
     ensure!(erasure["encrypted_since"].is_string(), "{erasure}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn abandoning_a_lost_key_needs_consent_and_is_reported() -> anyhow::Result<()> {
+    let mut node = Node::start(&[]).await?;
+    node.run("queue create jobs").await?;
+    node.run("send jobs lost").await?;
+    let second = node.run("encryption rotate default").await?;
+    node.restart_with(&[2]).await?;
+
+    let abandon = "encryption rotate default --abandon-missing";
+    let rejected = node.try_run(abandon).await?;
+    ensure!(
+        rejected.code != 0 && rejected.said.contains("--yes"),
+        "{rejected:?}"
+    );
+    let rotated = node.run(&format!("{abandon} --yes")).await?;
+    let abandoned = rotated["abandoned"].as_array().context("a list")?;
+    ensure!(
+        abandoned.len() == 2 && abandoned.contains(&second["id"]),
+        "{rotated}"
+    );
+    ensure!(node.run("encryption status").await?["abandoned_data_keys"] == 2);
+    node.run("send jobs new").await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erased_tenant_stays_deleted_after_a_restore_from_before_its_erasure()
+-> anyhow::Result<()> {
+    let (mut source, mut target) = tokio::try_join!(Node::start(&[]), Node::start(&[]))?;
+    let folder = tempfile::tempdir()?;
+    let location = folder.path().display();
+    for line in [
+        "tenant create acme",
+        "queue create q --tenant acme",
+        "send q text --tenant acme",
+    ] {
+        source.run(line).await?;
+    }
+    let first = source.run(&format!("backup create {location}")).await?;
+    let erased = source.run("tenant delete acme --yes").await?;
+    source.run(&format!("backup create {location}")).await?;
+    source.server.kill()?;
+
+    target.restart_with(&[2]).await?;
+    let (first, id) = (first["id"].as_str(), erased["tenant"].as_str());
+    let (first, id) = first.zip(id).context("both have ids")?;
+    let restore = format!("backup restore {location} --backup {first} --skip-unreadable");
+    let restored = format!("{:?}", target.try_run(&restore).await?);
+    ensure!(
+        restored.contains("acme is left out") && !restored.contains("suspended"),
+        "{restored}"
+    );
+    ensure!(target.run(&format!("tenant show {id}")).await?["state"] == "deleted");
     Ok(())
 }

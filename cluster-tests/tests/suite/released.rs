@@ -226,6 +226,12 @@ async fn a_cluster_of_format_level_4_opens_whole() -> anyhow::Result<()> {
 async fn a_cluster_of_format_level_5_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-5-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 5).await?;
+    let location = servers[0].folder().join("backups").display().to_string();
+    let backup = operate(&[servers[0].admin()], &["backup", "create", &location]).await?;
+    ensure!(
+        backup.code == 0 && format!("{backup:?}").contains("the metric of its age was not updated"),
+        "{backup:?}"
+    );
     check_paused(&servers).await
 }
 

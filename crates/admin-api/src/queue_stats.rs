@@ -41,6 +41,9 @@ pub struct QueueStats {
     /// The message groups whose delivery is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paused_message_groups: Option<BTreeSet<String>>,
+    /// The id of a backup, while the queue's restore from it is unfinished.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restoring_from: Option<String>,
     /// The number of partitions that it uses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partitions: Option<usize>,

@@ -128,8 +128,8 @@ export function queueView({ tenant, queue, options }) {
   }, SETTINGS_INTERVAL_MS);
 
   /** @param {QueueNumbers} numbers */
-  function showPaused({ Paused: isPaused, PausedMessageGroups: groups }) {
-    const text = JSON.stringify([isPaused, groups]);
+  function showPaused({ Paused: isPaused, PausedMessageGroups: groups, RestoringFrom: backup }) {
+    const text = JSON.stringify([isPaused, groups, backup]);
     if (paused.dataset.shown === text) return;
     paused.dataset.shown = text;
     paused.hidden = !isPaused && groups.length === 0;
@@ -139,6 +139,7 @@ export function queueView({ tenant, queue, options }) {
     };
     paused.replaceChildren(
       isPaused ? "The queue is paused: no messages are delivered. " : "",
+      backup ? `Its restore from backup ${backup} is unfinished. ` : "",
       groups.length > 0 ? "Paused message groups: " : "",
       ...groups.map((group) =>
         may("ManageQueues") ? button(`Resume ${group}`, () => resume(group)) : `${group} `,

@@ -14,6 +14,7 @@ export interface QueueNumbers {
   DeadLetterQueue: string | null;
   Paused: boolean;
   PausedMessageGroups: string[];
+  RestoringFrom?: string;
   Partitions: number;
 }
 

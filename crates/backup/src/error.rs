@@ -31,7 +31,10 @@ pub enum BackupError {
 
 impl From<object_store::Error> for BackupError {
     fn from(error: object_store::Error) -> Self {
-        let mut text = error.to_string();
+        let mut text = match &error {
+            object_store::Error::Generic { source, .. } => source.to_string(),
+            _ => error.to_string(),
+        };
         let causes = std::iter::successors(std::error::Error::source(&error), |it| it.source());
         if let Some(root) = causes.last().map(ToString::to_string)
             && !text.contains(&root)

@@ -144,6 +144,11 @@ impl Backup {
         })
     }
 
+    /// The time in seconds that a valid id begins with. Such texts sort in order of time.
+    pub(crate) fn second_of(id: &str) -> &str {
+        &id[..15]
+    }
+
     /// Whether a text has the form of an id.
     pub(crate) fn is_id(text: &str) -> bool {
         let parts = text.split_once('-');

@@ -88,8 +88,7 @@ impl Repository {
                 .ok_or_else(|| BackupError::Invalid(missing().to_string()));
         }
         let (mut backups, corrupted) = self.backups().await?;
-        // Ids begin with a time in seconds.
-        let latest = backups.last().map_or("", |it| &it.id[..15]);
+        let latest = backups.last().map_or("", |it| Backup::second_of(&it.id));
         if let Some((_, corruption)) = corrupted.into_iter().find(|(id, _)| id.as_str() > latest) {
             return Err(BackupError::Invalid(format!(
                 "the latest backup is corrupted: {corruption}; choose another with --backup"

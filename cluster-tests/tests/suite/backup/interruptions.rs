@@ -57,7 +57,15 @@ async fn a_killed_restore_rejects_sends_and_resumes_without_duplicates() -> anyh
     killed.kill().await?;
     ensure!(target.count(QUEUES[1]).await? < 24);
     rejected(&target.try_run("send a new").await?, "restore")?;
+    let id = text(&created, "id")?;
+    for line in ["queue resume a", "queue pause a", "queue purge a --yes"] {
+        rejected(&target.try_run(line).await?, "restore")?;
+    }
     assert_eq!(target.run("receive a").await?, json!([]));
+    assert_eq!(target.run("queue show a").await?["RestoringFrom"], id);
+    for list in ["queue list", "queue list --all-tenants"] {
+        assert_eq!(target.run(list).await?[0]["RestoringFrom"], id, "{list}");
+    }
 
     // A scheduled backup and prune must not delete the only copy.
     let partial = target.try_backup("create", &location).await?;
@@ -73,13 +81,14 @@ async fn a_killed_restore_rejects_sends_and_resumes_without_duplicates() -> anyh
         json!([])
     );
 
-    let restore = format!("restore --backup {}", text(&created, "id")?);
+    let restore = format!("restore --backup {id}");
     let restored = target.backup(&restore, &location).await?;
     ensure!(restored["messages"] == 44, "{restored}");
     for queue in QUEUES {
         let (before, after) = tokio::try_join!(source.messages(queue), target.messages(queue))?;
         ensure!(before == after, "{queue} differs");
     }
+    ensure!(target.run("queue show a").await?["RestoringFrom"].is_null());
     target.run("send a new").await?;
     assert_ne!(target.run("receive a").await?, json!([]));
     Ok(())

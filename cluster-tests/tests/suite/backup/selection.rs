@@ -95,6 +95,7 @@ async fn an_older_backup_gives_no_access_that_a_later_one_had_revoked() -> anyho
             "tenant create acme",
             "tenant create beta",
             "key create beta",
+            r#"queue create shared Policy={"Statement":[{"Effect":"Allow","Principal":"*","Action":"sqs:*"}]}"#,
         ])
         .await?;
     let first = source.backup("create", &location).await?;
@@ -104,9 +105,13 @@ async fn an_older_backup_gives_no_access_that_a_later_one_had_revoked() -> anyho
         .await?;
     source.backup("create", &location).await?;
     source
-        .run_all(&["tenant suspend acme", "tenant delete beta --yes"])
+        .run_all(&[
+            "tenant suspend acme",
+            "tenant delete beta --yes",
+            "queue set shared Policy=",
+        ])
         .await?;
-    source.backup("create", &location).await?;
+    let last = source.backup("create", &location).await?;
 
     let restore = format!("restore --backup {}", text(&first, "id")?);
     let warnings = target.backup(&restore, &location).await?["warnings"].to_string();
@@ -122,6 +127,37 @@ async fn an_older_backup_gives_no_access_that_a_later_one_had_revoked() -> anyho
             .await?
             .is_empty()
     );
+    let shown = target.run("queue show shared").await?;
+    ensure!(shown["Attributes"]["Policy"].is_null(), "{shown}");
+    ensure!(warnings.contains("policy of a later backup"), "{warnings}");
+
+    let last = text(&last, "id")?;
+    std::fs::write(location.join(format!("backups/{last}.json")), "{")?;
+    let repeated = target.backup(&restore, &location).await?;
+    let expected = format!("revoked before backup {last} may be valid again");
+    ensure!(
+        repeated["warnings"].to_string().contains(&expected),
+        "{repeated}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fifo_dead_letter_queue_is_restored_only_while_its_source_is_paused() -> anyhow::Result<()>
+{
+    let node = Node::start(1).await?;
+    let location = node.location();
+    node.fill("dead.fifo", 3, 10).await?;
+    node.run(r#"queue create work.fifo RedrivePolicy={"deadLetterTargetArn":"arn:aws:sqs:us-east-1:000000000000:dead.fifo","maxReceiveCount":1}"#).await?;
+    node.backup("create", &location).await?;
+    node.run("queue delete dead.fifo --yes").await?;
+    let restore = "restore --tenant default --queue dead.fifo";
+    rejected(
+        &node.try_backup(restore, &location).await?,
+        "queue work.fifo",
+    )?;
+    node.run("queue pause work.fifo").await?;
+    assert_eq!(node.backup(restore, &location).await?["messages"], 3);
     Ok(())
 }
 
@@ -158,5 +194,22 @@ async fn a_restore_mixes_no_tenants_and_a_repeated_one_undoes_no_revocation() ->
     for list in ["key list", "token list"] {
         assert_eq!(target.run(list).await?, Value::Array(Vec::new()), "{list}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeated_restore_of_a_tenant_without_queues_revives_no_token() -> anyhow::Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    let location = source.location();
+    let setup = [
+        "tenant create acme",
+        "token create portal --role tenant --tenant acme",
+    ];
+    source.run_all(&setup).await?;
+    source.backup("create", &location).await?;
+    target.backup("restore --tenant acme", &location).await?;
+    target.run("token delete portal --yes").await?;
+    target.backup("restore --tenant acme", &location).await?;
+    assert_eq!(target.run("token list").await?, Value::Array(Vec::new()));
     Ok(())
 }

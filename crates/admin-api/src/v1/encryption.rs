@@ -25,6 +25,9 @@ pub struct Encryption {
     pub wrapping_key: Option<String>,
     /// The wrapping keys in use.
     pub wrapping_keys: Vec<WrappingKey>,
+    /// The number of data keys that were abandoned. Their messages are unreadable unless their wrapping key returns.
+    #[serde(default)]
+    pub abandoned_data_keys: u64,
 }
 
 /// A wrapping key, and what depends on it.
@@ -85,6 +88,9 @@ pub struct DataKey {
     pub tenant: String,
     /// The key's id.
     pub id: String,
+    /// The ids of the tenant's data keys that are abandoned.
+    #[serde(default)]
+    pub abandoned: Vec<String>,
 }
 
 /// What the deletion of a tenant has removed, and what is needed to make its messages unreadable.

@@ -50,6 +50,8 @@ pub struct Queue {
     pub paused: bool,
     /// The number of its message groups that are paused.
     pub paused_groups: u64,
+    /// The id of a backup, while the queue's restore from it is unfinished.
+    pub restoring_from: Option<String>,
     /// Whether every partition leader responded. Otherwise the counts may be too low.
     pub complete: bool,
 }

@@ -107,6 +107,10 @@ pub(super) async fn record(
     let node = call.service.node()?;
     call.audit.record("backup", request.backup);
     call.audit.begin(AuditRule::Always).await?;
-    node.record_backup().await.map_err(unavailable)?;
-    Ok(wire::RecordBackupResponse {})
+    match node.record_backup().await.map_err(unavailable)? {
+        true => Ok(wire::RecordBackupResponse {}),
+        false => Err(Status::failed_precondition(
+            "the cluster's format level is too low; run `hikyaku cluster finalize`",
+        )),
+    }
 }

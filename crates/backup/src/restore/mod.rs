@@ -7,10 +7,9 @@ mod messages;
 pub(crate) mod plan;
 mod reader;
 mod records;
+mod revocations;
 
-use std::collections::BTreeSet;
-
-use hikyaku_metadata::{Feature, FormatLevel, Records, RestoreError, TenantId, is_hidden_name};
+use hikyaku_metadata::{Feature, FormatLevel, RestoreError, TenantId, is_hidden_name};
 use hikyaku_proto::admin as wire;
 use serde::Serialize;
 
@@ -21,9 +20,10 @@ use crate::manifest::Backup;
 use crate::pace::Pace;
 use crate::repository::{Repository, absent};
 use messages::{Counts, Target, Transfer};
-use plan::{Plan, Selection, Sides, take_later_keys};
+use plan::{Plan, Selection, Sides};
 use reader::Reader;
 use records::RecordWriter;
+use revocations::Revocations;
 
 /// How to restore.
 #[derive(Clone, Debug, Default)]
@@ -89,7 +89,7 @@ pub async fn restore(
         )));
     }
     let mut saved = catalogue::of_backup(repository, manifest).await?;
-    let (deleted, warnings) = apply_later_backups(repository, backup, &mut saved).await?;
+    let revocations = Revocations::apply(repository, backup, &mut saved).await?;
     let target = catalogue::of_cluster(cluster, pace).await?;
     if manifest.format_level > target.format_level.max(Feature::Restore.level().0) {
         let text = format!(
@@ -107,10 +107,7 @@ pub async fn restore(
     };
     let mut plan = Plan::new(&sides, &options.selection)?;
     plan.check_conflicts(options.skips_existing)?;
-    plan.warnings.extend(warnings);
-    if options.selection == Selection::Everything {
-        plan.suspend(&deleted, &target.records);
-    }
+    plan.check_dead_letter_sources(&sides)?;
     let request = wire::RestoreRecordsRequest {
         backup: backup.id.clone(),
         merges: plan.merges,
@@ -130,6 +127,11 @@ pub async fn restore(
     records
         .check_keys(&mut plan, options.skips_unreadable)
         .await?;
+    if options.selection == Selection::Everything {
+        plan.apply_deletions(revocations.deleted, &target.records);
+    }
+    plan.note_later_policies(&revocations.policies);
+    plan.warnings.extend(revocations.warnings);
     if options.dry_run {
         return Ok(summary(backup, plan, Counts::default()));
     }
@@ -166,39 +168,6 @@ pub async fn restore(
     );
     records.finish(&plan, &targets).await.map_err(unfinished)?;
     Ok(summary(backup, plan, counts))
-}
-
-/// Applies the revocations and rotations of the cluster's later backups to a catalogue. Returns the tenants that were
-/// deleted since, and warnings.
-async fn apply_later_backups(
-    repository: &Repository,
-    backup: &Backup,
-    saved: &mut Records,
-) -> Result<(BTreeSet<TenantId>, Vec<String>)> {
-    let living = saved.tenants.values().filter(|it| !it.state.is_gone());
-    let mut pending: BTreeSet<_> = living.map(|it| it.tenant).collect();
-    let (mut deleted, mut warnings) = (BTreeSet::new(), Vec::new());
-    let (all, _) = repository.backups().await?;
-    let later = all.iter().rev().take_while(|it| it.id != backup.id);
-    for later in later.filter(|it| it.manifest.cluster == backup.manifest.cluster) {
-        if pending.is_empty() {
-            break;
-        }
-        match catalogue::of_backup(repository, &later.manifest).await {
-            Ok(records) => {
-                take_later_keys(saved, &records, &mut pending);
-                let is_gone =
-                    |it: &&TenantId| records.tenants.get(it).is_some_and(|it| it.state.is_gone());
-                deleted.extend(pending.iter().filter(is_gone));
-            }
-            Err(error @ BackupError::Store(_)) => return Err(error),
-            Err(error) => warnings.push(format!(
-                "keys that were revoked before backup {} may be valid again: {error}",
-                later.id
-            )),
-        }
-    }
-    Ok((deleted, warnings))
 }
 
 fn unfinished(error: BackupError) -> BackupError {

@@ -1,11 +1,10 @@
 //! Decides which records of a backup a restore creates, from the two catalogues.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use hikyaku_metadata::{
-    BUFFER_PREFIX, DEFAULT_TENANT_NAME, Endpoint, QueueRecord, RecordChange, Records,
-    SubscriptionRecord, TenantId, TenantRecord, TenantState, Update, is_hidden_name,
+    BUFFER_PREFIX, DEFAULT_TENANT_NAME, Endpoint, QueueRecord, Records, SubscriptionRecord,
+    TenantId, TenantRecord, TenantState, is_hidden_name,
 };
 use hikyaku_queue::QueueId;
 
@@ -69,7 +68,7 @@ impl Sides<'_> {
 
     /// Whether a tenant of the cluster was restored before, which gave it its time of creation. Default tenants also have
     /// equal times if their clusters were bootstrapped together.
-    fn has_restored(&self, saved: &TenantRecord, existing: &TenantRecord) -> bool {
+    pub fn has_restored(&self, saved: &TenantRecord, existing: &TenantRecord) -> bool {
         if saved.tenant != TenantId::DEFAULT {
             return existing.created_at_ms == saved.created_at_ms;
         }
@@ -278,18 +277,36 @@ impl Plan {
         }
     }
 
-    /// Suspends those of these tenants that the restore would create.
-    pub fn suspend(&mut self, tenants: &BTreeSet<TenantId>, target: &Records) {
-        let is_new = |it: &TenantRecord| target.tenants.get(&it.tenant).is_none();
-        for record in self
-            .tenants
-            .iter_mut()
-            .filter(|it| tenants.contains(&it.tenant) && is_new(it))
-        {
-            record.state = TenantState::Suspended;
-            let name = &record.name;
+    /// Suspends the deleted tenants that the restore would create. One that is left out is restored as deleted, so that its id
+    /// is not used again.
+    pub fn apply_deletions(
+        &mut self,
+        mut deleted: BTreeMap<TenantId, TenantRecord>,
+        target: &Records,
+    ) {
+        deleted.retain(|id, _| target.tenants.get(id).is_none());
+        for record in &mut self.tenants {
+            if deleted.remove(&record.tenant).is_some() {
+                record.state = TenantState::Suspended;
+                let name = &record.name;
+                self.warnings.push(format!(
+                    "tenant {name} was deleted after the backup, and is restored as suspended; resume it or delete it again"
+                ));
+            }
+        }
+        self.tenants.extend(deleted.into_values());
+    }
+
+    pub fn note_later_policies(&mut self, changed: &BTreeSet<QueueId>) {
+        let queues = self
+            .queues
+            .iter()
+            .filter(|it| changed.contains(&it.descriptor.id));
+        let names: Vec<_> = queues.map(describe).collect();
+        if !names.is_empty() {
             self.warnings.push(format!(
-                "tenant {name} was deleted after the backup, and is restored as suspended; resume it or delete it again"
+                "restored with the policy of a later backup: {}",
+                some_of(&names)
             ));
         }
     }
@@ -315,34 +332,38 @@ impl Plan {
         if skips_existing || self.conflicts.is_empty() {
             return Ok(());
         }
+        let renaming = match self.conflicts.iter().any(|it| it.starts_with("queue ")) {
+            true => ", or restore a queue under another name with --queue and --as",
+            false => "",
+        };
         Err(BackupError::Invalid(format!(
-            "nothing was restored, because a restore replaces nothing: {}. Leave these out with --skip-existing, \
-             or restore a queue under another name with --queue and --as",
+            "nothing was restored, because a restore replaces nothing: {}. Leave these out with --skip-existing{renaming}",
             some_of(&self.conflicts)
         )))
     }
-}
 
-/// Brings the tenants of a backup up to a later one that still has them: keys are sealed again after a rotation, and
-/// neither a revoked key nor a suspended tenant must become usable. Removes these tenants from `pending`.
-pub(super) fn take_later_keys(
-    saved: &mut Records,
-    later: &Records,
-    pending: &mut BTreeSet<TenantId>,
-) {
-    for later in later.tenants.values().filter(|it| !it.state.is_gone()) {
-        let record = saved
-            .tenants
-            .get(&later.tenant)
-            .filter(|it| pending.remove(&it.tenant));
-        let Some(mut record) = record.cloned() else {
-            continue;
-        };
-        let kept = |id: &String| Some((id.clone(), later.keys.get(id)?.clone()));
-        record.keys = record.keys.keys().filter_map(kept).collect();
-        record.ring.take_newer_wrappings(&later.ring);
-        record.state = later.state;
-        saved.apply(RecordChange::Tenant(Update::Put(Arc::new(record))));
+    /// Fails if a FIFO queue of the cluster can add dead letters to one that is to be restored: they would come before older
+    /// messages of their groups.
+    pub fn check_dead_letter_sources(&self, sides: &Sides<'_>) -> Result<()> {
+        let restored = self.queues.iter().filter(|it| it.is_fifo());
+        let restored: BTreeSet<_> = restored.map(|it| (it.tenant, &it.name)).collect();
+        let sources = sides.target.queues.values().filter(|it| {
+            let target = it.settings.redrive_target.as_ref();
+            !it.descriptor.paused.queue
+                && it
+                    .restore_origin()
+                    .is_none_or(|it| it.backup != sides.backup)
+                && target.is_some_and(|target| restored.contains(&(it.tenant, &target.queue)))
+        });
+        let sources: Vec<_> = sources.map(describe).collect();
+        if sources.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::Invalid(format!(
+            "nothing was restored, because new dead letters would overtake the restored ones. Pause these until the \
+             restore ends: {}",
+            some_of(&sources)
+        )))
     }
 }
 
@@ -431,7 +452,9 @@ fn renamed(
 
 #[cfg(test)]
 mod tests {
-    use hikyaku_metadata::TenantSettings;
+    use std::sync::Arc;
+
+    use hikyaku_metadata::{RecordChange, TenantSettings, Update};
 
     use super::*;
 

@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hikyaku_metadata::{
-    DEFAULT_PLAN_NAME, RecordChange, TenantId, TenantRecord, TokenRole, Update,
-};
+use hikyaku_metadata::{DEFAULT_PLAN_NAME, RecordChange, TenantRecord, TokenRole, Update};
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
 
@@ -92,8 +90,8 @@ impl<C: Cluster> RecordWriter<'_, C> {
                 .map(|(it, error)| format!("tenant {}: {error}", it.name))
                 .collect();
             return Err(BackupError::Invalid(format!(
-                "nothing was restored, because the cluster lacks a key: {}. Give the nodes the key that the backup was \
-                 taken with, or leave out what they cannot decrypt with --skip-unreadable",
+                "nothing was restored, because the cluster lacks a key: {}. Give the nodes that key, which is the one of \
+                 the latest backup that has the tenant, or leave out what they cannot decrypt with --skip-unreadable",
                 some_of(&each)
             )));
         }
@@ -152,9 +150,16 @@ impl<C: Cluster> RecordWriter<'_, C> {
             .filter(|it| it.restore_origin().is_some())
             .map(|it| it.tenant)
             .collect();
-        let is_first = |tenant: &TenantId| !is_repeated && !earlier.contains(tenant);
+        // A single tenant may have neither, but its tokens follow its record at once.
+        let is_repeated_alone = |saved: &TenantRecord| {
+            let existing = sides.target.tenants.get(&saved.tenant);
+            !plan.is_whole && existing.is_some_and(|it| sides.has_restored(saved, it))
+        };
+        let is_first = |it: &TenantRecord| {
+            !is_repeated && !earlier.contains(&it.tenant) && !is_repeated_alone(it)
+        };
         let owners = plan.tenants.iter().filter(|it| !it.state.is_gone());
-        let owners = owners.filter(|it| is_new(it) || (plan.merges && is_first(&it.tenant)));
+        let owners = owners.filter(|it| is_new(it) || (plan.merges && is_first(it)));
         let owners: BTreeSet<_> = owners.map(|it| it.tenant).collect();
         let tokens = sides
             .saved

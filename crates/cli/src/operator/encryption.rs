@@ -118,6 +118,12 @@ async fn rotate(
     let key = connection
         .request(&v1::RotateDataKey { tenant, rotation })
         .await?;
+    if !key.abandoned.is_empty() {
+        note(&format!(
+            "abandoned data keys: {}; purge the queues that have their messages",
+            key.abandoned.join(", ")
+        ));
+    }
     let mut table = Table::new(&["DATA KEY", "TENANT"]);
     table.row([key.id.as_str(), &key.tenant]);
     args.output.print(&table, || json!(key))
@@ -140,6 +146,12 @@ fn show(args: &ConnectionArgs, state: &v1::Encryption) -> anyhow::Result<()> {
             key.data_keys, key.access_keys
         );
         page.row([key.name.as_str(), &uses]);
+    }
+    if state.abandoned_data_keys > 0 {
+        page.row([
+            "abandoned data keys",
+            &state.abandoned_data_keys.to_string(),
+        ]);
     }
     args.output.print(&page, || json!(state))
 }

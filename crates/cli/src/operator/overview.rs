@@ -130,6 +130,7 @@ impl From<v1::Queue> for ListedQueue {
                 dead_letter_queue: queue.dead_letter_queue,
                 paused: Some(queue.paused),
                 paused_message_groups: None,
+                restoring_from: queue.restoring_from,
                 partitions: None,
                 encrypted: None,
                 may_have_plaintext: None,

@@ -42,6 +42,7 @@ pub fn paused(queue: &QueueStats) -> String {
         .as_ref()
         .map_or(0, BTreeSet::len);
     match (queue.paused == Some(true), groups) {
+        _ if queue.restoring_from.is_some() => "restoring".to_owned(),
         (true, _) => "yes".to_owned(),
         (false, 0) => String::new(),
         (false, 1) => "1 group".to_owned(),

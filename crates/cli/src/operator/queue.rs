@@ -240,6 +240,9 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
     if stats.paused == Some(true) {
         table.row(["paused", "yes"]);
     }
+    if let Some(backup) = &stats.restoring_from {
+        table.row(["restoring from", backup.as_str()]);
+    }
     for group in stats.paused_message_groups.iter().flatten() {
         table.row(["paused group", group.as_str()]);
     }
@@ -256,6 +259,9 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
             "Paused": stats.paused,
             "PausedMessageGroups": stats.paused_message_groups,
         });
+        if let Some(backup) = &stats.restoring_from {
+            all["RestoringFrom"] = json!(backup);
+        }
         if let Some(history) = &history {
             all["HistoryStartMs"] = json!(history.history_start_ms);
             all["Replay"] = json!(history.replay);

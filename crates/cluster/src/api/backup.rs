@@ -125,10 +125,10 @@ impl Node {
         Err(NoLeader(partition))
     }
 
-    /// Records that a backup has just completed. A cluster below the level of internal queues records nothing.
-    pub async fn record_backup(&self) -> Result<(), ControlUnavailable> {
-        if !self.catalogue().formats().supports(Feature::Journals) {
-            return Ok(());
+    /// Records that a backup has just completed. Returns false in a cluster below the level of internal queues.
+    pub async fn record_backup(&self) -> Result<bool, ControlUnavailable> {
+        if !self.wait_for_level(Feature::Journals.level()).await {
+            return Ok(false);
         }
         let create = CreateQueue {
             tenant: TenantId::SYSTEM,
@@ -142,9 +142,8 @@ impl Node {
             .await
             .map_err(|_| ControlUnavailable)?;
         let tags = [(LAST_SUCCESS.to_owned(), self.clock().wall_ms().to_string())].into();
-        self.tag_queue(TagQueue { queue, tags })
-            .await
-            .map_err(|_| ControlUnavailable)
+        let tagged = self.tag_queue(TagQueue { queue, tags }).await;
+        tagged.map(|()| true).map_err(|_| ControlUnavailable)
     }
 
     /// When the latest backup of the cluster completed, in ms since the epoch.

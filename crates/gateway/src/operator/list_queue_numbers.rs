@@ -49,6 +49,7 @@ impl Handler for ListQueueNumbers {
                 dead_letter_queue: target.map(|target| target.queue.clone()),
                 paused: Some(record.descriptor.paused.queue),
                 paused_message_groups: Some(record.descriptor.paused.message_groups.clone()),
+                restoring_from: record.restoring_from(),
                 partitions: Some(record.descriptor.spread.len()),
                 encrypted: Some(encrypted),
                 may_have_plaintext: Some(!has_always_encrypted),

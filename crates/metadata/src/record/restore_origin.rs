@@ -48,6 +48,12 @@ impl QueueRecord {
         })
     }
 
+    /// The id of the backup that a restore is still adding its messages from.
+    pub fn restoring_from(&self) -> Option<String> {
+        let origin = self.restore_origin().filter(|it| !it.is_complete);
+        origin.map(|it| it.backup)
+    }
+
     /// Whether a restore is still adding its messages. It is paused meanwhile, and takes no others.
     pub fn is_restoring(&self) -> bool {
         let origin = self.descriptor.extensions.get(RESTORE_ORIGIN);

@@ -66,7 +66,7 @@ async fn restore_batch(
     };
     if !queue.is_restoring() {
         let text = format!(
-            "queue {} of tenant {} is not being restored",
+            "queue {} of tenant {} is not being restored; another run may have finished it",
             queue.name, queue.tenant
         );
         return Err(Status::failed_precondition(text));

@@ -50,13 +50,15 @@ pub(super) async fn rotate(
     let abandons = request.rotation.abandon_missing;
     call.audit.record("abandon_missing", abandons);
     call.audit.begin(AuditRule::Buffered).await?;
-    let id = node
+    let (id, abandoned) = node
         .rotate_data_key(tenant, abandons)
         .await
         .map_err(failed)?;
+    let shown = |id: u64| format!("{id:016x}");
     Ok(v1::DataKey {
         tenant: tenant.to_string(),
-        id: format!("{id:016x}"),
+        id: shown(id),
+        abandoned: abandoned.into_iter().map(shown).collect(),
     })
 }
 
@@ -106,9 +108,13 @@ pub(super) async fn reseal(
 
 fn state(node: &Node) -> v1::Encryption {
     let mut counts = BTreeMap::<String, (u64, u64)>::new();
+    let mut abandoned_data_keys = 0;
     for record in node.catalogue().tenants_after(None, usize::MAX, |_| true) {
-        for key in record.ring.keys.values().filter(|it| !it.is_abandoned) {
-            counts.entry(name(&key.wrapped.wrapper)).or_default().0 += 1;
+        for key in record.ring.keys.values() {
+            match key.is_abandoned {
+                true => abandoned_data_keys += 1,
+                false => counts.entry(name(&key.wrapped.wrapper)).or_default().0 += 1,
+            }
         }
         for key in record.keys.values() {
             counts
@@ -134,6 +140,7 @@ fn state(node: &Node) -> v1::Encryption {
             .as_ref()
             .map(name),
         wrapping_keys: keys.collect(),
+        abandoned_data_keys,
     }
 }
 

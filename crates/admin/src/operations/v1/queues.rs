@@ -40,6 +40,7 @@ pub(super) async fn list(
             dead_letter_queue: target.map(|it| it.queue.clone()),
             paused: record.descriptor.paused.queue,
             paused_groups: record.descriptor.paused.message_groups.len() as u64,
+            restoring_from: record.restoring_from(),
             complete: numbers.is_complete,
         }
     });

@@ -1,6 +1,6 @@
 //! `PurgeQueue`: deletes all messages of a queue.
 
-use hikyaku_cluster::ControlError;
+use hikyaku_cluster::{CallError, ControlError};
 use hikyaku_metadata::PurgeQueueError;
 use hikyaku_sqs::actions::purge_queue::PurgeQueue;
 use hikyaku_sqs::error::SqsError;
@@ -10,6 +10,9 @@ use crate::services::sqs::errors;
 
 pub(super) async fn run(request: PurgeQueue<'_>, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
     let queue = call.find_queue(&request.queue).await?;
+    if queue.is_restoring() {
+        return Err(errors::of_call(CallError::Restoring));
+    }
     match call.node.purge_queue(queue.descriptor.id).await {
         Ok(()) => Ok(NO_OUTPUT),
         Err(ControlError::Refused(PurgeQueueError::NoSuchQueue(_))) => {
