@@ -66,7 +66,7 @@ enum Command {
         force: bool,
 
         /// Skip the confirmation prompt of `--force`.
-        #[arg(long, requires = "force")]
+        #[arg(long)]
         yes: bool,
     },
     /// Make in-flight messages visible at once. A message that is received again before you confirm stays in flight.
