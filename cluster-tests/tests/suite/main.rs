@@ -27,6 +27,7 @@ mod roles;
 mod sdk;
 mod sled;
 mod tenants;
+mod topic_diagnosis;
 mod traces;
 mod usage;
 mod version;

@@ -77,6 +77,9 @@ pub struct SubscriptionDescription {
     pub protocol: String,
     /// A queue's ARN, or a URL whose password is replaced by `****`.
     pub endpoint: String,
+    /// The id of the tenant that made it, if that is not the topic's owner. Only that tenant can change it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_owner: Option<String>,
     /// `Confirmed`, `PendingConfirmation` or `Deleted`. Only a confirmed subscription gets messages.
     pub state: String,
     /// The attributes that can be changed and differ from their defaults.
@@ -96,6 +99,12 @@ pub struct SubscriptionDescription {
     /// The latest failure or delay.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error: Option<DeliveryError>,
+    /// The `ReplayStatus` of SNS, if it has a replay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay_status: Option<String>,
+    /// Why its queue takes no messages now, if its replay has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay_error: Option<String>,
 }
 
 /// Why a delivery failed or is delayed.

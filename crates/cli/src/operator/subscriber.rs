@@ -14,6 +14,9 @@ use serde_json::{Value, json};
 /// The state of a subscription that gets messages.
 pub const CONFIRMED: &str = "Confirmed";
 
+/// The state of a subscription whose unsubscribe link was used.
+pub const DELETED: &str = "Deleted";
+
 pub const REDRIVE_POLICY: &str = "RedrivePolicy";
 
 /// What the server shows instead of a password.
@@ -115,7 +118,8 @@ pub fn full_attributes(topic_arn: &str, mut attributes: Strings) -> anyhow::Resu
     Ok(attributes)
 }
 
-/// The subscriptions with this endpoint or ARN, confirmed ones first. Several match if URLs differ only in their passwords.
+/// The subscriptions with this endpoint or ARN, by precedence. Several of one tenant match if
+/// URLs differ only in their passwords.
 pub fn subscriptions_of<'a>(
     topic: &'a TopicDescription,
     endpoint: &str,
@@ -125,8 +129,16 @@ pub fn subscriptions_of<'a>(
     let mut found: Vec<_> = all
         .filter(|it| it.endpoint == meant || it.arn == meant)
         .collect();
-    found.sort_by_key(|it| it.state != CONFIRMED);
+    found.sort_by_key(|it| precedence(it));
     found
+}
+
+/// Sorts the tenant's own subscriptions first, and then the confirmed ones.
+pub fn precedence(subscription: &SubscriptionDescription) -> (bool, bool) {
+    (
+        subscription.other_owner.is_some(),
+        subscription.state != CONFIRMED,
+    )
 }
 
 #[cfg(test)]

@@ -16,9 +16,10 @@ use super::{TenantArgs, block_on, note, topic_view};
 use anyhow::{bail, ensure};
 use clap::{Args, Subcommand};
 use hikyaku_admin_api::topics::{
-    CreateTopic, DeleteTopic, DescribeTopic, Subscribe, TopicDescription, Unsubscribe,
-    UpdateSubscription, UpdateTopic,
+    CreateTopic, DeleteTopic, DescribeTopic, Subscribe, SubscriptionDescription, TopicDescription,
+    Unsubscribe, UpdateSubscription, UpdateTopic,
 };
+use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::subscription_attributes;
 use serde_json::json;
 
@@ -95,7 +96,7 @@ enum Command {
         #[arg(long)]
         yes: bool,
     },
-    /// Delete a topic and its subscriptions. The subscribed queues are kept.
+    /// Delete a topic and its subscriptions. The subscribed queues are kept; messages that wait for a URL are discarded.
     Delete {
         /// The name of the topic.
         #[arg(value_parser = topic_name)]
@@ -278,9 +279,14 @@ async fn unsubscribe(
     endpoint: &str,
     yes: bool,
 ) -> anyhow::Result<()> {
-    let arn = subscription_arn(&describe(tenant, topic).await?, endpoint)?;
+    let described = describe(tenant, topic).await?;
+    let arn = subscription_arn(&described, endpoint)?;
+    let discarded = discarded(described.subscriptions.iter().filter(|it| it.arn == arn));
     confirm(
-        &format!("unsubscribe {:?} from topic {topic}", masked(endpoint)),
+        &format!(
+            "unsubscribe {:?} from topic {topic}{discarded}",
+            masked(endpoint)
+        ),
         yes,
     )?;
     tenant.operate(&Unsubscribe { arn }).await
@@ -290,12 +296,22 @@ async fn delete(tenant: &mut TenantQueues, topic: &str, yes: bool) -> anyhow::Re
     // The server accepts the deletion of a missing topic, which would hide a mistyped name.
     let topic = describe(tenant, topic).await?;
     check_deletable(&topic)?;
+    let discarded = discarded(topic.subscriptions.iter());
     let (name, count) = (topic.name, topic.subscriptions.len());
     confirm(
-        &format!("delete topic {name} and its subscriptions ({count})"),
+        &format!("delete topic {name} and its subscriptions ({count}){discarded}"),
         yes,
     )?;
     tenant.operate(&DeleteTopic { name }).await
+}
+
+/// The part of a prompt about the messages that are lost with these subscriptions. Queues still get theirs.
+fn discarded<'a>(subscriptions: impl Iterator<Item = &'a SubscriptionDescription>) -> String {
+    let of_urls = subscriptions.filter(|it| it.protocol != Protocol::Sqs.name());
+    match of_urls.map(|it| it.backlog).sum::<u64>() {
+        0 => String::new(),
+        count => format!(", discarding undelivered messages ({count})"),
+    }
 }
 
 async fn describe(tenant: &mut TenantQueues, topic: &str) -> anyhow::Result<TopicDescription> {
@@ -303,10 +319,14 @@ async fn describe(tenant: &mut TenantQueues, topic: &str) -> anyhow::Result<Topi
     tenant.operate(&DescribeTopic { name }).await
 }
 
-/// The one subscription that has this endpoint or ARN.
+/// The one subscription that has this endpoint or ARN. The tenant's own is meant if others have the same endpoint.
 fn subscription_arn(topic: &TopicDescription, endpoint: &str) -> anyhow::Result<String> {
     let (name, shown) = (&topic.name, masked(endpoint));
-    match &*subscriptions_of(topic, endpoint) {
+    let mut found = subscriptions_of(topic, endpoint);
+    if found.iter().any(|it| it.other_owner.is_none()) {
+        found.retain(|it| it.other_owner.is_none());
+    }
+    match &*found {
         [subscription] => Ok(subscription.arn.clone()),
         [] => bail!(
             "topic {name} has no subscription {shown:?}; list them with `hikyaku topic show {name}`"

@@ -16,9 +16,12 @@ use hikyaku_sns::topic_attributes::{STORED, TopicAttributes};
 /// What most messages of SNS start with; some have it twice.
 const INVALID: &str = "Invalid parameter: ";
 
+/// The attribute that cannot return to its default.
+pub const THROUGHPUT_SCOPE: &str = "FifoThroughputScope";
+
 const FIFO_ATTRIBUTES: [&str; 3] = [
     "ContentBasedDeduplication",
-    "FifoThroughputScope",
+    THROUGHPUT_SCOPE,
     ARCHIVE_POLICY,
 ];
 const ONLY_FIFO: &str = "only FIFO topics have this attribute";
@@ -121,6 +124,9 @@ fn explain(error: SnsError) -> String {
         // Unknown names are rejected when the file is parsed.
         "AttributeName" => ONLY_FIFO,
         "SQS endpoint ARN" => EXPECTED_ENDPOINT,
+        "Invalid FifoThroughputScope: Topic" | "Invalid FifoThroughputScope: " => {
+            "cannot be changed back from MessageGroup"
+        }
         "Policy Error: null" => "invalid policy document",
         "DisplayName" => "expected at most 100 characters, without control characters",
         message => message,

@@ -5,7 +5,8 @@ use super::subscriber::{short_attributes, short_endpoint};
 use super::table::{Table, pairs};
 use super::times::ms_to_second;
 use clap::builder::styling::Style;
-use hikyaku_admin_api::topics::{DeliveryError, TopicDescription};
+use hikyaku_admin_api::topics::{DeliveryError, SubscriptionDescription, TopicDescription};
+use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use serde_json::json;
 
 /// The width of the attributes in a table; a filter policy may have 256 KB.
@@ -37,7 +38,27 @@ fn settings(topic: &TopicDescription) -> Table {
     for (name, value) in &topic.tags {
         page.row([format!("tag {name}"), value.clone()]);
     }
+    for subscription in &topic.subscriptions {
+        let endpoint = short_endpoint(&topic.arn, &subscription.endpoint);
+        if let Some(replay) = replay(subscription) {
+            page.row([format!("replay to {endpoint}"), replay]);
+        }
+        if let Some(owner) = &subscription.other_owner {
+            page.row([format!("subscribed by {owner}"), endpoint]);
+        }
+    }
     page
+}
+
+fn replay(subscription: &SubscriptionDescription) -> Option<String> {
+    let mut text = subscription.replay_status.clone()?;
+    if let Some(error) = &subscription.replay_error {
+        text = format!("{text}: {error}");
+    }
+    if let Some((_, Some(_))) = SubscriptionAttributes(&subscription.attributes).replay_period() {
+        text.push_str("; no new messages follow its EndingPoint");
+    }
+    Some(text)
 }
 
 fn subscriptions(topic: &TopicDescription) -> Table {

@@ -273,3 +273,19 @@ fn an_invalid_topic_changes_nothing_and_errors_name_the_line() {
     }
     assert_eq!(export(&server), "");
 }
+
+#[test]
+fn an_omitted_setting_that_cannot_be_reset_is_kept() {
+    let server = Server::start(&[]);
+    let scope = |it| format!("['topic:jobs.fifo']\nFifoThroughputScope = '{it}'");
+    apply(&server, &scope("MessageGroup"), &[]);
+    assert_eq!(
+        apply(&server, "['topic:jobs.fifo']", &["--reset-omitted"]).notes,
+        NO_CHANGES
+    );
+    let rejected = try_apply(&server, &scope("Topic"), &[]);
+    assert!(
+        rejected.notes.contains("cannot be changed back"),
+        "{rejected:?}"
+    );
+}

@@ -273,3 +273,30 @@ fn output_has_no_control_characters_and_the_audit_log_no_secrets() {
     );
     line(&server, "audit --action SetTopicAttributes");
 }
+
+#[test]
+fn show_explains_a_failed_replay() {
+    let server = Server::start(&[]);
+    line(
+        &server,
+        r#"topic create log.fifo ArchivePolicy={"MessageRetentionPeriod":"1"}"#,
+    );
+    line(
+        &server,
+        "publish log.fifo one --group g --deduplication-id 1",
+    );
+    let policy = r#"ReplayPolicy={"PointType":"Timestamp","StartingPoint":"2020-01-01T00:00:00Z"}"#;
+    line(
+        &server,
+        &format!("topic subscribe log.fifo gone.fifo {policy}"),
+    );
+    eventually(
+        &server,
+        "topic show log.fifo",
+        "Failed: the queue does not exist",
+    );
+    assert_eq!(
+        describe(&server, "log.fifo")["Subscriptions"][0]["ReplayStatus"],
+        "Failed"
+    );
+}

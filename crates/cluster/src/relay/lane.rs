@@ -48,7 +48,7 @@ pub(super) struct Lane<'a> {
 enum Stall {
     #[error("the queue's owner is at its limit of stored bytes")]
     Quota,
-    #[error("the endpoint is too slow, and its buffer is full")]
+    #[error("the endpoint's buffer is full")]
     BufferFull,
     #[error("a published message cannot be read")]
     Unreadable,
@@ -85,7 +85,8 @@ impl Lane<'_> {
                 },
                 Err(stall) => stall,
             };
-            if Instant::now() >= report_at {
+            // A full buffer shows in its count, and a report would replace the endpoint's own error.
+            if Instant::now() >= report_at && !matches!(stall, Stall::BufferFull) {
                 report_at = Instant::now() + REPORT_INTERVAL;
                 self.report(&first, stall).await;
             }

@@ -4,6 +4,7 @@
 //! from unblocking a queue. A handler finds queues only through its [`Call`], which confines it to one tenant.
 
 pub(crate) mod call;
+mod describe_topic;
 mod list_blocked_groups;
 mod list_queue_numbers;
 mod move_messages;
@@ -41,7 +42,9 @@ pub(crate) async fn run(request: QueueRequest, sns: SnsCall<'_>) -> Result<Vec<u
     };
     match request {
         QueueRequest::ListTopics(request) => of_topic(topics::list(request, sns).await),
-        QueueRequest::DescribeTopic(request) => of_topic(topics::describe(request, sns).await),
+        QueueRequest::DescribeTopic(request) => {
+            of_topic(describe_topic::describe(request, sns).await)
+        }
         QueueRequest::CreateTopic(request) => of_topic(topics::create(request, sns).await),
         QueueRequest::UpdateTopic(request) => of_topic(topics::update(request, sns).await),
         QueueRequest::DeleteTopic(request) => of_topic(topics::delete(request, sns).await),

@@ -1,26 +1,21 @@
 //! The admin operations on topics. They run the actions of SNS as the tenant's root, whatever a topic's policy says.
 
 use hikyaku_admin_api::topics::{
-    CreateTopic, DeleteTopic, DeliveryError, DescribeTopic, ListTopics, Publish, Published,
-    ResourceArn, Subscribe, SubscriptionDescription, TopicDescription, TopicPage, TopicSummary,
-    Unsubscribe, UpdateSubscription, UpdateTopic,
+    CreateTopic, DeleteTopic, ListTopics, Publish, Published, ResourceArn, Subscribe, TopicPage,
+    TopicSummary, Unsubscribe, UpdateSubscription, UpdateTopic,
 };
-use hikyaku_metadata::{QueueRecord, SubscriptionRecord};
-use hikyaku_queue::{SubscriptionId, SubscriptionStatus};
+use hikyaku_queue::SubscriptionId;
 use hikyaku_sns::action::Action;
-use hikyaku_sns::arn::{FIFO_SUFFIX, SubscriptionArn, TopicArn};
+use hikyaku_sns::arn::{FIFO_SUFFIX, SubscriptionArn};
 use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::error::{ErrorCode, SnsError};
 use hikyaku_sns::request::{WireAttribute, WireMessage};
 use hikyaku_sns::response::{end_page, page_start};
-use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::tags::{self, Tags};
 use hikyaku_sqs::error::{ErrorCode as QueueErrorCode, SqsError};
 
 use crate::services::sns::call::{Call, Resources};
 use crate::services::sns::{publish, subscriptions, topics};
-use crate::topics::queue_access::NamedQueue;
-use crate::topics::records::{attributes_of, protocol_of, shown_endpoint, state_name};
 
 /// The topics in one page.
 const PAGE: usize = 1_000;
@@ -42,7 +37,11 @@ pub(super) fn to_admin_error(error: SnsError) -> SqsError {
 }
 
 /// Points the call at one of the tenant's topics, which need not exist.
-async fn select_topic(call: &mut Call<'_>, action: Action, name: &str) -> Result<(), SnsError> {
+pub(super) async fn select_topic(
+    call: &mut Call<'_>,
+    action: Action,
+    name: &str,
+) -> Result<(), SnsError> {
     call.refresh().await?;
     call.action = action;
     call.granted = Some(Resources {
@@ -52,7 +51,7 @@ async fn select_topic(call: &mut Call<'_>, action: Action, name: &str) -> Result
     Ok(())
 }
 
-/// Points the call at a subscription that the tenant has made or, to end it, at one to the tenant's topics.
+/// Points the call at a subscription that the tenant has made, or at one to the tenant's topics.
 async fn select_subscription(
     call: &mut Call<'_>,
     action: Action,
@@ -64,8 +63,7 @@ async fn select_subscription(
     call.action = action;
     call.granted = catalogue.subscription(id).and_then(|subscription| {
         let topic = catalogue.get(subscription.key.topic)?;
-        let is_own = subscription.owner == tenant
-            || (topic.tenant == tenant && action == Action::Unsubscribe);
+        let is_own = subscription.owner == tenant || topic.tenant == tenant;
         is_own.then_some(Resources {
             topic: Some(topic),
             subscription: Some(subscription),
@@ -95,104 +93,6 @@ pub(super) async fn list(request: ListTopics, call: Call<'_>) -> Result<TopicPag
     });
     let topics = summaries.collect();
     Ok(TopicPage { topics, next_token })
-}
-
-pub(super) async fn describe(
-    request: DescribeTopic,
-    mut call: Call<'_>,
-) -> Result<TopicDescription, SnsError> {
-    select_topic(&mut call, Action::GetTopicAttributes, &request.name).await?;
-    let (node, catalogue) = (call.node, call.node.catalogue());
-    let found = catalogue.topic_with_subscriptions(call.topic()?.descriptor.id);
-    let (topic, records) = found.ok_or_else(|| SnsError::no_topic(call.action))?;
-    let buffer_of =
-        |record: &SubscriptionRecord| catalogue.buffer_of(record).map(|it| it.descriptor.id);
-    let buffers: Vec<_> = records.iter().filter_map(|it| buffer_of(it)).collect();
-    let mut statistics = node.topic_statistics(&topic).await;
-    let buffered = match buffers.is_empty() {
-        true => None,
-        false => Some(node.buffer_statistics(&buffers).await),
-    };
-    let arn = call.topic_arn(&topic);
-    let subscriptions = records.iter().map(|record| {
-        let mut description = describe_subscription(
-            record,
-            &arn,
-            statistics.subscriptions.remove(&record.key.id),
-        );
-        let numbers = buffered
-            .as_ref()
-            .and_then(|it| it.queues.get(&buffer_of(record)?));
-        description.backlog += numbers.map_or(0, |it| it.counts.visible + it.counts.in_flight);
-        if let (Some(error), Some(fault)) = (
-            &mut description.last_error,
-            dead_letter_fault(&call, &topic, record),
-        ) {
-            error.message = format!(
-                "{}; the dead-letter queue is unusable: {fault}",
-                error.message
-            );
-        }
-        description
-    });
-    let mut subscriptions: Vec<_> = subscriptions.collect();
-    subscriptions.sort_by(|one, other| one.endpoint.cmp(&other.endpoint));
-    Ok(TopicDescription {
-        name: request.name,
-        arn: arn.to_string(),
-        attributes: attributes_of(&topic).without_defaults(&arn),
-        tags: topic.tags.clone(),
-        published: statistics.published,
-        complete: statistics.is_complete && buffered.is_none_or(|it| it.is_complete),
-        subscriptions,
-    })
-}
-
-/// Why the dead-letter queue of a subscription would not take a message now, if it has one.
-fn dead_letter_fault(
-    call: &Call<'_>,
-    topic: &QueueRecord,
-    record: &SubscriptionRecord,
-) -> Option<String> {
-    SubscriptionAttributes(&record.attributes).dead_letter_queue()?;
-    let Some(named) = NamedQueue::dead_letter(topic, record) else {
-        return Some("a FIFO queue cannot take the messages of a standard topic".to_owned());
-    };
-    let queue = call
-        .topics
-        .queues
-        .resolve(call.node, &named, &call.topic_arn(topic).to_string());
-    queue.err().map(|it| it.to_string())
-}
-
-fn describe_subscription(
-    record: &SubscriptionRecord,
-    topic: &TopicArn,
-    status: Option<SubscriptionStatus>,
-) -> SubscriptionDescription {
-    let (counts, backlog) = status
-        .as_ref()
-        .map(|it| (it.counts, it.waiting))
-        .unwrap_or_default();
-    SubscriptionDescription {
-        arn: topic.subscription(record.key.id.0).to_string(),
-        protocol: protocol_of(record).name().to_owned(),
-        endpoint: shown_endpoint(record.endpoint.as_str()),
-        state: state_name(record.state).to_owned(),
-        attributes: SubscriptionAttributes(&record.attributes).without_defaults(),
-        delivered: counts.delivered,
-        filtered: counts.filtered,
-        denied: counts.denied,
-        failed: counts.failed,
-        dead_lettered: counts.dead_lettered,
-        backlog,
-        last_error: status
-            .and_then(|it| it.last_failure)
-            .map(|(timestamp, failure)| DeliveryError {
-                timestamp,
-                message: failure.to_string(),
-            }),
-    }
 }
 
 pub(super) async fn create(
@@ -267,6 +167,15 @@ pub(super) async fn update_subscription(
     mut call: Call<'_>,
 ) -> Result<(), SnsError> {
     select_subscription(&mut call, Action::SetSubscriptionAttributes, &request.arn).await?;
+    let owner = call.subscription()?.owner;
+    if owner != call.tenant.id {
+        return Err(SnsError::new(
+            ErrorCode::InvalidState,
+            format!(
+                "The subscription belongs to tenant {owner}; the topic's owner can only delete it."
+            ),
+        ));
+    }
     let changes = request.attributes.into_iter();
     let changes = changes.map(|(name, value)| (name, Some(value).filter(|it| !it.is_empty())));
     subscriptions::set_attributes(&call, &changes.collect()).await

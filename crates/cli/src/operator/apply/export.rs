@@ -6,7 +6,7 @@ use crate::operator::endpoint::is_missing_queue;
 use crate::operator::escape;
 use crate::operator::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings, TAGS};
 use crate::operator::sqs::TenantQueues;
-use crate::operator::subscriber::{CONFIRMED, short_attributes, short_endpoint};
+use crate::operator::subscriber::{precedence, short_attributes, short_endpoint};
 use crate::operator::topic_file::{SUBSCRIPTIONS, table_name};
 use crate::operator::{TenantArgs, block_on, note};
 use anyhow::{Context, ensure};
@@ -91,12 +91,10 @@ fn table(name: &QueueName, queue: &QueueState) -> String {
 fn topic_tables(topic: &TopicDescription) -> Vec<String> {
     let header = key(&table_name(&topic.name));
     let mut endpoints = BTreeMap::new();
-    // URLs that differ only in their passwords share a table. `apply` compares it with a confirmed subscription, if any.
-    let (confirmed, others): (Vec<_>, Vec<_>) = topic
-        .subscriptions
-        .iter()
-        .partition(|it| it.state == CONFIRMED);
-    for subscription in confirmed.into_iter().chain(others) {
+    // URLs that differ only in their passwords share a table. `apply` compares it with the same one of them.
+    let mut subscriptions: Vec<_> = topic.subscriptions.iter().collect();
+    subscriptions.sort_by_key(|it| precedence(it));
+    for subscription in subscriptions {
         let endpoint = short_endpoint(&topic.arn, &subscription.endpoint);
         endpoints
             .entry(endpoint)

@@ -173,10 +173,18 @@ fn deletions(plan: &Plan) -> Vec<String> {
     words.collect()
 }
 
-/// Reports the queues and settings that stay although the file does not declare them.
+/// Reports the queues and settings that stay although the file does not declare them, and deactivated subscriptions.
 fn report_kept(plan: &Plan) {
     for (queue, referrer) in &plan.kept {
         note(&format!("keeping queue {queue}: {referrer} refers to it"));
+    }
+    for topic in &plan.topics.declared {
+        for endpoint in &topic.deactivated {
+            note(&escape::line(&format!(
+                "warning: {}: {endpoint} has used its unsubscribe link, and gets no messages",
+                subject(&topic.table)
+            )));
+        }
     }
     for Change {
         table,

@@ -5,11 +5,11 @@
 use super::diff::{Change, is_same};
 use crate::operator::file_entry::{DEAD_LETTER_QUEUE, Problem, Strings};
 use crate::operator::subscriber::{
-    REDRIVE_POLICY, full_attributes, full_endpoint, is_masked, is_queue_name, short_attributes,
-    short_endpoint, subscriptions_of, used_queues,
+    DELETED, REDRIVE_POLICY, full_attributes, full_endpoint, is_masked, is_queue_name,
+    short_attributes, short_endpoint, subscriptions_of, used_queues,
 };
 use crate::operator::topic_file::{WantedTopic, subscription_key, table_name};
-use crate::operator::topic_rules::{updated_subscription, updated_topic};
+use crate::operator::topic_rules::{THROUGHPUT_SCOPE, updated_subscription, updated_topic};
 use hikyaku_admin_api::topics::{TopicDescription, UpdateTopic};
 use hikyaku_sns::archive::{ARCHIVE_POLICY, REPLAY_POLICY};
 use std::collections::BTreeSet;
@@ -37,6 +37,8 @@ pub struct TopicDiff {
     pub changes: Vec<Change>,
     /// Settings that the file omits and that are not reset.
     pub omitted: Vec<Change>,
+    /// The declared endpoints that have unsubscribed themselves.
+    pub deactivated: Vec<String>,
     pub problems: Vec<Problem>,
     /// Whether omitted settings return to their defaults.
     reset: bool,
@@ -82,7 +84,9 @@ impl TopicDiff {
     }
 
     fn compare_attributes(&mut self, declared: &Strings, topic: &TopicDescription) {
-        let wanted = self.with_resets(declared, &topic.attributes, str::to_owned);
+        let mut resettable = topic.attributes.clone();
+        resettable.remove(THROUGHPUT_SCOPE);
+        let wanted = self.with_resets(declared, &resettable, str::to_owned);
         let result = validate(&wanted, |it| updated_topic(topic, it));
         self.lacks_archive = result
             .as_ref()
@@ -177,7 +181,14 @@ impl TopicDiff {
             self.required
                 .extend(is_queue_name(endpoint).then(|| (endpoint.to_owned(), label(""))));
         }
+        if existing.is_some_and(|it| it.state == DELETED) {
+            self.deactivated.push(short_endpoint(&topic.arn, endpoint));
+        }
         if self.list_changes(&before, &after, label) {
+            if let Some(owner) = existing.and_then(|it| it.other_owner.as_ref()) {
+                let cause = format!("it belongs to tenant {owner}, so it cannot be changed");
+                return self.report(&label(""), &cause);
+            }
             self.update_subscriptions
                 .extend(existing.map(|it| (it.arn.clone(), wanted)));
         }

@@ -7,7 +7,7 @@ pub(crate) mod call;
 mod confirmations;
 mod errors;
 pub(crate) mod publish;
-mod replays;
+pub(crate) mod replays;
 pub(crate) mod subscriptions;
 pub(crate) mod topics;
 

@@ -13,6 +13,9 @@ use super::errors::of_call;
 /// How far the clock of a client may be ahead, in ms.
 const CLOCK_SKEW_MS: u64 = 60_000;
 
+/// The `ReplayStatus` of a replay that has ended early.
+pub(crate) const FAILED: &str = "Failed";
+
 /// Orders the replay that the policy in a subscription's new attributes describes, or removes its order.
 pub(super) fn order(
     call: &Call<'_>,
@@ -37,9 +40,11 @@ pub(super) fn order(
     Ok(())
 }
 
-/// The `ReplayStatus` of the subscription, if it has a replay.
-pub(super) async fn status(call: &Call<'_>) -> Result<Option<&'static str>, SnsError> {
-    let record = call.subscription()?;
+/// The `ReplayStatus` of a subscription to the call's topic, if it has a replay.
+pub(crate) async fn status(
+    call: &Call<'_>,
+    record: &SubscriptionRecord,
+) -> Result<Option<&'static str>, SnsError> {
     let Some(order) = record.replay() else {
         return Ok(None);
     };
@@ -50,6 +55,6 @@ pub(super) async fn status(call: &Call<'_>) -> Result<Option<&'static str>, SnsE
     Ok(Some(match status.map_err(of_call)?.state {
         ReplayState::Running => "In progress",
         ReplayState::Completed => "Completed",
-        ReplayState::Cancelled | ReplayState::Failed => "Failed",
+        ReplayState::Cancelled | ReplayState::Failed => FAILED,
     }))
 }

@@ -294,7 +294,7 @@ pub(super) async fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError
     ];
     let mut all = own.describe();
     all.extend(always.map(|(name, value)| (name.to_owned(), value)));
-    if let Some(status) = replays::status(call).await? {
+    if let Some(status) = replays::status(call, record).await? {
         all.insert("ReplayStatus".to_owned(), status.to_owned());
     }
     if let Endpoint::Url(_) = record.endpoint {
