@@ -1,16 +1,22 @@
 """A backup and its restores at full size, with measurements. Start it with `run BINARY --full [MESSAGES]`."""
 
+import gc
 import sys
 import time
+from pathlib import Path
 
 from servers import Cluster, Process, Servers, Store
 from workload import BODY_BYTES, THREADS, Workload, body, depth, in_parallel
 
 MIB = 1 << 20
 SENDS_PER_SECOND = 120
-BASELINE_SECONDS = 10
+BASELINE_SECONDS = 20
+# Lets the checkpoints that the fill caused finish.
+SETTLE_SECONDS = 10
 SECOND_BACKUP_RATIO_MAX = 0.1
 P99_RATIO_MAX = 2
+# A store needs a device of its own. On the nodes' disk, the write-back of its page cache delays their flushes.
+STORE_DEVICE = Path("/dev/shm")
 # The same number of messages is backed up at each of these sizes.
 BODY_SIZES = (1 << 10, 64 << 10, 256 << 10)
 
@@ -30,9 +36,10 @@ def p99(workload: Workload, start: float, end: float) -> float:
 
 def measure_latency(workload: Workload, location: str) -> float:
     """Takes the first backup, and returns the send p99 during it as a ratio to before it."""
+    # A collection would visit the record of every message, and pause the senders.
+    gc.freeze()
     with workload.load(SENDS_PER_SECOND):
-        # The first half lets the checkpoints that the fill caused finish.
-        time.sleep(2 * BASELINE_SECONDS)
+        time.sleep(SETTLE_SECONDS + BASELINE_SECONDS)
         backup = workload.cluster.command("backup", "create", location).succeed()
     before = p99(workload, backup.started - BASELINE_SECONDS, backup.started)
     during = p99(workload, backup.started, backup.started + backup.seconds)
@@ -76,7 +83,7 @@ def measure_memory(servers: Servers, store: Store, messages: int, size: int) -> 
 
 def main(messages: int = 1_000_000) -> int:
     with Servers() as servers:
-        store = Store(servers)
+        store = Store(servers, STORE_DEVICE)
         with Cluster(servers, 3) as cluster:
             start = time.monotonic()
             workload = Workload(cluster)

@@ -154,14 +154,14 @@ class Process:
 
 
 class Store:
-    """SeaweedFS with one bucket. Commands that start later are configured for it."""
+    """SeaweedFS with one bucket, whose data is below `parent`. Commands that start later are configured for it."""
 
-    def __init__(self, servers: Servers) -> None:
+    def __init__(self, servers: Servers, parent: Path | None = None) -> None:
         self.port = free_port()
         credentials = [{"accessKey": STORE_KEY.id, "secretKey": STORE_KEY.secret}]
         identity = {"name": "test", "credentials": credentials, "actions": ["Admin", "Read", "Write", "List"]}
         flags: dict[str, object] = {
-            "dir": ".",
+            "dir": servers.enter_context(tempfile.TemporaryDirectory(dir=parent or servers.directory)),
             "ip": "127.0.0.1",
             "ip.bind": "127.0.0.1",
             "master.telemetry": "false",
