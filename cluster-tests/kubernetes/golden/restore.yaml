@@ -20,7 +20,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # Jobs are immutable, so each change needs a new name.
-  name: queues-restore-13faab3d
+  name: queues-restore-d698de9f
   namespace: letters
   labels:
     app.kubernetes.io/name: hikyaku
