@@ -3,10 +3,9 @@
 //! Only the metadata leader has series for limits and their use, since it has the totals of the cluster. Every node
 //! counts its own rejections. Each family has at most `top` series.
 
-use std::fmt::{Display, Write as _};
-
 use hikyaku_cluster::{LimitUsage, Node};
 use hikyaku_metadata::{Limit, TenantId};
+use hikyaku_prometheus::write_family;
 
 /// The metrics of one tenant, or of all.
 pub(crate) async fn page(node: &Node, only: Option<TenantId>, top: usize) -> String {
@@ -23,37 +22,29 @@ fn render(mut usage: Vec<LimitUsage>, rejections: &[(TenantId, Limit, u64)], top
     let ratio = |it: &LimitUsage| it.used / it.value.max(1) as f64;
     usage.sort_by(|one, other| ratio(other).total_cmp(&ratio(one)));
     usage.truncate(top);
+    let labels = |tenant: TenantId, limit: Limit| format!("tenant=\"{tenant}\",limit=\"{limit}\"");
     let mut page = String::new();
     let help =
         "Value of a tenant's limit, whether its own or its plan's; only on the metadata leader.";
-    let values = usage.iter().map(|it| (it.tenant, it.limit, it.value));
-    write_family(&mut page, "gauge", "hikyaku_tenant_limit", help, values);
+    let values = usage
+        .iter()
+        .map(|it| (labels(it.tenant, it.limit), it.value));
+    write_family(&mut page, ("gauge", "hikyaku_tenant_limit", help), values);
     let help = "Use of a tenant's limit across the cluster; only on the metadata leader.";
-    let used = usage.iter().map(|it| (it.tenant, it.limit, it.used));
-    write_family(&mut page, "gauge", "hikyaku_tenant_limit_usage", help, used);
+    let used = usage
+        .iter()
+        .map(|it| (labels(it.tenant, it.limit), it.used));
+    write_family(
+        &mut page,
+        ("gauge", "hikyaku_tenant_limit_usage", help),
+        used,
+    );
     let name = "hikyaku_tenant_limit_rejections_total";
     let help = "Requests and batch entries that this node rejected because of a tenant's limit.";
     let counts = rejections.iter().copied().take(top);
-    write_family(&mut page, "counter", name, help, counts);
+    let counts = counts.map(|(tenant, limit, count)| (labels(tenant, limit), count));
+    write_family(&mut page, ("counter", name, help), counts);
     page
-}
-
-fn write_family(
-    page: &mut String,
-    kind: &str,
-    name: &str,
-    help: &str,
-    series: impl Iterator<Item = (TenantId, Limit, impl Display)>,
-) {
-    let mut line = |line: std::fmt::Arguments<'_>| {
-        writeln!(page, "{line}").expect("a String takes every character");
-    };
-    line(format_args!("# HELP {name} {help}\n# TYPE {name} {kind}"));
-    for (tenant, limit, value) in series {
-        line(format_args!(
-            "{name}{{tenant=\"{tenant}\",limit=\"{limit}\"}} {value}"
-        ));
-    }
 }
 
 #[cfg(test)]

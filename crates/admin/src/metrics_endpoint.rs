@@ -21,9 +21,6 @@ use crate::limit_metrics;
 use crate::metrics_pages::{self, Filter};
 use crate::service::StartupState;
 
-/// The content type of Prometheus's text format.
-const PLAIN: &str = "text/plain; version=0.0.4; charset=utf-8";
-
 /// Renders the metrics of the whole process.
 pub(crate) type ProcessMetrics = Arc<dyn Fn(&Node) -> String + Send + Sync>;
 
@@ -112,7 +109,8 @@ impl<B> Service<Request<B>> for MetricsEndpoint {
             let mut response = Response::new(Body::new(text));
             *response.status_mut() = status;
             let headers = response.headers_mut();
-            headers.insert(CONTENT_TYPE, HeaderValue::from_static(PLAIN));
+            let media_type = HeaderValue::from_static(hikyaku_prometheus::CONTENT_TYPE);
+            headers.insert(CONTENT_TYPE, media_type);
             if status == StatusCode::UNAUTHORIZED {
                 headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
             }

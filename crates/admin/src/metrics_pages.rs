@@ -8,10 +8,10 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 
 use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
+use hikyaku_prometheus::write_family;
 use hikyaku_queue::{Counts, PartitionId, QueueId};
 
 use crate::usage_metrics;
@@ -212,14 +212,8 @@ fn page(prefix: &str, names: &[&str], rows: BTreeMap<Vec<String>, Waiting>, top:
     let mut page = String::new();
     for (name, help, show) in FAMILIES {
         let name = format!("{prefix}_{name}");
-        let mut line = |line: std::fmt::Arguments<'_>| {
-            writeln!(page, "{line}").expect("a String takes every character");
-        };
-        line(format_args!("# HELP {name} {help}"));
-        line(format_args!("# TYPE {name} gauge"));
-        for (labels, waiting) in &rows {
-            line(format_args!("{name}{{{labels}}} {}", show(waiting)));
-        }
+        let series = rows.iter().map(|(labels, waiting)| (labels, show(waiting)));
+        write_family(&mut page, ("gauge", &name, help), series);
     }
     page
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use hikyaku_cluster::UsageTotals;
 use hikyaku_metadata::TenantId;
+use hikyaku_prometheus::write_family;
 
 /// A family of series: the middle of its name, its help, and its value.
 type Family = (&'static str, &'static str, fn(&UsageTotals) -> u64);
@@ -52,20 +53,18 @@ pub(crate) fn counters(
     let mut page = String::new();
     for (name, help, value) in FAMILIES {
         let name = format!("hikyaku_tenant_{name}_total");
-        page += &format!("# HELP {name} {help}\n# TYPE {name} counter\n");
         let mut rows: Vec<_> = totals.iter().map(|(id, it)| (*id, value(it))).collect();
         rows.sort_by_key(|(_, count)| Reverse(*count));
-        let mut rest = None;
+        let (mut series, mut rest) = (Vec::new(), None);
         for (rank, (tenant, count)) in rows.into_iter().enumerate() {
             if rank < top && tenant != TenantId::NONE {
-                page += &format!("{name}{{tenant=\"{tenant}\"}} {count}\n");
+                series.push((format!("tenant=\"{tenant}\""), count));
             } else {
                 *rest.get_or_insert(0) += count;
             }
         }
-        if let Some(count) = rest {
-            page += &format!("{name}{{tenant=\"{other}\"}} {count}\n");
-        }
+        series.extend(rest.map(|count| (format!("tenant=\"{other}\""), count)));
+        write_family(&mut page, ("counter", &name, help), series);
     }
     page
 }

@@ -36,5 +36,5 @@ pub use self::http::listener::{Listener, TcpPort, bind_tcp, listen_tcp};
 pub use auth::authenticate::Access;
 pub use config::{GatewayConfig, GatewayLimits, ShownQueue, TopicConfig};
 pub use gateway::Gateway;
-pub use metrics::{MetricsSource, write_family};
+pub use metrics::MetricsSource;
 pub use startup_gate::StartupGate;

@@ -1,6 +1,6 @@
 //! Metrics of the log.
 
-use hikyaku_gateway::write_metrics;
+use hikyaku_prometheus::write_metrics;
 use hikyaku_storage::{Grade, LogStats};
 
 /// Writes them to the page `/metrics`.

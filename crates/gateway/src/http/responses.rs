@@ -34,7 +34,7 @@ pub(crate) fn response_of(reply: Reply) -> Response {
 pub(crate) fn text(status: u16, body: impl Into<Bytes>) -> Response {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = http::StatusCode::from_u16(status).expect("statuses are constants");
-    let plain = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+    let plain = HeaderValue::from_static(hikyaku_prometheus::CONTENT_TYPE);
     response.headers_mut().insert(CONTENT_TYPE, plain);
     response
 }

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_cluster::{BodyHolder, BodyMemory, BodyPermit};
 use hikyaku_metadata::TenantId;
+use hikyaku_prometheus::write_metrics;
 use tokio::time::Instant;
 
 use self::connections::ConnectionLimits;
@@ -30,7 +31,6 @@ use self::fair_queue::FairQueue;
 use self::pre_auth_memory::PreAuthMemory;
 use self::request_rates::{RequestRates, TooManyRequests};
 use crate::config::GatewayLimits;
-use crate::write_metrics;
 
 /// The current use of each limit that this node tracks itself.
 pub(crate) struct Limiter {

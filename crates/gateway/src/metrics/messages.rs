@@ -13,9 +13,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_prometheus::write_family;
 use hikyaku_queue::{Counts, Sent};
 
-use super::text::write_family;
 use crate::config::ShownQueue;
 
 /// The labels `tenant` and `queue` of all queues without series of their own.

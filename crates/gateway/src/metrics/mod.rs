@@ -5,7 +5,6 @@
 
 mod messages;
 mod requests;
-mod text;
 mod topics;
 
 use std::collections::BTreeSet;
@@ -13,15 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use hikyaku_cluster::{ConditionKind, Node, PartitionHandle, Shortage};
+use hikyaku_prometheus::write_metrics;
 
 use self::messages::MessageMetrics;
 use self::requests::RequestMetrics;
 pub(crate) use self::requests::{SUCCESS, UNKNOWN_ACTION};
-pub use self::text::write_family;
 use crate::action_label::ActionLabel;
 use crate::config::ShownQueue;
 use crate::limits::connections::TooManyConnections;
-use crate::write_metrics;
 
 /// Adds metrics of another part of the server to the page, in Prometheus's text format.
 pub type MetricsSource = Arc<dyn Fn(&mut String) + Send + Sync>;

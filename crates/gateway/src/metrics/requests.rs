@@ -6,7 +6,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::text::write_family;
+use hikyaku_prometheus::write_family;
+
 use crate::action_label::ActionLabel;
 
 /// The label `action` for requests without a valid action.

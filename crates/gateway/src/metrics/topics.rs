@@ -2,8 +2,7 @@
 
 use hikyaku_cluster::Node;
 use hikyaku_metadata::BUFFER_PREFIX;
-
-use crate::write_metrics;
+use hikyaku_prometheus::write_metrics;
 
 pub(super) fn write(page: &mut String, node: &Node) {
     let (topics, subscriptions) = node.catalogue().topic_totals();

@@ -1,6 +1,6 @@
 //! Counts the spans that wait for the collector, and those that are dropped.
 
-use hikyaku_gateway::write_metrics;
+use hikyaku_prometheus::write_metrics;
 use opentelemetry::Context;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;

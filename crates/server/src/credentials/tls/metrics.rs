@@ -1,7 +1,7 @@
 //! Metrics of a certificate that follows changes of its files.
 
 use super::validity::Validity;
-use hikyaku_gateway::write_family;
+use hikyaku_prometheus::write_family;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// The metrics of one certificate.
