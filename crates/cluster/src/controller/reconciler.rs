@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{
     Command, GroupKey, LOST_AND_FOUND, Metadata, QueueRecord, ReplicaId, Role, TenantId,
     next_recovery_step,
@@ -26,8 +27,8 @@ use crate::metadata::inventory::INVENTORY_LIMIT;
 use crate::ports::Entropy;
 use crate::state_machines::MetadataMachine;
 
-/// The first pause between two attempts. It doubles up to the interval.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), INTERVAL);
 
 /// How often the fence and the health conditions are checked.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -98,13 +99,12 @@ impl Reconciler {
     }
 
     async fn reconcile(&self, leads: bool) {
-        let (started, mut pause) = (Instant::now(), FIRST_PAUSE);
+        let (started, mut backoff) = (Instant::now(), BACKOFF);
         let mut findings = Findings::default();
         while self.attempt(&mut findings, leads).await.is_none() {
             let is_late = leads && started.elapsed() > REPORT_AFTER && !self.is_fence_open();
             self.report(is_late.then_some(&findings));
-            sleep(pause).await;
-            pause = (pause * 2).min(INTERVAL);
+            sleep(backoff.next_pause()).await;
         }
     }
 

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::join_all;
+use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{
     Command, Envelope, MOVE_TASK_LIFE_MS, Metadata, MoveProgress, MoveStatus, MoveTaskBlocked,
     MoveTaskReported,
@@ -95,8 +96,8 @@ struct Task {
 /// What is kept of a task between its turns.
 struct TaskState {
     rate: MoveRate,
-    /// Partitions with nothing to move, until when they rest, and the length of that pause.
-    resting: BTreeMap<PartitionId, (Instant, Duration)>,
+    /// Partitions with nothing to move, until when they rest, and their next pauses.
+    resting: BTreeMap<PartitionId, (Instant, Backoff)>,
     /// The answers of partitions since the last report.
     answers: BTreeMap<PartitionId, MoveProgress>,
     reported_at: Instant,
@@ -199,7 +200,7 @@ impl RedriveRunner {
 
     /// Lets one partition move what it may. Returns whether it moved something.
     async fn partition_turn(&self, task: &Task, state: &mut TaskState, at: PartitionId) -> bool {
-        let rests = |(until, _): &(Instant, Duration)| Instant::now() < *until;
+        let rests = |(until, _): &(Instant, Backoff)| Instant::now() < *until;
         if state.resting.get(&at).is_some_and(rests) {
             return false;
         }
@@ -396,9 +397,9 @@ impl TaskState {
     }
 
     fn rest(&mut self, at: PartitionId) {
-        let before = self.resting.get(&at);
-        let pause = before.map_or(FIRST_PAUSE, |(_, pause)| (*pause * 2).min(LAST_PAUSE));
-        self.resting.insert(at, (Instant::now() + pause, pause));
+        let first = (Instant::now(), Backoff::new(FIRST_PAUSE, LAST_PAUSE));
+        let (until, backoff) = self.resting.entry(at).or_insert(first);
+        *until = Instant::now() + backoff.next_pause();
     }
 }
 
@@ -518,7 +519,7 @@ mod tests {
         let mut pauses = Vec::new();
         for _ in 0..8 {
             state.rest(at);
-            pauses.push(state.resting[&at].1);
+            pauses.push(state.resting[&at].0 - Instant::now());
         }
         assert!(pauses.is_sorted());
         assert_eq!((pauses[0], pauses[7]), (FIRST_PAUSE, LAST_PAUSE));

@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hikyaku_backoff::Backoff;
 use hikyaku_metadata::GroupKey;
 use tokio::time::Instant;
 
 /// How long a transfer may take: three slow flushes, each queued behind another.
 const OUTCOME_LIMIT: Duration = Duration::from_secs(15);
 
-/// The pause after the first failure. It doubles with each further one, up to the maximum.
-const BACKOFF_MIN: Duration = Duration::from_secs(15);
-const BACKOFF_MAX: Duration = Duration::from_secs(3_600);
+/// The pauses after failed transfers.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(15), Duration::from_secs(3_600));
 
 /// The last transfer to each node, until it is seen to have succeeded.
 #[derive(Default)]
@@ -23,21 +23,20 @@ pub struct TransferBackoff(BTreeMap<u64, Unconfirmed>);
 struct Unconfirmed {
     group: GroupKey,
     started: Instant,
-    backoff: Duration,
+    attempts: u32,
 }
 
 impl TransferBackoff {
     /// Records that the leader of `group` began a transfer to `node`.
     pub fn started(&mut self, group: GroupKey, node: u64) {
-        let previous = self.0.get(&node);
-        let backoff = previous.map_or(BACKOFF_MIN, |it| BACKOFF_MAX.min(2 * it.backoff));
+        let attempts = self.0.get(&node).map_or(1, |last| last.attempts + 1);
         let started = Instant::now();
         self.0.insert(
             node,
             Unconfirmed {
                 group,
                 started,
-                backoff,
+                attempts,
             },
         );
     }
@@ -51,7 +50,9 @@ impl TransferBackoff {
     /// Whether another leadership may be transferred to `node`.
     pub fn allows(&self, node: u64) -> bool {
         let last = self.0.get(&node);
-        last.is_none_or(|it| it.started.elapsed() >= OUTCOME_LIMIT + it.backoff)
+        last.is_none_or(|it| {
+            it.started.elapsed() >= OUTCOME_LIMIT + BACKOFF.pause_after(it.attempts)
+        })
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{
     Command, Envelope, Metadata, Reply, SetTimeOfDay, TypedCommand, encode_entry,
 };
@@ -25,8 +26,8 @@ use crate::ports::Entropy;
 use crate::router::leader_table::{CUT_OFF_AFTER, GroupRoute};
 use crate::state_machines::MetadataMachine;
 
-/// The first pause between two attempts. It doubles up to the last.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), LAST_PAUSE);
 const LAST_PAUSE: Duration = Duration::from_millis(200);
 
 /// How long one attempt at another node may take.
@@ -220,7 +221,7 @@ impl ControlPlane {
         let deadline = Instant::now() + self.budget;
         let request_id = RequestId(self.entropy.draw_u128());
         let mut envelope = None;
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         loop {
             // `not_after` is in log time and never changes, so the log time must be known first.
             if envelope.is_none() {
@@ -240,11 +241,11 @@ impl ControlPlane {
                 self.wait_synced(executed.index, deadline).await?;
                 return Ok(executed.reply);
             }
+            let pause = backoff.next_pause();
             if Instant::now() + pause >= deadline {
                 return Err(ControlUnavailable);
             }
             self.wait_for_change(pause).await;
-            pause = (pause * 2).min(LAST_PAUSE);
         }
     }
 
@@ -361,17 +362,17 @@ impl ControlPlane {
         &self,
         deadline: Instant,
     ) -> Result<u64, ControlUnavailable> {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         loop {
             let round = self.barriers.join(self.ask_committed());
             if let Ok(Some(index)) = tokio::time::timeout_at(deadline, round).await {
                 return Ok(index);
             }
+            let pause = backoff.next_pause();
             if Instant::now() + pause >= deadline {
                 return Err(ControlUnavailable);
             }
             self.wait_for_change(pause).await;
-            pause = (pause * 2).min(LAST_PAUSE);
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{AcceptTransfers, Limit, QueueRecord};
 use hikyaku_queue::{
     Deliver, Destination, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
@@ -26,9 +27,8 @@ const ITEM_OVERHEAD_BYTES: usize = 2 << 10;
 /// The least that a batch takes of its destination's window, which so bounds the number of batches.
 const WINDOW_SHARE_MIN: u32 = 16 << 10;
 
-/// The first pause after a failed attempt. It doubles up to the last.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
-const LAST_PAUSE: Duration = Duration::from_secs(1);
+/// The pauses after failed attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
 
 /// When a stall is first recorded as the subscription's last error, and how often from then on.
 const REPORT_AFTER: Duration = Duration::from_millis(500);
@@ -71,7 +71,7 @@ impl From<ControlUnavailable> for Stall {
 impl Lane<'_> {
     /// Delivers the next batch of an outbox, however long that takes.
     pub async fn run(self, destination: Destination) {
-        let (mut pause, mut report_at) = (FIRST_PAUSE, Instant::now() + REPORT_AFTER);
+        let (mut backoff, mut report_at) = (BACKOFF, Instant::now() + REPORT_AFTER);
         loop {
             let batch = self.next_batch(destination);
             let Some((first, _)) = batch.first().copied() else {
@@ -90,8 +90,7 @@ impl Lane<'_> {
                 report_at = Instant::now() + REPORT_INTERVAL;
                 self.report(&first, stall).await;
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LAST_PAUSE);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 

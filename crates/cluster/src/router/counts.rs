@@ -7,7 +7,7 @@ use hikyaku_proto::node as wire;
 use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId, QuietCounts};
 use tokio::time::Instant;
 
-use super::{ATTEMPT_LIMIT, CallError, FIRST_PAUSE, LAST_PAUSE, Router, wait_for_change};
+use super::{ATTEMPT_LIMIT, BACKOFF, CallError, Router, wait_for_change};
 
 /// How long a leader may take to answer [`Router::peek_counts`].
 const PEEK_LIMIT: Duration = Duration::from_millis(500);
@@ -22,16 +22,16 @@ impl Router {
         let unavailable = CallError::Unavailable { no_effect: true };
         let route = self.route(partition).ok_or(unavailable)?;
         let deadline = Instant::now() + self.budget;
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         loop {
             if let Some(counts) = self.counts_attempt(partition, queue, ATTEMPT_LIMIT).await {
                 return Ok(counts);
             }
+            let pause = backoff.next_pause();
             if Instant::now() + pause >= deadline {
                 return Err(unavailable);
             }
             wait_for_change(route, pause).await;
-            pause = (pause * 2).min(LAST_PAUSE);
         }
     }
 

@@ -23,6 +23,7 @@ pub use unread_receives::UnreadReceive;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use hikyaku_backoff::Backoff;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::submit_response::Result as WireResult;
 use hikyaku_queue::{Command, FormatLevel, Operation, PartitionId, Reply, RequestId};
@@ -42,9 +43,8 @@ use in_flight::InFlight;
 use load::Load;
 use unread_receives::{ReceiveGuard, UnreadReceives};
 
-/// The first pause between two attempts. It doubles up to the last.
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const LAST_PAUSE: Duration = Duration::from_millis(200);
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
 
 /// How long one attempt at another node may take beyond a receive's own wait. It covers several slow flushes; an
 /// attempt ends sooner when the connection falls silent or the leader changes.
@@ -251,7 +251,7 @@ impl Router {
         };
         let guarded = is_receive(&request.operation).then_some(receive);
         let mut guard = ReceiveGuard::new(&self.unread, guarded);
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         let mut no_effect = true;
         let traced = trace::current();
         let mut attempts = 0;
@@ -306,11 +306,11 @@ impl Router {
                     }
                 }
             }
+            let pause = backoff.next_pause();
             if Instant::now() + pause >= deadline {
                 return Err(CallError::Unavailable { no_effect });
             }
             wait_for_change(route, pause).await;
-            pause = (pause * 2).min(LAST_PAUSE);
         }
     }
 

@@ -4,7 +4,7 @@ use hikyaku_proto::node as wire;
 use hikyaku_queue::{BlockedGroup, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor};
 use tokio::time::Instant;
 
-use super::{ATTEMPT_LIMIT, CallError, FIRST_PAUSE, LAST_PAUSE, Router, wait_for_change};
+use super::{ATTEMPT_LIMIT, BACKOFF, CallError, Router, wait_for_change};
 use crate::consumer::Consumer;
 use crate::partition::{PeekedMessage, PeekedMessages};
 
@@ -21,17 +21,17 @@ impl Router {
         let unavailable = CallError::Unavailable { no_effect: true };
         let route = self.route(partition).ok_or(unavailable)?;
         let deadline = Instant::now() + self.budget;
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = BACKOFF;
         loop {
             let attempt = self.peek_attempt(partition, queue, look, most_bytes);
             if let Some(peeked) = attempt.await {
                 return Ok(peeked);
             }
+            let pause = backoff.next_pause();
             if Instant::now() + pause >= deadline {
                 return Err(unavailable);
             }
             wait_for_change(route, pause).await;
-            pause = (pause * 2).min(LAST_PAUSE);
         }
     }
 

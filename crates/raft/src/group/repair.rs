@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hikyaku_backoff::Backoff;
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{BodyName, Log};
 
@@ -26,8 +27,7 @@ const AGAIN: Duration = Duration::from_secs(5);
 
 /// The pause after each round of repairs. A body that is damaged on all replicas is found by each node that
 /// is asked for it, which then asks the others. So the pause doubles while there are such bodies.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// Answers another node: the bodies that are whole here, up to `bytes_max`. One body always fits.
 pub async fn answer(
@@ -98,7 +98,7 @@ async fn stop_lost(directory: &Directory, log: &Log) {
 /// Repairs bodies and checkpoints.
 async fn repair_all(directory: &Directory, log: &Log, fetcher: &BodyFetcher) {
     let mut changed = log.watch_damages();
-    let mut pause = PAUSE_MIN;
+    let mut lossy_rounds = 0;
     loop {
         changed.borrow_and_update();
         let damages = log.damages();
@@ -116,12 +116,8 @@ async fn repair_all(directory: &Directory, log: &Log, fetcher: &BodyFetcher) {
                 maintenance::checkpoint_until(&core, is_replaced).await;
             }
         }
-        pause = if some_lost {
-            PAUSE_MAX.min(2 * pause)
-        } else {
-            PAUSE_MIN
-        };
-        tokio::time::sleep(pause).await;
+        lossy_rounds = if some_lost { lossy_rounds + 1 } else { 0 };
+        tokio::time::sleep(BACKOFF.pause_after(1 + lossy_rounds)).await;
         let left = log.damages();
         let idle = left.bodies.is_empty() && left.checkpoints.is_empty();
         let news = async {

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
+use hikyaku_backoff::Backoff;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
@@ -41,9 +42,8 @@ const QUEUE: usize = 1_024;
 /// Requests in one message.
 const REQUESTS_AT_ONCE: usize = 512;
 
-/// The pause after a failure: at first, and at most.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The pauses after failures.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
 
 /// How long a stream may be silent before it is probed although nothing waits. Its far end closes it after several
 /// times that, or it would keep the streams of nodes that lost their power.
@@ -259,7 +259,7 @@ struct Task {
 
 impl Task {
     async fn run(mut self) {
-        let mut pause = PAUSE_MIN;
+        let mut backoff = BACKOFF;
         let mut reported = false;
         while let Some(first) = self.messages.recv().await {
             let began = Instant::now();
@@ -268,7 +268,7 @@ impl Task {
                     if reported {
                         tracing::info!(node = format_args!("{:016x}", self.node), stream = ?self.kind, "peer is reachable again");
                     }
-                    (pause, reported) = (PAUSE_MIN, false);
+                    (backoff, reported) = (BACKOFF, false);
                     self.counters.opened();
                     if self.kind == StreamKind::Control {
                         self.destination.reached();
@@ -294,8 +294,7 @@ impl Task {
                 tracing::warn!(node = format_args!("{:016x}", self.node), stream = ?self.kind, %broken, "peer is unreachable");
             }
             reported = true;
-            self.pause(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            self.pause(backoff.next_pause()).await;
         }
     }
 
