@@ -19,6 +19,7 @@ mod encryption;
 mod formats;
 mod founding;
 mod health;
+mod ids;
 mod journal;
 mod limits;
 mod metadata;
@@ -59,6 +60,7 @@ pub use founding::{
     KnownCluster, MemberAddress, find_cluster,
 };
 pub use health::{Condition, ConditionKind, Conditions};
+pub use ids::{draw_uuid, draw_uuids};
 pub use journal::restore::{JournalSource, RestoredEntry};
 pub use journal::{
     InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,

@@ -4,6 +4,7 @@ use std::num::{NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
 use hikyaku_aws::network::Network;
+use hikyaku_delivery::TopicConfig;
 use hikyaku_metadata::TenantId;
 
 /// The configuration of the gateway.
@@ -31,33 +32,6 @@ pub struct GatewayConfig {
     pub traced_ratio: Option<f64>,
     /// Settings of topics.
     pub topics: TopicConfig,
-}
-
-/// The settings of topics and their deliveries.
-#[derive(Clone, Debug)]
-pub struct TopicConfig {
-    /// The base of `SigningCertURL`, without a slash at the end. `None`: that of the other links.
-    pub certificate_url: Option<String>,
-    /// Whether a queue needs a policy that allows a topic of its own tenant, as at AWS.
-    pub require_queue_policy: bool,
-    /// Private, loopback and link-local networks that HTTP subscriptions may connect to.
-    pub allowed_networks: Vec<Network>,
-    /// The most messages that may wait for one subscription in one partition.
-    pub backlog_messages: u32,
-    /// Whether a publish waits briefly until its messages are in the subscribed queues.
-    pub await_delivery: bool,
-}
-
-impl Default for TopicConfig {
-    fn default() -> Self {
-        Self {
-            certificate_url: None,
-            require_queue_policy: false,
-            allowed_networks: Vec::new(),
-            backlog_messages: 1_000_000,
-            await_delivery: false,
-        }
-    }
 }
 
 /// A queue with metrics of its own.

@@ -7,17 +7,17 @@ use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::Regions;
 use hikyaku_aws::protocol::{Answer, Protocol};
 use hikyaku_cluster::{BodyPermit, Node};
+use hikyaku_delivery::Topics;
+use hikyaku_delivery::policies::PolicyCache;
 use tokio::sync::watch;
 
 use crate::auth::authenticate::Access;
-use crate::auth::policies::PolicyCache;
 use crate::auth::tenant::Tenant;
 use crate::config::GatewayLimits;
 use crate::http::client::RequestSource;
 use crate::limits::connections::CountedConnection;
 use crate::metering::Tally;
 use crate::metrics::Metrics;
-use crate::topics::Topics;
 
 /// An authenticated request to a service with the actions `A` and the grants `G`.
 pub(crate) struct RequestContext<'a, A, G> {

@@ -9,19 +9,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
 
 use hikyaku_cluster::{Node, RelaySettings};
+use hikyaku_delivery::policies::PolicyCache;
+use hikyaku_delivery::{Topics, describe, render};
 use hikyaku_metadata::{DEFAULT_WEIGHT, TenantId};
 use rustls::ServerConfig;
 use tokio::sync::{Notify, watch};
 
 use crate::auth::authenticate::Access;
-use crate::auth::policies::PolicyCache;
 use crate::config::GatewayConfig;
 use crate::limits::Limiter;
 use crate::metrics::{Metrics, MetricsSource};
 use crate::services::ServiceId;
 use crate::startup_gate::StartupGate;
-use crate::topics::Topics;
-use crate::topics::render::render;
 
 /// The host in queue URLs for a request without a `Host` header.
 pub(crate) const NO_HOST: &str = "localhost";
@@ -104,7 +103,7 @@ impl Gateway {
         node.count_connections_with(move |tenant| connections.of_tenant(tenant));
         node.start_relays(RelaySettings {
             render,
-            describe: crate::topics::restored::describe,
+            describe,
             stored_bytes_max: self.config.limits.tenant_stored_bytes.map(Into::into),
             buffer_capacity: self.config.topics.backlog_messages,
         });

@@ -7,34 +7,29 @@
 //! A send is acknowledged only after the cluster has acknowledged it. A client that exceeds a limit is rejected without
 //! an effect on others. A graceful shutdown completes the requests in progress.
 //!
-//! Wire formats are in `hikyaku-aws`, `hikyaku-sqs` and `hikyaku-sns`; queues and messages are in `hikyaku-cluster`. This crate has no
-//! state but counters, caches and its signing key.
+//! Wire formats are in `hikyaku-aws`, `hikyaku-sqs` and `hikyaku-sns`; queues and messages are in `hikyaku-cluster`; fan-out and
+//! background deliveries are in `hikyaku-delivery`. This crate has no state but counters and caches.
 
 mod action_label;
 mod audit;
 mod auth;
 mod config;
 mod context;
-mod cpu_bound;
 mod gateway;
 mod http;
-mod ids;
 mod limits;
 mod metering;
 mod metrics;
 mod operator;
 mod pipeline;
-mod replay;
 mod service;
 mod services;
 mod startup_gate;
-mod topics;
 mod trace;
-mod webhooks;
 
 pub use self::http::listener::{Listener, TcpPort, bind_tcp, listen_tcp};
 pub use auth::authenticate::Access;
-pub use config::{GatewayConfig, GatewayLimits, ShownQueue, TopicConfig};
+pub use config::{GatewayConfig, GatewayLimits, ShownQueue};
 pub use gateway::Gateway;
 pub use metrics::MetricsSource;
 pub use startup_gate::StartupGate;

@@ -3,5 +3,4 @@
 pub(crate) mod authenticate;
 pub(crate) mod authorise;
 mod key_users;
-pub(crate) mod policies;
 pub(crate) mod tenant;

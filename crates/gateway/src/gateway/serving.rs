@@ -19,7 +19,6 @@ use crate::http::tls;
 use crate::limits::connections::{ConnectionLimits, CountedConnection};
 use crate::metering::{MeteredStream, PendingCharges};
 use crate::metrics::RefusedConnection;
-use crate::webhooks::supervisor::supervise;
 
 /// The pause after a failed accept, so that a lack of file descriptors does not cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -120,11 +119,7 @@ impl Gateway {
         loop {
             match self.node.get() {
                 Some(node) => {
-                    tokio::join!(
-                        supervise(Arc::clone(node), Arc::clone(&self.topics)),
-                        crate::replay::supervise(Arc::clone(node), Arc::clone(&self.topics))
-                    );
-                    return;
+                    return hikyaku_delivery::run(Arc::clone(node), Arc::clone(&self.topics)).await;
                 }
                 None => self.node_set.notified().await,
             }

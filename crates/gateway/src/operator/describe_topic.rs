@@ -4,6 +4,8 @@ use futures_util::future::join_all;
 use hikyaku_admin_api::topics::{
     DeliveryError, DescribeTopic, SubscriptionDescription, TopicDescription,
 };
+use hikyaku_delivery::NamedQueue;
+use hikyaku_delivery::records::{attributes_of, protocol_of, shown_endpoint, state_name};
 use hikyaku_metadata::{QueueRecord, SubscriptionRecord};
 use hikyaku_queue::SubscriptionStatus;
 use hikyaku_sns::action::Action;
@@ -14,8 +16,6 @@ use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use super::topics::select_topic;
 use crate::services::sns::call::Call;
 use crate::services::sns::replays;
-use crate::topics::queue_access::NamedQueue;
-use crate::topics::records::{attributes_of, protocol_of, shown_endpoint, state_name};
 
 const BUFFER_FULL: &str = "the endpoint does not keep up, and its buffer is full";
 

@@ -6,6 +6,7 @@
 use hikyaku_admin_api::replays::{
     CancelReplay, DescribeReplay, Replay, ReplayDescription, ReplayStatus, StartReplay,
 };
+use hikyaku_cluster::draw_uuid;
 use hikyaku_metadata::{Attributes, QueueRecord, SetAttributes};
 use hikyaku_queue::{QueueOptions, ReplayOrder, ReplayState, SubscriptionId};
 use hikyaku_sns::archive::timestamp;
@@ -13,7 +14,6 @@ use hikyaku_sqs::error::{ErrorCode, SqsError};
 
 use super::Handler;
 use super::call::Call;
-use crate::ids::draw_uuid;
 use crate::services::sqs::actions::attributes::of_change;
 use crate::services::sqs::errors;
 

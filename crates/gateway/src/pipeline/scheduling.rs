@@ -2,11 +2,11 @@
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::BodyHolder;
+use hikyaku_delivery::cpu_bound;
 use hikyaku_metadata::TenantId;
 
 use super::Pipeline;
 use crate::auth::authenticate::{Caller, CheckedHead};
-use crate::cpu_bound;
 use crate::limits::scheduler::Work;
 
 /// The names of the throttling error in all services.

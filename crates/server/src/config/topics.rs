@@ -1,7 +1,7 @@
 //! The configuration of topics and their deliveries.
 
 use hikyaku_aws::network::Network;
-use hikyaku_gateway::TopicConfig;
+use hikyaku_delivery::TopicConfig;
 
 use super::clients::PublicUrl;
 

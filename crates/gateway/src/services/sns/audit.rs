@@ -1,6 +1,7 @@
 //! Audits the SNS actions that change a topic or a subscription. Publishes and reads are never audited.
 
 use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditRule, AuditTrail};
+use hikyaku_delivery::records::shown_endpoint;
 use hikyaku_sns::action::Action;
 use hikyaku_sns::error::SnsError;
 use hikyaku_sns::request::{Request, Target};
@@ -9,7 +10,6 @@ use super::actions;
 use super::call::{Call, label};
 use super::errors::unavailable;
 use crate::audit::{Running, set_list, trail};
-use crate::topics::records::shown_endpoint;
 
 /// The rule of an audited action.
 pub(super) fn rule(action: Action) -> Option<AuditRule> {

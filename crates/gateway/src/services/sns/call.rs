@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
+use hikyaku_delivery::{EnvelopeSigner, records};
 use hikyaku_metadata::{QueueRecord, SubscriptionRecord};
 use hikyaku_sns::action::Action;
 use hikyaku_sns::arn::TopicArn;
 use hikyaku_sns::error::SnsError;
 
 use crate::context::RequestContext;
-use crate::topics::records;
-use crate::topics::signer::EnvelopeSigner;
 
 /// The context of an SNS request.
 pub(crate) type Call<'a> = RequestContext<'a, Action, Resources>;

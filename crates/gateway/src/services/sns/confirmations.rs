@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
-use hikyaku_cluster::SendFailure;
+use hikyaku_cluster::{SendFailure, draw_uuid};
+use hikyaku_delivery::records::{attributes_of, delivery_policy_of};
+use hikyaku_delivery::{NamedQueue, cpu_bound, outgoing};
 use hikyaku_metadata::{
     ChangeSubscription, SubscriptionChange, SubscriptionRecord, SubscriptionState,
 };
@@ -15,12 +17,7 @@ use hikyaku_sqs::message::stored::MessageId;
 
 use super::call::{ATTEMPTS, Call};
 use super::errors::{is_conflict, of_call, of_change, unavailable};
-use crate::cpu_bound;
-use crate::ids::draw_uuid;
 use crate::limits::quotas;
-use crate::topics::queue_access::NamedQueue;
-use crate::topics::records::{attributes_of, delivery_policy_of};
-use crate::topics::render::outgoing;
 
 /// Makes the change that `decide` wants for a subscription, if any, and decides again if another change came first.
 pub(super) async fn change(

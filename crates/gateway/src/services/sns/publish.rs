@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use hikyaku_cluster::PublishError;
+use hikyaku_cluster::{PublishError, draw_uuids};
+use hikyaku_delivery::records::facts_of;
+use hikyaku_delivery::{FanOut, Plan, cpu_bound};
 use hikyaku_queue::{self as queue, PartitionId, Publish, SendMessage, Sent};
 use hikyaku_sns::arn::TopicArn;
 use hikyaku_sns::error::{ErrorCode, SnsError};
@@ -19,12 +21,7 @@ use hikyaku_sqs::message::stored::MessageId;
 
 use super::call::Call;
 use super::errors::{of_call, unavailable};
-use crate::cpu_bound;
-use crate::ids::draw_uuids;
 use crate::limits::quotas;
-use crate::topics::fan_out::FanOut;
-use crate::topics::plans::Plan;
-use crate::topics::records::facts_of;
 
 /// For fair shares, in units of a small request: what a signed message costs, and how many subscriptions cost one.
 const SIGNED_COST: usize = 16;

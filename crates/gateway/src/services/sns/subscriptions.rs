@@ -7,6 +7,9 @@ use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::Arn;
 use hikyaku_aws::error::AwsError;
 use hikyaku_aws::policy::Decision;
+use hikyaku_cluster::draw_uuid;
+use hikyaku_delivery::records::{delivery_policy_of, protocol_of, shown_endpoint, state_name};
+use hikyaku_delivery::{DEAD_LETTER_QUEUE_NEEDS_POLICY, QUEUE_NEEDS_POLICY};
 use hikyaku_metadata::{
     Endpoint, QueueRecord, Subscribe, SubscriptionChange, SubscriptionKey, SubscriptionRecord,
     SubscriptionState,
@@ -27,11 +30,7 @@ use super::confirmations::{change, send_token};
 use super::errors::{is_conflict, of_change};
 use super::replays;
 use crate::auth::authorise::{Resource, evaluate};
-use crate::ids::draw_uuid;
 use crate::limits::quotas;
-use crate::topics::queue_access::{DEAD_LETTER_QUEUE_NEEDS_POLICY, QUEUE_NEEDS_POLICY};
-use crate::topics::records::{delivery_policy_of, protocol_of, shown_endpoint, state_name};
-use crate::webhooks;
 
 /// Subscribes an endpoint, or finds its subscription. Returns the ARN, and whether it is confirmed.
 pub(crate) async fn subscribe(
@@ -71,7 +70,7 @@ async fn new_record(
     mark_unless_allowed(call, &mut attributes, QUEUE_NEEDS_POLICY, queue.as_ref());
     mark_dead_letter_queue(call, &mut attributes);
     if queue.is_none() {
-        let url = webhooks::endpoint::Endpoint::parse(endpoint)
+        let url = hikyaku_delivery::Endpoint::parse(endpoint)
             .ok_or_else(|| SnsError::invalid("Endpoint"))?;
         if call.topics.client.is_internal(&url).await {
             return Err(SnsError::new(

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::ControlError;
+use hikyaku_delivery::records::{attributes_of, to_metadata};
 use hikyaku_metadata::{
     CreateQueue, CreateTopic, DeleteQueueError, QueueRecord, SubscriptionState, TagQueue,
     TagQueueError, UntagQueue, UpdateTopic,
@@ -18,7 +19,6 @@ use hikyaku_sns::topic_attributes::TopicAttributes;
 
 use super::call::{ATTEMPTS, Call};
 use super::errors::{is_conflict, of_change, unavailable};
-use crate::topics::records::{attributes_of, to_metadata};
 
 /// Creates a topic, or finds one that has the given attributes and tags.
 pub(crate) async fn create(

@@ -1,9 +1,9 @@
 //! `AddPermission`: adds a statement to the queue's policy.
 
+use hikyaku_delivery::policies;
 use hikyaku_sqs::actions::add_permission::AddPermission;
 use hikyaku_sqs::error::SqsError;
 
-use crate::auth::policies;
 use crate::services::sqs::actions::queue_policy;
 use crate::services::sqs::call::{Call, NO_OUTPUT};
 

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use hikyaku_cluster::{Consumer, ReceiveError, ReceiveRequest, Received};
+use hikyaku_delivery::cpu_bound;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::actions::receive_message::{
     CheckedReceive, Delivery, ReceiveMessage, ReceiveMessageResponse, ReceivedMessage,
@@ -16,7 +17,6 @@ use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_name::QueueName;
 
-use crate::cpu_bound;
 use crate::limits::tenant_limits::admit_long_poll;
 use crate::services::sqs::actions::attributes::{facts_of, to_ms};
 use crate::services::sqs::call::Call;

@@ -1,9 +1,9 @@
 //! `RemovePermission`: removes a statement from the queue's policy, and the policy with its last statement.
 
+use hikyaku_delivery::policies;
 use hikyaku_sqs::actions::remove_permission::RemovePermission;
 use hikyaku_sqs::error::SqsError;
 
-use crate::auth::policies;
 use crate::services::sqs::actions::queue_policy;
 use crate::services::sqs::call::{Call, NO_OUTPUT};
 

@@ -1,6 +1,6 @@
 //! `SendMessage`: sends a message to a queue.
 
-use hikyaku_cluster::{Outgoing, SendFailure};
+use hikyaku_cluster::{Outgoing, SendFailure, draw_uuid};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{self as queue, SendError};
 use hikyaku_sqs::actions::send_message::{SendMessage, SendMessageResponse};
@@ -8,7 +8,6 @@ use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::CheckedMessage;
 use hikyaku_sqs::message::stored::MessageId;
 
-use crate::ids::draw_uuid;
 use crate::services::sqs::actions::attributes::{facts_of, to_ms};
 use crate::services::sqs::actions::storage_quota::{self, size_bytes};
 use crate::services::sqs::call::Call;

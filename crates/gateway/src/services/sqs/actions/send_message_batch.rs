@@ -1,6 +1,6 @@
 //! `SendMessageBatch`: sends up to ten messages to a queue, those of one message group in their order.
 
-use hikyaku_cluster::SendFailure;
+use hikyaku_cluster::{SendFailure, draw_uuids};
 use hikyaku_sqs::actions::send_message_batch::{
     SendMessageBatch, SendMessageBatchResponse, SendMessageBatchSuccess,
 };
@@ -10,7 +10,6 @@ use hikyaku_sqs::message::CheckedMessage;
 use hikyaku_sqs::message::stored::MessageId;
 
 use super::send_message::{outgoing, refusal};
-use crate::ids::draw_uuids;
 use crate::limits::quotas::QuotaExceeded;
 use crate::services::sqs::actions::attributes::facts_of;
 use crate::services::sqs::actions::storage_quota::{self, size_bytes};

@@ -5,7 +5,7 @@
 //! to send messages to the destination; without a destination, to every source queue (AWS's developer guide on the
 //! permissions of a redrive).
 
-use hikyaku_cluster::ControlError;
+use hikyaku_cluster::{ControlError, draw_uuid};
 use hikyaku_metadata::{MOVE_TASKS_MAX, QueueRecord, StartMoveTask, StartMoveTaskError};
 use hikyaku_queue::MoveTaskId;
 use hikyaku_sqs::action::Action;
@@ -15,7 +15,6 @@ use hikyaku_sqs::actions::start_message_move_task::{
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::move_task::{MoveRate, TaskHandle};
 
-use crate::ids::draw_uuid;
 use crate::services::sqs::authorise::authorise_part;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;

@@ -14,22 +14,22 @@ use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::arn::QueueArn;
 
-use crate::auth::policies::PolicyCache;
+use crate::policies::PolicyCache;
 
-/// Marks among the attributes of a subscription: its subscriber's own policy did not allow it to send to the queue, or
-/// to the dead-letter queue.
-pub(crate) const QUEUE_NEEDS_POLICY: &str = "Hikyaku.QueueNeedsPolicy";
-pub(crate) const DEAD_LETTER_QUEUE_NEEDS_POLICY: &str = "Hikyaku.DeadLetterQueueNeedsPolicy";
+/// A mark among the attributes of a subscription: its subscriber's own policy did not allow it to send to the queue.
+pub const QUEUE_NEEDS_POLICY: &str = "Hikyaku.QueueNeedsPolicy";
+/// The same mark for the dead-letter queue.
+pub const DEAD_LETTER_QUEUE_NEEDS_POLICY: &str = "Hikyaku.DeadLetterQueueNeedsPolicy";
 
 /// A queue that a subscription names.
 #[derive(Clone, Debug)]
-pub(crate) struct NamedQueue {
+pub struct NamedQueue {
     arn: QueueArn,
     needs_policy: bool,
 }
 
 /// Decides about deliveries to queues.
-pub(crate) struct QueueAccess {
+pub struct QueueAccess {
     pub(super) policies: Arc<PolicyCache>,
     pub(super) requires_policy: bool,
     pub(super) any_region: bool,
@@ -37,19 +37,13 @@ pub(crate) struct QueueAccess {
 
 impl NamedQueue {
     /// The endpoint of a subscription, if it is a queue.
-    pub(crate) fn subscribed(
-        topic: &QueueRecord,
-        subscription: &SubscriptionRecord,
-    ) -> Option<Self> {
+    pub fn subscribed(topic: &QueueRecord, subscription: &SubscriptionRecord) -> Option<Self> {
         let arn = QueueArn::try_parse(subscription.endpoint.as_str())?;
         Some(Self::new(arn, topic, subscription, QUEUE_NEEDS_POLICY))
     }
 
     /// The dead-letter queue of a subscription, if it has one that can take the topic's messages.
-    pub(crate) fn dead_letter(
-        topic: &QueueRecord,
-        subscription: &SubscriptionRecord,
-    ) -> Option<Self> {
+    pub fn dead_letter(topic: &QueueRecord, subscription: &SubscriptionRecord) -> Option<Self> {
         let arn = SubscriptionAttributes(&subscription.attributes).dead_letter_queue();
         let arn = arn.filter(|it| topic.is_fifo() || !it.name.is_fifo())?;
         Some(Self::new(
@@ -75,7 +69,7 @@ impl NamedQueue {
 
 impl QueueAccess {
     /// The queue, if this node's copy of the catalogue has it and it accepts the topic.
-    pub(crate) fn resolve(
+    pub fn resolve(
         &self,
         node: &Node,
         named: &NamedQueue,

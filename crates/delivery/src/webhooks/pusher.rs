@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_cluster::{Node, ReceiveRequest, Received};
+use hikyaku_cluster::{Node, ReceiveRequest, Received, draw_uuid};
 use hikyaku_metadata::{QueueRecord, SubscriptionKey, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::Report;
 use hikyaku_sns::delivery_policy::DeliveryPolicy;
@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::client::PostError;
 use super::endpoint::Endpoint;
-use crate::ids::draw_uuid;
 use crate::topics::Topics;
 use crate::topics::queue_access::NamedQueue;
 use crate::topics::records::delivery_policy_of;

@@ -6,7 +6,7 @@ use http::{HeaderValue, Uri};
 
 /// A valid URL of a subscription.
 #[derive(Clone)]
-pub(crate) struct Endpoint {
+pub struct Endpoint {
     pub(super) origin: Origin,
     /// The `Host` header.
     pub(super) authority: HeaderValue,
@@ -42,7 +42,7 @@ struct UrlParts<'a> {
 
 impl Endpoint {
     /// Parses an `http` or `https` URL with a host.
-    pub(crate) fn parse(url: &str) -> Option<Self> {
+    pub fn parse(url: &str) -> Option<Self> {
         if !url.bytes().all(|byte| byte.is_ascii_graphic()) {
             return None;
         }

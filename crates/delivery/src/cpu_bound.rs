@@ -11,7 +11,7 @@ const QUICK_BYTES: usize = 256 << 10;
 
 /// Runs a job that processes so many bytes of messages. For a large amount tokio moves the other tasks of this thread
 /// to another one first, so that a few large answers do not delay small ones.
-pub(crate) fn run<T>(bytes: usize, job: impl FnOnce() -> T) -> T {
+pub fn run<T>(bytes: usize, job: impl FnOnce() -> T) -> T {
     if bytes > QUICK_BYTES && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
         block_in_place(job)
     } else {
@@ -20,15 +20,12 @@ pub(crate) fn run<T>(bytes: usize, job: impl FnOnce() -> T) -> T {
 }
 
 /// Runs a job that takes milliseconds whatever its size, such as an RSA signature.
-pub(crate) fn run_long<T>(job: impl FnOnce() -> T) -> T {
+pub fn run_long<T>(job: impl FnOnce() -> T) -> T {
     run(usize::MAX, job)
 }
 
 /// Like [`run`], for every step of a future.
-pub(crate) fn drive<F: Future>(
-    bytes: usize,
-    mut job: Pin<&mut F>,
-) -> impl Future<Output = F::Output> {
+pub fn drive<F: Future>(bytes: usize, mut job: Pin<&mut F>) -> impl Future<Output = F::Output> {
     poll_fn(move |context| run(bytes, || job.as_mut().poll(context)))
 }
 

@@ -13,7 +13,7 @@ use hikyaku_queue::QueueId;
 const CACHED_BYTES_MAX: usize = 8 << 20;
 
 /// A cache of parsed policies by queue.
-pub(crate) struct PolicyCache {
+pub struct PolicyCache {
     cached: Mutex<HashMap<QueueId, CachedPolicy>>,
     cached_bytes: AtomicUsize,
     organisation: Option<String>,
@@ -27,7 +27,7 @@ struct CachedPolicy {
 
 impl PolicyCache {
     /// An empty cache. `organisation` is the one that all accounts belong to, if any.
-    pub(crate) fn new(organisation: Option<String>) -> Self {
+    pub fn new(organisation: Option<String>) -> Self {
         Self {
             cached: Mutex::default(),
             cached_bytes: AtomicUsize::default(),
@@ -36,13 +36,13 @@ impl PolicyCache {
     }
 
     /// The organisation that all accounts belong to.
-    pub(crate) fn organisation(&self) -> Option<&str> {
+    pub fn organisation(&self) -> Option<&str> {
         self.organisation.as_deref()
     }
 
     /// The policy of a queue, if it has one. Earlier releases stored texts without parsing them: one that is no
     /// policy is ignored, and only the owner may use the queue.
-    pub(crate) fn of(&self, record: &QueueRecord) -> Option<Arc<ResourcePolicy>> {
+    pub fn of(&self, record: &QueueRecord) -> Option<Arc<ResourcePolicy>> {
         let text = of_record(record)?;
         let queue = record.descriptor.id;
         if let Some(policy) = self.cached(queue, text) {
@@ -87,7 +87,7 @@ impl PolicyCache {
 }
 
 /// The policy of a queue, if it has one.
-pub(crate) fn of_record(record: &QueueRecord) -> Option<&str> {
+pub fn of_record(record: &QueueRecord) -> Option<&str> {
     let policy = &*record.settings.policy;
     (!policy.is_empty()).then_some(policy)
 }

@@ -21,7 +21,7 @@ const KEY_LIFE_MS: u64 = 180 * DAY_MS;
 
 /// The current key, once there is one.
 #[derive(Default)]
-pub(crate) struct SigningKeys {
+pub struct SigningKeys {
     current: Arc<Mutex<Option<Arc<Key>>>>,
     slots: CpuSlots,
 }
@@ -33,7 +33,7 @@ struct Key {
 }
 
 /// Signs the envelopes of one request. Others may wait until it is dropped.
-pub(crate) struct EnvelopeSigner {
+pub struct EnvelopeSigner {
     key: Arc<Key>,
     uses_sha256: bool,
     certificate_url: String,
@@ -42,7 +42,7 @@ pub(crate) struct EnvelopeSigner {
 
 impl SigningKeys {
     /// A signer whose certificate can be fetched from `base_url`.
-    pub(crate) async fn signer(
+    pub async fn signer(
         &self,
         node: &Node,
         tenant: TenantId,

@@ -25,16 +25,19 @@ const ENTRY_BYTES: usize = 256;
 const FILTER_EXPANSION: usize = 4;
 
 /// A topic with its subscriptions.
-pub(crate) struct Plan {
-    pub(crate) topic: Arc<QueueRecord>,
-    pub(crate) signs_with_sha256: bool,
-    pub(crate) subscriptions: Vec<Planned>,
+pub struct Plan {
+    /// The record that the plan was made from.
+    pub topic: Arc<QueueRecord>,
+    /// Whether `SignatureVersion` is 2.
+    pub signs_with_sha256: bool,
+    /// All subscriptions, confirmed or not.
+    pub subscriptions: Vec<Planned>,
     filter_size: FilterSize,
     bytes: usize,
 }
 
 /// A subscription.
-pub(crate) struct Planned {
+pub struct Planned {
     pub record: Arc<SubscriptionRecord>,
     pub is_confirmed: bool,
     pub filter: Result<Option<FilterPolicy>, String>,
@@ -46,7 +49,7 @@ pub(crate) struct Planned {
 
 /// The cache.
 #[derive(Default)]
-pub(crate) struct Plans(Mutex<Cached>);
+pub struct Plans(Mutex<Cached>);
 
 #[derive(Default)]
 struct Cached {
@@ -56,7 +59,7 @@ struct Cached {
 
 impl Plans {
     /// The plan of a topic, as of this node's copy of the catalogue; `None` if the topic is deleted.
-    pub(crate) fn of(&self, catalogue: &Catalogue, topic: QueueId) -> Option<Arc<Plan>> {
+    pub fn of(&self, catalogue: &Catalogue, topic: QueueId) -> Option<Arc<Plan>> {
         let current = catalogue.get(topic)?;
         let cached = self.lock().plans.get(&topic).cloned();
         if let Some(plan) = cached.filter(|it| Arc::ptr_eq(&it.topic, &current)) {
@@ -82,7 +85,7 @@ impl Plans {
 
 impl Plan {
     /// The most condition tests that its filters can need for these messages.
-    pub(crate) fn filter_tests(&self, messages: &[&Message<'_>]) -> u64 {
+    pub fn filter_tests(&self, messages: &[&Message<'_>]) -> u64 {
         let tests = messages.iter().map(|message| {
             let bodies = Protocol::ALL.into_iter().map(|it| message.text(it));
             self.filter_size.tests(bodies, &message.attributes)

@@ -35,7 +35,7 @@ use super::addresses::is_allowed;
 use super::endpoint::{Endpoint, Origin};
 
 /// The client for all subscriptions of a process.
-pub(crate) struct Client {
+pub struct Client {
     allowed: Vec<Network>,
     resolver: Resolver,
     pool: Pool,
@@ -77,7 +77,7 @@ impl Client {
     }
 
     /// Whether the host resolves to a forbidden address. A name that does not resolve in time is not internal.
-    pub(crate) async fn is_internal(&self, endpoint: &Endpoint) -> bool {
+    pub async fn is_internal(&self, endpoint: &Endpoint) -> bool {
         let lookup = timeout(CHECK_TIMEOUT, self.resolver.resolve(&endpoint.origin.host));
         let addresses = lookup.await.unwrap_or_default();
         addresses.iter().any(|it| !is_allowed(*it, &self.allowed))

@@ -14,10 +14,11 @@ use super::plans::Planned;
 use super::queue_access::{NamedQueue, QueueAccess};
 
 /// Who gets which messages of one command.
-pub(crate) struct FanOut {
-    pub(crate) subscribers: Vec<Subscriber>,
+pub struct FanOut {
+    /// One for each subscription.
+    pub subscribers: Vec<Subscriber>,
     /// Whether a queue was missing or denied the topic. That may be because this node's catalogue is stale.
-    pub(crate) has_unresolved_queue: bool,
+    pub has_unresolved_queue: bool,
 }
 
 /// The messages of one command.
@@ -35,7 +36,7 @@ struct Matcher<'a> {
 
 impl FanOut {
     /// Matches up to ten messages against these subscriptions of their topic.
-    pub(crate) fn new(
+    pub fn new(
         node: &Node,
         queues: &QueueAccess,
         subscriptions: &[Planned],
@@ -66,7 +67,7 @@ impl FanOut {
     }
 
     /// How many copies of a message will be stored.
-    pub(crate) fn copies_of(&self, position: usize) -> usize {
+    pub fn copies_of(&self, position: usize) -> usize {
         let routes = self.routes_of(position);
         routes
             .filter(|it| it.target.is_ok() || it.dead_letter.is_some())
@@ -74,7 +75,7 @@ impl FanOut {
     }
 
     /// The protocols whose envelope of a message may be delivered.
-    pub(crate) fn envelopes_of(&self, position: usize) -> impl Iterator<Item = Protocol> + use<> {
+    pub fn envelopes_of(&self, position: usize) -> impl Iterator<Item = Protocol> + use<> {
         let mut is_needed = [false; 3];
         for route in self.routes_of(position) {
             let targets = route.target.iter().chain(&route.dead_letter);

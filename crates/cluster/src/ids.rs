@@ -1,12 +1,12 @@
 //! Ids as AWS writes them: random UUIDs.
 
-use hikyaku_cluster::Entropy;
+use crate::ports::Entropy;
 
 /// The largest number of ids that are drawn at once: a batch has ten entries.
 const MAX_DRAWN: usize = 10;
 
 /// Draws ids; as many as a batch has entries at most.
-pub(crate) fn draw_uuids(entropy: &dyn Entropy, count: usize) -> impl Iterator<Item = [u8; 16]> {
+pub fn draw_uuids(entropy: &dyn Entropy, count: usize) -> impl Iterator<Item = [u8; 16]> {
     assert!(count <= MAX_DRAWN, "a batch has at most ten entries");
     let mut bytes = [0; 16 * MAX_DRAWN];
     entropy.fill(&mut bytes[..16 * count]);
@@ -21,16 +21,14 @@ pub(crate) fn draw_uuids(entropy: &dyn Entropy, count: usize) -> impl Iterator<I
 }
 
 /// Draws one id.
-pub(crate) fn draw_uuid(entropy: &dyn Entropy) -> [u8; 16] {
+pub fn draw_uuid(entropy: &dyn Entropy) -> [u8; 16] {
     let mut drawn = draw_uuids(entropy, 1);
     drawn.next().expect("one was asked for")
 }
 
 #[cfg(test)]
 mod tests {
-    use hikyaku_cluster::Entropy;
-
-    use super::{draw_uuid, draw_uuids};
+    use super::{Entropy, draw_uuid, draw_uuids};
 
     struct Ones;
 

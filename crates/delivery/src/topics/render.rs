@@ -11,7 +11,7 @@ use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 pub(crate) const QUEUE_MESSAGE: u8 = u8::MAX;
 
 /// See [`hikyaku_cluster::Render`].
-pub(crate) fn render(
+pub fn render(
     item: &Item,
     sequence: u64,
     body: &[u8],
@@ -69,7 +69,7 @@ fn encode(item: &Item, stored: &StoredMessage<'_>, queue: &QueueRecord) -> (Send
 }
 
 /// A message that is sent without an outbox: a confirmation, or the dead letter of an HTTP subscription.
-pub(crate) fn outgoing(stored: &StoredMessage<'_>) -> Outgoing {
+pub fn outgoing(stored: &StoredMessage<'_>) -> Outgoing {
     Outgoing {
         id: queue::MessageId(stored.id.0),
         body: stored.encode().into(),

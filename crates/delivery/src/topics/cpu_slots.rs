@@ -12,20 +12,20 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// One slot for each thread of the runtime.
 #[derive(Default)]
-pub(crate) struct CpuSlots {
+pub struct CpuSlots {
     shared: OnceLock<Arc<Semaphore>>,
     /// The tenants that have a request in line, or had one lately.
     tenants: Mutex<HashMap<TenantId, Arc<Semaphore>>>,
 }
 
 /// The right to compute, until it is dropped.
-pub(crate) struct CpuSlot {
+pub struct CpuSlot {
     _permits: [OwnedSemaphorePermit; 2],
 }
 
 impl CpuSlots {
     /// Waits for a slot.
-    pub(crate) async fn take(&self, tenant: TenantId) -> CpuSlot {
+    pub async fn take(&self, tenant: TenantId) -> CpuSlot {
         let slots = || Arc::new(Semaphore::new(Handle::current().metrics().num_workers()));
         let own = {
             let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);

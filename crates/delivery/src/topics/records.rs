@@ -23,7 +23,7 @@ fn tags() -> impl Iterator<Item = (&'static str, ExtensionTag)> {
 }
 
 /// The attributes that were set on a topic.
-pub(crate) fn attributes_of(topic: &QueueRecord) -> TopicAttributes {
+pub fn attributes_of(topic: &QueueRecord) -> TopicAttributes {
     let tagged = tags().filter_map(|(name, tag)| {
         let value = topic.descriptor.extensions.get(tag)?;
         Some((name, String::from_utf8_lossy(value).into_owned()))
@@ -34,7 +34,7 @@ pub(crate) fn attributes_of(topic: &QueueRecord) -> TopicAttributes {
 }
 
 /// A change of a topic's attributes. Those that the metadata or a publish needs are also among the settings.
-pub(crate) fn to_metadata(change: &TopicAttributes) -> Attributes {
+pub fn to_metadata(change: &TopicAttributes) -> Attributes {
     let scope = |is_per_group| match is_per_group {
         true => DeduplicationScope::MessageGroup,
         false => DeduplicationScope::Queue,
@@ -60,7 +60,7 @@ pub(crate) fn to_metadata(change: &TopicAttributes) -> Attributes {
 }
 
 /// What a topic requires of a message.
-pub(crate) fn facts_of(topic: &QueueRecord) -> TopicFacts {
+pub fn facts_of(topic: &QueueRecord) -> TopicFacts {
     TopicFacts {
         message_bytes_max: topic.settings.max_message_bytes,
         is_fifo: topic.is_fifo(),
@@ -69,7 +69,7 @@ pub(crate) fn facts_of(topic: &QueueRecord) -> TopicFacts {
 }
 
 /// The ARN of a topic in a region.
-pub(crate) fn arn_of(topic: &QueueRecord, region: &str) -> TopicArn {
+pub fn arn_of(topic: &QueueRecord, region: &str) -> TopicArn {
     let account = AccountId::try_new(&topic.tenant.to_string());
     TopicArn {
         region: region.to_owned(),
@@ -79,7 +79,7 @@ pub(crate) fn arn_of(topic: &QueueRecord, region: &str) -> TopicArn {
 }
 
 /// The delivery policy in effect for a subscription.
-pub(crate) fn delivery_policy_of(
+pub fn delivery_policy_of(
     topic: &QueueRecord,
     subscription: &SubscriptionRecord,
 ) -> DeliveryPolicy {
@@ -88,12 +88,12 @@ pub(crate) fn delivery_policy_of(
 }
 
 /// The protocol of a subscription.
-pub(crate) fn protocol_of(subscription: &SubscriptionRecord) -> Protocol {
+pub fn protocol_of(subscription: &SubscriptionRecord) -> Protocol {
     Protocol::of_endpoint(subscription.endpoint.as_str())
 }
 
 /// The endpoint of a subscription, without a password.
-pub(crate) fn shown_endpoint(endpoint: &str) -> String {
+pub fn shown_endpoint(endpoint: &str) -> String {
     match Protocol::of_endpoint(endpoint) {
         Protocol::Sqs => endpoint.to_owned(),
         Protocol::Http | Protocol::Https => redacted(endpoint),
@@ -101,7 +101,7 @@ pub(crate) fn shown_endpoint(endpoint: &str) -> String {
 }
 
 /// The name of a subscription's state, which listings show instead of the ARN unless it is confirmed.
-pub(crate) const fn state_name(state: SubscriptionState) -> &'static str {
+pub const fn state_name(state: SubscriptionState) -> &'static str {
     match state {
         SubscriptionState::Pending { .. } => "PendingConfirmation",
         SubscriptionState::Confirmed => "Confirmed",

@@ -8,7 +8,7 @@ use hikyaku_sqs::message::stored::StoredMessage;
 use super::render::size_bytes;
 
 /// See [`hikyaku_cluster::Describe`]. A redriven message gets the id that its consumers have seen.
-pub(crate) fn describe(
+pub fn describe(
     body: Vec<u8>,
     queue: &QueueRecord,
     redriven: Option<(PartitionId, Name)>,

@@ -1,0 +1,83 @@
+//! What this process needs to fan published messages out: subscriptions in parsed form, a signing key, an HTTP client.
+
+mod cpu_slots;
+pub(crate) mod fan_out;
+pub(crate) mod plans;
+pub(crate) mod queue_access;
+pub mod records;
+pub(crate) mod render;
+pub(crate) mod restored;
+pub(crate) mod signer;
+mod signing_key;
+
+use std::sync::Arc;
+
+use hikyaku_aws::network::Network;
+
+use self::cpu_slots::CpuSlots;
+use self::plans::Plans;
+use self::queue_access::QueueAccess;
+use self::signer::SigningKeys;
+use crate::policies::PolicyCache;
+use crate::webhooks::client::Client;
+
+/// The state that all requests for topics share.
+pub struct Topics {
+    /// The settings.
+    pub config: TopicConfig,
+    /// The parsed subscriptions of each topic.
+    pub plans: Plans,
+    /// Decides which queues accept a topic.
+    pub queues: QueueAccess,
+    /// Signs envelopes.
+    pub signing_keys: SigningKeys,
+    /// For publishes whose filters take long.
+    pub filter_slots: CpuSlots,
+    /// Posts to HTTP subscriptions.
+    pub client: Client,
+}
+
+/// The settings of topics and their deliveries.
+#[derive(Clone, Debug)]
+pub struct TopicConfig {
+    /// The base of `SigningCertURL`, without a slash at the end. `None`: that of the other links.
+    pub certificate_url: Option<String>,
+    /// Whether a queue needs a policy that allows a topic of its own tenant, as at AWS.
+    pub require_queue_policy: bool,
+    /// Private, loopback and link-local networks that HTTP subscriptions may connect to.
+    pub allowed_networks: Vec<Network>,
+    /// The most messages that may wait for one subscription in one partition.
+    pub backlog_messages: u32,
+    /// Whether a publish waits briefly until its messages are in the subscribed queues.
+    pub await_delivery: bool,
+}
+
+impl Default for TopicConfig {
+    fn default() -> Self {
+        Self {
+            certificate_url: None,
+            require_queue_policy: false,
+            allowed_networks: Vec::new(),
+            backlog_messages: 1_000_000,
+            await_delivery: false,
+        }
+    }
+}
+
+impl Topics {
+    /// `any_region`: whether the resources in policies match whatever their region.
+    pub fn new(config: &TopicConfig, policies: Arc<PolicyCache>, any_region: bool) -> Self {
+        Self {
+            plans: Plans::default(),
+            filter_slots: CpuSlots::default(),
+            queues: QueueAccess {
+                policies,
+                requires_policy: config.require_queue_policy,
+                any_region,
+            },
+            signing_keys: SigningKeys::default(),
+            client: Client::new(config.allowed_networks.clone()),
+            config: config.clone(),
+        }
+    }
+}
