@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use hikyaku_aws::policy::{PolicyLimits, ResourcePolicy};
-use hikyaku_metadata::QueueRecord;
+use hikyaku_metadata::{QueueRecord, QueueRole};
 use hikyaku_queue::QueueId;
 
 /// The bytes of policy texts that are added before the cache starts again; parsed, they take up to three times as much.
@@ -48,9 +48,10 @@ impl PolicyCache {
         if let Some(policy) = self.cached(queue, text) {
             return Some(policy);
         }
-        let limits = record
-            .topic_name()
-            .map_or(PolicyLimits::QUEUE, |_| hikyaku_sns::policy::LIMITS);
+        let limits = match record.role() {
+            QueueRole::Queue | QueueRole::Buffer => PolicyLimits::QUEUE,
+            QueueRole::Topic => hikyaku_sns::policy::LIMITS,
+        };
         let policy = match ResourcePolicy::parse_within(text, limits) {
             Ok(policy) => {
                 // Logged once for each text, since the parsed policy is cached.

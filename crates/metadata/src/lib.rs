@@ -115,7 +115,7 @@ pub use record::attributes::{AttributeError, AttributeName, Attributes};
 pub use record::certificate::CertificateRecord;
 pub use record::cluster::{ClusterRecord, ClusterSettings};
 pub use record::fingerprint::Fingerprint;
-pub use record::hidden::{BUFFER_PREFIX, TOPIC_PREFIX, is_hidden_name};
+pub use record::hidden::QueueRole;
 pub use record::key_ring::{
     Activation, DATA_KEYS_MAX, DataKeyRecord, KeyRing, WrappedKey, Wrapper,
 };

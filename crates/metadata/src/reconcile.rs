@@ -16,7 +16,7 @@ use crate::command::queue::set_attributes::SetAttributes;
 use crate::command::tenant::create_tenant::CreateTenant;
 use crate::command::tenant::set_tenant_state::SetTenantState;
 use crate::record::attributes::{Attributes, INTERNAL_VISIBILITY_TIMEOUT_MS};
-use crate::record::hidden::{BUFFER_PREFIX, SUBSCRIPTIONS_REVISION};
+use crate::record::hidden::{QueueRole, SUBSCRIPTIONS_REVISION};
 use crate::record::queue::QueueRecord;
 use crate::record::tenant::TenantState;
 use crate::record::tenant_id::TenantId;
@@ -123,9 +123,12 @@ impl ClusterState {
 
     /// Recreates a queue from a catalogue copy. `None` unless its id is the next one and its owner can have it.
     pub fn plan_restore(&self, lost: &QueueRecord) -> Option<Command> {
-        let is_possible = lost.descriptor.id == self.next_queue()
+        match lost.role() {
+            QueueRole::Queue | QueueRole::Topic => {}
             // The subscription of a buffer is lost too.
-            && !lost.name.starts_with(BUFFER_PREFIX)
+            QueueRole::Buffer => return None,
+        }
+        let is_possible = lost.descriptor.id == self.next_queue()
             && self.takes_queues(lost.tenant)
             && self.queue_by_name(lost.tenant, &lost.name).is_none()
             && self.name_taken_for(lost.tenant, &lost.name).is_none();

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use hikyaku_metadata::{
     AddCertificate, Attributes, CertificateRecord, ChangeSubscription, ClusterState, Command,
-    CreateQueue, CreateTopic, DeleteQueue, Endpoint, FormatLevel, RaiseFormats, Subscribe,
-    SubscriptionChange, SubscriptionKey, SubscriptionRecord, SubscriptionState, TOPIC_PREFIX,
+    CreateQueue, CreateTopic, DeleteQueue, Endpoint, FormatLevel, QueueRole, RaiseFormats,
+    Subscribe, SubscriptionChange, SubscriptionKey, SubscriptionRecord, SubscriptionState,
     TenantId, UpdateTopic,
 };
 use hikyaku_queue::{QueueId, SubscriptionId};
@@ -26,7 +26,7 @@ pub fn second_entry(state: &ClusterState) -> Vec<Command> {
 }
 
 pub fn topic(state: &ClusterState) -> QueueId {
-    let record = state.queue_by_name(TenantId::DEFAULT, &format!("{TOPIC_PREFIX}events"));
+    let record = state.queue_by_name(TenantId::DEFAULT, &QueueRole::Topic.record_name("events"));
     record.expect("the topic was created").descriptor.id
 }
 

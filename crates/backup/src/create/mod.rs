@@ -14,9 +14,7 @@ mod writer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use hikyaku_metadata::{
-    BUFFER_PREFIX, RecordChange, Records, TenantId, Update, Wrapper, is_hidden_name,
-};
+use hikyaku_metadata::{QueueRole, RecordChange, Records, TenantId, Update, Wrapper};
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::{Destination, Partition, PartitionId, QueueId};
 
@@ -137,7 +135,10 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         }
         let queues = self.catalogue.records.queues.values();
         let buffers: Vec<_> = queues
-            .filter(|it| it.name.starts_with(BUFFER_PREFIX))
+            .filter(|queue| match queue.role() {
+                QueueRole::Buffer => true,
+                QueueRole::Queue | QueueRole::Topic => false,
+            })
             .collect();
         let hosts: BTreeSet<_> = buffers
             .iter()
@@ -384,8 +385,11 @@ fn count(records: &Records, counts: &Counts, contents: &mut Contents) {
         };
         contents.messages += of_kind(SectionKind::Messages) + of_kind(SectionKind::Outboxes);
         contents.history += of_kind(SectionKind::History);
-        contents.queues += u64::from(!is_hidden_name(&queue.name));
-        contents.topics += u64::from(queue.topic_name().is_some());
+        match queue.role() {
+            QueueRole::Queue => contents.queues += 1,
+            QueueRole::Topic => contents.topics += 1,
+            QueueRole::Buffer => {}
+        }
     }
 }
 

@@ -9,7 +9,7 @@ mod reader;
 mod records;
 mod revocations;
 
-use hikyaku_metadata::{Feature, FormatLevel, RestoreError, TenantId, is_hidden_name};
+use hikyaku_metadata::{Feature, FormatLevel, QueueRole, RestoreError, TenantId};
 use hikyaku_proto::admin as wire;
 use serde::Serialize;
 
@@ -202,19 +202,13 @@ fn summary(backup: &Backup, plan: Plan, counts: Counts) -> Restored {
             "the backup lacks the queues that were being restored from backup {source}"
         ));
     }
+    let roles = plan.queues.iter().map(|queue| queue.role());
+    let count = |wanted| roles.clone().filter(|role| *role == wanted).count() as u64;
     Restored {
         backup: backup.id.clone(),
         tenants: plan.tenants.iter().filter(|it| !it.state.is_gone()).count() as u64,
-        queues: plan
-            .queues
-            .iter()
-            .filter(|it| !is_hidden_name(&it.name))
-            .count() as u64,
-        topics: plan
-            .queues
-            .iter()
-            .filter(|it| it.topic_name().is_some())
-            .count() as u64,
+        queues: count(QueueRole::Queue),
+        topics: count(QueueRole::Topic),
         subscriptions: plan.subscriptions.len() as u64,
         messages: counts.messages.saturating_sub(counts.unreadable),
         history: counts.history,

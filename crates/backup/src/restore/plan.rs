@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    BUFFER_PREFIX, DEFAULT_TENANT_NAME, Endpoint, QueueRecord, Records, SubscriptionRecord,
-    TenantId, TenantRecord, TenantState, is_hidden_name,
+    DEFAULT_TENANT_NAME, Endpoint, QueueRecord, QueueRole, Records, SubscriptionRecord, TenantId,
+    TenantRecord, TenantState,
 };
 use hikyaku_queue::QueueId;
 
@@ -114,7 +114,7 @@ impl Plan {
             return Ok(plan);
         }
         for queue in sides.saved.queues.values() {
-            if is_restored(queue.tenant) && !queue.name.starts_with(BUFFER_PREFIX) {
+            if is_restored(queue.tenant) && is_standalone(queue) {
                 plan.add_queue(queue.clone(), sides.backup, &existing);
             }
         }
@@ -204,7 +204,7 @@ impl Plan {
         match found.restore_origin() {
             Some(origin) if (origin.backup.as_str(), origin.queue) == (backup, id) => {
                 if origin.is_complete {
-                    self.finished += u64::from(!queue.name.starts_with(BUFFER_PREFIX));
+                    self.finished += u64::from(is_standalone(&queue));
                 } else {
                     self.resumed.insert(id);
                     self.queues.push(queue);
@@ -263,7 +263,7 @@ impl Plan {
                 ));
                 continue;
             }
-            let buffer = format!("{BUFFER_PREFIX}{}", record.key.id);
+            let buffer = QueueRole::Buffer.record_name(record.key.id);
             if let Some(buffer) = saved_queues.get(&(record.owner, buffer.as_str())) {
                 self.add_queue((*buffer).clone(), sides.backup, existing);
             }
@@ -322,7 +322,7 @@ impl Plan {
         self.subscriptions = kept;
         let buffers: BTreeSet<_> = dropped
             .iter()
-            .map(|it| format!("{BUFFER_PREFIX}{}", it.key.id))
+            .map(|it| QueueRole::Buffer.record_name(it.key.id))
             .collect();
         self.queues.retain(|it| !buffers.contains(&it.name));
     }
@@ -377,6 +377,14 @@ fn by_name(records: &Records) -> ByName<'_> {
         .collect()
 }
 
+/// Whether a queue is restored for its own sake, and not as a part of another record.
+fn is_standalone(queue: &QueueRecord) -> bool {
+    match queue.role() {
+        QueueRole::Queue | QueueRole::Topic => true,
+        QueueRole::Buffer => false,
+    }
+}
+
 pub(super) fn describe(queue: &QueueRecord) -> String {
     match queue.topic_name() {
         Some(name) => format!("topic {name} of tenant {}", queue.tenant),
@@ -412,7 +420,7 @@ fn renamed(
     new_name: Option<&str>,
 ) -> Result<QueueRecord> {
     let mut queues = saved.queues.values();
-    let found = queues.find(|it| it.tenant == tenant && it.name == name && !is_hidden_name(name));
+    let found = queues.find(|it| it.tenant == tenant && it.name == name && !it.role().is_hidden());
     let missing = || {
         BackupError::Invalid(format!(
             "the backup has no queue {name:?} of tenant {tenant}"

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hikyaku_metadata::{DEFAULT_PLAN_NAME, RecordChange, TenantRecord, TokenRole, Update};
+use hikyaku_metadata::{
+    DEFAULT_PLAN_NAME, QueueRole, RecordChange, TenantRecord, TokenRole, Update,
+};
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
 
@@ -245,7 +247,10 @@ impl<C: Cluster> RecordWriter<'_, C> {
     /// Opens the queues, and then the topics: a repeated restore finds a buffer only through its unfinished topic.
     pub async fn finish(&mut self, plan: &Plan, targets: &BTreeMap<u64, Target>) -> Result<()> {
         let (topics, queues): (Vec<_>, Vec<_>) =
-            plan.queues.iter().partition(|it| it.topic_name().is_some());
+            plan.queues.iter().partition(|queue| match queue.role() {
+                QueueRole::Topic => true,
+                QueueRole::Queue | QueueRole::Buffer => false,
+            });
         for records in queues
             .chunks(REQUEST_RECORDS)
             .chain(topics.chunks(REQUEST_RECORDS))

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use hikyaku_metadata::{
     ClusterRecord, Command, FormatLevel, GroupKey, Metadata, QueueRecord, RecordChange, ReplicaId,
-    Replicas, Role, TenantId, TenantRecord, Update, is_hidden_name,
+    Replicas, Role, TenantId, TenantRecord, Update,
 };
 use hikyaku_queue::{Descriptor, HandleSealer, QueueId};
 use hikyaku_raft::Group;
@@ -106,7 +106,7 @@ impl Catalogue {
             .queues
             .by_key()
             .values()
-            .filter(|it| it.tenant != TenantId::SYSTEM && !is_hidden_name(&it.name))
+            .filter(|it| it.tenant != TenantId::SYSTEM && !it.role().is_hidden())
             .cloned()
             .collect()
     }

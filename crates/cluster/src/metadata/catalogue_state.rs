@@ -9,7 +9,6 @@ use std::sync::Arc;
 use hikyaku_metadata::{
     ClusterRecord, DecodeError, Endpoint, QueueRecord, RecordChange, RecordKind, Records,
     SubscriptionKey, SubscriptionRecord, TenantId, TenantRecord, TenantState, Update,
-    is_hidden_name,
 };
 use hikyaku_queue::{HandleKey, HandleSealer, QueueId, SubscriptionId};
 
@@ -109,7 +108,7 @@ impl CatalogueState {
     }
 
     fn names_for(&mut self, record: &QueueRecord) -> &mut BTreeMap<String, QueueId> {
-        let names = match is_hidden_name(&record.name) {
+        let names = match record.role().is_hidden() {
             true => &mut self.hidden_names,
             false => &mut self.names,
         };

@@ -1,6 +1,6 @@
 //! Reads from the body of a restored message what its partition needs to know.
 
-use hikyaku_metadata::{BUFFER_PREFIX, QueueRecord};
+use hikyaku_metadata::{QueueRecord, QueueRole};
 use hikyaku_queue::{MessageId, MessageOptions, Name, PartitionId, SendMessage};
 use hikyaku_sns::publication::Publication;
 use hikyaku_sqs::message::stored::StoredMessage;
@@ -13,16 +13,19 @@ pub fn describe(
     queue: &QueueRecord,
     redriven: Option<(PartitionId, Name)>,
 ) -> Option<(SendMessage, Vec<u8>)> {
-    if queue.topic_name().is_some() {
-        let publication = Publication::decode(&body)?;
-        let published = publication.message();
-        let size = u32::try_from(published.size_bytes).unwrap_or(u32::MAX);
-        let message = message(publication.id().0, size, published.message_group);
-        return Some((message, body));
-    }
+    let has_groups = match queue.role() {
+        QueueRole::Queue => true,
+        QueueRole::Buffer => false,
+        QueueRole::Topic => {
+            let publication = Publication::decode(&body)?;
+            let published = publication.message();
+            let size = u32::try_from(published.size_bytes).unwrap_or(u32::MAX);
+            let message = message(publication.id().0, size, published.message_group);
+            return Some((message, body));
+        }
+    };
     let mut stored = StoredMessage::decode(&body).ok()?;
-    let group = stored.message_group.as_deref();
-    let group = group.filter(|_| !queue.name.starts_with(BUFFER_PREFIX));
+    let group = stored.message_group.as_deref().filter(|_| has_groups);
     let message = message(stored.id.0, size_bytes(&stored), group);
     let Some((partition, name)) = redriven else {
         return Some((message, body));

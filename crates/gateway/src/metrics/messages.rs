@@ -258,9 +258,10 @@ impl MessageMetrics {
             let now_ms = partition.now_ms().unwrap_or(0);
             for (queue, counts) in partition.all_counts(now_ms) {
                 let record = node.catalogue().get(queue);
-                if record.as_ref().is_none_or(|it| {
-                    it.tenant != TenantId::SYSTEM && !hikyaku_metadata::is_hidden_name(&it.name)
-                }) {
+                if record
+                    .as_ref()
+                    .is_none_or(|it| it.tenant != TenantId::SYSTEM && !it.role().is_hidden())
+                {
                     stored.of_mut(record.as_deref()).add(counts, now_ms);
                 }
             }

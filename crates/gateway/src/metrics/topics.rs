@@ -1,7 +1,7 @@
 //! The metrics of topics. `DescribeTopic` has the same counts by subscription.
 
 use hikyaku_cluster::Node;
-use hikyaku_metadata::BUFFER_PREFIX;
+use hikyaku_metadata::QueueRole;
 use hikyaku_prometheus::write_metrics;
 
 pub(super) fn write(page: &mut String, node: &Node) {
@@ -51,7 +51,7 @@ fn backlog(node: &Node, may_have_buffers: bool) -> (u64, u64) {
             if node
                 .catalogue()
                 .get(queue)
-                .is_some_and(|it| it.name.starts_with(BUFFER_PREFIX))
+                .is_some_and(|it| it.role() == QueueRole::Buffer)
             {
                 messages += count;
                 oldest_ms = oldest_ms.max(now_ms.saturating_sub(oldest_at));

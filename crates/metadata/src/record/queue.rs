@@ -6,7 +6,7 @@ use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::record::fingerprint::{Fingerprint, Fnv};
-use crate::record::hidden::{TOPIC_PREFIX, is_hidden_name};
+use crate::record::hidden::QueueRole;
 use crate::record::move_task::{MoveStatus, MoveTask};
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{
@@ -153,9 +153,15 @@ impl QueueRecord {
         Some(now_ms.saturating_sub(kept_ms).max(start))
     }
 
+    /// What the record is used for.
+    pub fn role(&self) -> QueueRole {
+        QueueRole::split(&self.name).0
+    }
+
     /// The name of the topic, if it is the record of one.
     pub fn topic_name(&self) -> Option<&str> {
-        self.name.strip_prefix(TOPIC_PREFIX)
+        let (role, name) = QueueRole::split(&self.name);
+        (role == QueueRole::Topic).then_some(name)
     }
 
     /// Writes the record in its versioned form, for catalogue copies.
@@ -242,7 +248,7 @@ impl Record for QueueRecord {
     }
 
     fn is_hidden(&self) -> bool {
-        is_hidden_name(&self.name)
+        self.role().is_hidden()
     }
 }
 

@@ -6,7 +6,7 @@ use super::{ClusterState, DeletedQueue};
 use crate::catalogue::table::Removal;
 use crate::placement::rows::Rows;
 use crate::placement::spread::{respread, spread_from};
-use crate::record::hidden::is_hidden_name;
+use crate::record::hidden::QueueRole;
 use crate::record::queue::QueueRecord;
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Descriptor, PartitionId, QueueId, QueueState};
@@ -73,7 +73,7 @@ impl ClusterState {
 
     /// How much longer the name of a removed queue cannot be used, in ms. That of a topic is free at once.
     pub(crate) fn name_taken_for(&self, tenant: TenantId, name: &str) -> Option<u64> {
-        if is_hidden_name(name) {
+        if QueueRole::split(name).0.is_hidden() {
             return None;
         }
         let revision = self.freed_names.get(&(tenant, name.to_owned()))?;

@@ -9,7 +9,7 @@ use super::ClusterState;
 use super::subscription_index::SubscriptionIndex;
 use crate::catalogue::table::Removal;
 use crate::ensure::{Checked, ensure};
-use crate::record::hidden::{BUFFER_PREFIX, SUBSCRIPTIONS_REVISION};
+use crate::record::hidden::{QueueRole, SUBSCRIPTIONS_REVISION};
 use crate::record::queue::QueueRecord;
 use crate::record::subscription::{SubscriptionKey, SubscriptionRecord, SubscriptionState};
 use crate::record::tenant_id::TenantId;
@@ -93,7 +93,7 @@ impl ClusterState {
             .subscriptions
             .removals
             .insert(revision, removal);
-        let buffer = self.queue_by_name(record.owner, &format!("{BUFFER_PREFIX}{}", key.id));
+        let buffer = self.queue_by_name(record.owner, &QueueRole::Buffer.record_name(key.id));
         if let Some(buffer) = buffer.map(|it| it.descriptor.id) {
             self.remove(buffer);
         }

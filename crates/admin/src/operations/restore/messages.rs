@@ -5,6 +5,7 @@ use hikyaku_cluster::{
     AuditRule, CallError, Incoming, IncomingKind, JournalError, JournalSource, Node,
     RestoreMessagesError, RestoredEntry,
 };
+use hikyaku_metadata::QueueRole;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::saved_message::Kind;
 use hikyaku_queue::{
@@ -85,7 +86,10 @@ async fn restore_batch(
         .zip(batch.bodies);
     let messages = parts.map(|((number, message), body)| {
         let kind = kind_of(message.kind?)?;
-        let fits = queue.topic_name().is_none() || matches!(kind, IncomingKind::History(_));
+        let fits = match queue.role() {
+            QueueRole::Queue | QueueRole::Buffer => true,
+            QueueRole::Topic => matches!(kind, IncomingKind::History(_)),
+        };
         fits.then_some(Incoming { number, kind, body })
     });
     let messages = messages.collect::<Option<_>>().ok_or_else(invalid)?;

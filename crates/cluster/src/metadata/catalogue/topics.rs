@@ -4,8 +4,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    BUFFER_PREFIX, CertificateRecord, QueueRecord, SubscriptionKey, SubscriptionRecord,
-    TOPIC_PREFIX, TenantId,
+    CertificateRecord, QueueRecord, QueueRole, SubscriptionKey, SubscriptionRecord, TenantId,
 };
 use hikyaku_queue::{QueueId, SubscriptionId};
 
@@ -14,14 +13,14 @@ use super::Catalogue;
 impl Catalogue {
     /// The topic of that name.
     pub fn topic(&self, tenant: TenantId, name: &str) -> Option<Arc<QueueRecord>> {
-        self.hidden(tenant, &format!("{TOPIC_PREFIX}{name}"))
+        self.hidden(tenant, &QueueRole::Topic.record_name(name))
     }
 
     /// The buffer of an HTTP subscription.
     pub fn buffer_of(&self, subscription: &SubscriptionRecord) -> Option<Arc<QueueRecord>> {
         self.hidden(
             subscription.owner,
-            &format!("{BUFFER_PREFIX}{}", subscription.key.id),
+            &QueueRole::Buffer.record_name(subscription.key.id),
         )
     }
 
@@ -44,10 +43,10 @@ impl Catalogue {
             return Vec::new();
         };
         let start = match after {
-            Some(after) if after >= prefix => Bound::Excluded(format!("{TOPIC_PREFIX}{after}")),
-            Some(_) | None => Bound::Included(format!("{TOPIC_PREFIX}{prefix}")),
+            Some(after) if after >= prefix => Bound::Excluded(QueueRole::Topic.record_name(after)),
+            Some(_) | None => Bound::Included(QueueRole::Topic.record_name(prefix)),
         };
-        let prefix = format!("{TOPIC_PREFIX}{prefix}");
+        let prefix = QueueRole::Topic.record_name(prefix);
         let names = names.range((start, Bound::Unbounded));
         let names = names.take_while(|(name, _)| name.starts_with(&prefix));
         let records = names.filter_map(|(_, queue)| state.records.queues.by_key().get(queue));

@@ -5,7 +5,7 @@ use hikyaku_queue::{Feature, QueueId};
 use super::error::TopicError;
 use crate::coded::fields;
 use crate::command::queue::create_queue::{CreateQueue, CreateQueueWithin};
-use crate::record::hidden::{SUBSCRIPTIONS_REVISION, TOPIC_PREFIX};
+use crate::record::hidden::{QueueRole, SUBSCRIPTIONS_REVISION};
 use crate::state::ClusterState;
 
 /// The topics of a tenant, as at AWS.
@@ -28,7 +28,7 @@ impl CreateTopic {
             return Err(TopicError::NotFinalized);
         }
         let mut create = self.topic;
-        create.name.insert_str(0, TOPIC_PREFIX);
+        create.name = QueueRole::Topic.record_name(&create.name);
         if state.queue_by_name(create.tenant, &create.name).is_some() {
             return Err(TopicError::Changed);
         }

@@ -9,7 +9,7 @@ use super::limits;
 use crate::coded::fields;
 use crate::command::queue::create_queue::{CreateQueue, CreateQueueError, CreateQueueWithin};
 use crate::record::attributes::Attributes;
-use crate::record::hidden::{BUFFER_PREFIX, SUBSCRIPTIONS_REVISION};
+use crate::record::hidden::{QueueRole, SUBSCRIPTIONS_REVISION};
 use crate::record::subscription::{Endpoint, SubscriptionRecord};
 use crate::state::ClusterState;
 
@@ -65,7 +65,7 @@ fn create_buffer(
     attributes.tagged.set(SUBSCRIPTIONS_REVISION, Some(vec![0]));
     let create = CreateQueue {
         tenant: record.owner,
-        name: format!("{BUFFER_PREFIX}{}", record.key.id),
+        name: QueueRole::Buffer.record_name(record.key.id),
         fifo: false,
         attributes,
         tags: BTreeMap::new(),
