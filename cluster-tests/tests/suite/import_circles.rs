@@ -2,6 +2,7 @@
 //!
 //! Reads `use` lines and paths in code as text, without inline tests. A module that only passes a
 //! name on (`pub use child::Name`) imports nothing: a use of the name there is an import from the child.
+//! From outside that module, it is an import from the module as well.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -57,8 +58,9 @@ impl Module {
 }
 
 impl Modules {
-    /// The module where `path`, as it stands in `module`, ends, and the name that is taken there.
-    fn find(&self, module: &Names, path: &[String]) -> Option<(Names, String)> {
+    /// The module where `path`, as it stands in `module`, ends, and the name that is taken there. Without
+    /// `to_origin`, a name is followed only through the ancestors of `module`.
+    fn find(&self, module: &Names, path: &[String], to_origin: bool) -> Option<(Names, String)> {
         let below =
             |module: &[String], name: &String| [module, std::slice::from_ref(name)].concat();
         let first = path.first()?;
@@ -75,8 +77,9 @@ impl Modules {
                 _ if self.0.contains_key(&below(&at, name)) => at.push(name.clone()),
                 _ => {
                     let origin = self.0.get(&at)?.passed_on.get(name);
+                    let origin = origin.filter(|_| to_origin || module.starts_with(&at));
                     let path = origin.map(|origin| [origin, &path[index + 1..]].concat());
-                    let found = path.and_then(|path| self.find(&at, &path));
+                    let found = path.and_then(|path| self.find(&at, &path, true));
                     return found.or_else(|| Some((at, name.clone())));
                 }
             }
@@ -89,8 +92,10 @@ impl Modules {
     fn circles(&self) -> Vec<String> {
         let mut arrows: BTreeMap<&str, BTreeMap<&str, BTreeSet<String>>> = BTreeMap::new();
         for (module, Module { file, imports, .. }) in &self.0 {
-            let found = imports.iter().filter_map(|path| self.find(module, path));
-            for (to, name) in found.filter(|(to, _)| to != module) {
+            let found = imports
+                .iter()
+                .flat_map(|path| [true, false].map(|to_origin| self.find(module, path, to_origin)));
+            for (to, name) in found.flatten().filter(|(to, _)| to != module) {
                 let from = arrows.entry(file).or_default();
                 from.entry(&self.0[&to].file).or_default().insert(name);
             }
@@ -185,6 +190,9 @@ fn a_circle_is_seen_through_a_name_that_is_passed_on() {
     let parent = ("", "mod a;\nfn f() { a::g() }");
     let child = ("a", "use super::f;");
     assert_eq!(crate_of(&[parent, child]), [" -> a: g", "a -> : f"]);
+    let a = ("a", "use crate::b::B;");
+    let b = ("b", "pub use c::B;\nuse crate::a::A;");
+    assert_eq!(crate_of(&[a, b, ("b/c", "pub struct B;")]), circle);
 }
 
 /// Words, `::` and single signs, without comments.

@@ -1,12 +1,9 @@
-//! Errors that any request can cause, and the trait through which a service adds its own.
+//! Errors that any request can cause.
 //!
 //! Signature verification, request parsing and policy evaluation fail with an [`AwsError`]. A service converts it to
-//! its [`ServiceError`] before it is sent, because services name some of the common errors differently.
+//! its `ServiceError` before it is sent, because services name some of the common errors differently.
 
 use std::borrow::Cow;
-use std::fmt;
-
-use crate::protocol::Protocol;
 
 /// An error that is not specific to a service.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,24 +13,6 @@ pub struct AwsError {
     pub code: CommonCode,
     /// The message for the client.
     pub message: Cow<'static, str>,
-}
-
-/// The error type of a service.
-pub trait ServiceError: From<AwsError> + fmt::Display {
-    /// The XML namespace of error responses.
-    const XML_NAMESPACE: &'static str;
-
-    /// Whether an error in XML has the empty element `Detail`.
-    const HAS_DETAIL_ELEMENT: bool = true;
-
-    /// The error's names and HTTP status.
-    fn shape(&self) -> ErrorShape;
-
-    /// The message for the client.
-    fn message(&self, protocol: Protocol) -> Cow<'_, str>;
-
-    /// The cause, if the message omits it. It is logged and never sent.
-    fn detail(&self) -> Option<&str>;
 }
 
 /// The kinds of [`AwsError`].

@@ -5,7 +5,7 @@
 //! | [`sigv4`] | signature verification | its signing name |
 //! | [`protocol`] | the JSON and Query protocols | an [`action::ApiAction`]: action and member names, XML namespace |
 //! | [`policy`] | IAM policy parsing and evaluation | a [`policy::PolicyAction`] and the resource's ARN |
-//! | [`error`] | the errors that any request can cause | an [`error::ServiceError`], which adds its own |
+//! | [`error`] | the errors that any request can cause | a [`protocol::ServiceError`], which adds its own |
 //! | [`arn`] | ARNs, account ids and regions | the resource part of its ARNs |
 //!
 //! The crate is pure: no clock, randomness or I/O.

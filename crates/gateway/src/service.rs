@@ -4,9 +4,8 @@ use std::future::Future;
 use std::pin::Pin;
 
 use hikyaku_aws::action::{ActionTable, ApiAction};
-use hikyaku_aws::error::ServiceError;
 use hikyaku_aws::protocol::query::Form;
-use hikyaku_aws::protocol::{Input, Protocol, Reply};
+use hikyaku_aws::protocol::{Input, Protocol, Reply, ServiceError};
 use hikyaku_cluster::RequestClass;
 use hikyaku_metadata::TenantId;
 

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::fmt::Display;
 
 use hikyaku_aws::action::ApiAction;
-use hikyaku_aws::error::{AwsError, CommonCode, ErrorShape, ServiceError};
-use hikyaku_aws::protocol::Protocol;
+use hikyaku_aws::error::{AwsError, CommonCode, ErrorShape};
+use hikyaku_aws::protocol::{Protocol, ServiceError};
 
 use crate::action::Action;
 

@@ -10,8 +10,8 @@ use std::borrow::Cow;
 use std::fmt;
 
 use hikyaku_aws::action::ApiAction;
-use hikyaku_aws::error::{AwsError, ErrorShape, ServiceError};
-use hikyaku_aws::protocol::Protocol;
+use hikyaku_aws::error::{AwsError, ErrorShape};
+use hikyaku_aws::protocol::{Protocol, ServiceError};
 
 use crate::action::Action;
 pub use code::ErrorCode;

@@ -6,8 +6,8 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::members::{Integer, Text};
-use super::{Answer, Protocol, Reply};
-use crate::error::{AwsError, CommonCode, ServiceError};
+use super::{Answer, Protocol, Reply, ServiceError};
+use crate::error::{AwsError, CommonCode};
 
 /// The content type of requests and responses.
 pub const JSON_CONTENT_TYPE: &str = "application/x-amz-json-1.0";

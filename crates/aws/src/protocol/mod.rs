@@ -14,9 +14,9 @@ use serde::Deserialize;
 use self::json::from_json;
 pub use self::kind::Protocol;
 use self::query::{Form, from_form, to_tree, to_xml};
-pub use self::reply::{Answer, Reply};
+pub use self::reply::{Answer, Reply, ServiceError};
 use crate::action::ApiAction;
-use crate::error::{AwsError, CommonCode, ServiceError};
+use crate::error::{AwsError, CommonCode};
 use crate::hex::HexText;
 
 /// The encoded members of a request.

@@ -1,6 +1,12 @@
 //! A response and its content, in any protocol.
 
+use std::borrow::Cow;
+use std::fmt;
+
 use serde::Serialize;
+
+use super::kind::Protocol;
+use crate::error::{AwsError, ErrorShape};
 
 /// What an operation answers: a struct with the members that JSON gives it.
 pub trait Answer: Serialize {
@@ -13,6 +19,24 @@ impl<T: Serialize> Answer for T {
     fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("answers have string keys and a Vec takes every byte")
     }
+}
+
+/// The error type of a service.
+pub trait ServiceError: From<AwsError> + fmt::Display {
+    /// The XML namespace of error responses.
+    const XML_NAMESPACE: &'static str;
+
+    /// Whether an error in XML has the empty element `Detail`.
+    const HAS_DETAIL_ELEMENT: bool = true;
+
+    /// The error's names and HTTP status.
+    fn shape(&self) -> ErrorShape;
+
+    /// The message for the client.
+    fn message(&self, protocol: Protocol) -> Cow<'_, str>;
+
+    /// The cause, if the message omits it. It is logged and never sent.
+    fn detail(&self) -> Option<&str>;
 }
 
 /// A complete response.

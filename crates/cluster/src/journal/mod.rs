@@ -7,7 +7,7 @@
 //! only have an order within one cluster.
 
 mod origin;
-mod position;
+pub(crate) mod position;
 pub(crate) mod restore;
 mod restored;
 

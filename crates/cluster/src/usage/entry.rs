@@ -10,7 +10,7 @@ use hikyaku_metadata::TenantId;
 use hikyaku_queue::DecodeError;
 
 use super::counts::{Rows, Usage, UsageKey};
-use crate::journal::JournalPosition;
+use crate::journal::position::JournalPosition;
 
 const VERSION: u64 = 1;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::counts::{RETENTION_HOURS, Rows, UsageKey};
 use super::entry::Manifest;
 use super::ledger::{ClosedHour, Ledger};
-use crate::journal::{JournalPosition, PositionMap};
+use crate::journal::position::{JournalPosition, PositionMap};
 
 /// The view.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::counts::{HOUR_MS, Rows};
 use super::entry::{Checkpoint, Report};
-use crate::journal::JournalPosition;
+use crate::journal::position::JournalPosition;
 
 /// How long a process is remembered after its last report, in hours. It stops repeating a report after half of that.
 pub const SENDER_HOURS: u64 = 48;

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::write::{close, open, text_element};
 use crate::action::ApiAction;
-use crate::error::{CommonCode, ServiceError};
-use crate::protocol::{Protocol, Reply};
+use crate::error::CommonCode;
+use crate::protocol::{Protocol, Reply, ServiceError};
 
 const XML_CONTENT_TYPE: &str = "text/xml";
 const TREE_CONTENT_TYPE: &str = "application/json";

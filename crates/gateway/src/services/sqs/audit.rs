@@ -2,7 +2,7 @@
 
 use std::future::Future;
 
-use hikyaku_aws::error::ServiceError;
+use hikyaku_aws::protocol::ServiceError;
 use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditRule};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
