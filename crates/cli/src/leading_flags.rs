@@ -1,6 +1,6 @@
 //! Connection and output flags before the subcommand: `hikyaku --tenant shop queue list`.
 
-use crate::operator::TenantArgs;
+use crate::connection::TenantArgs;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command};
 use std::ffi::OsString;

@@ -1,16 +1,14 @@
 //! `hikyaku`: a queue service on a laptop, a node of a cluster, and the operator's commands.
 
-mod config;
-mod dev;
-mod fault;
+mod commands;
+mod connection;
+mod definitions;
 mod flags;
 mod leading_flags;
-mod manual;
-mod operator;
+mod output;
 #[cfg(test)]
 mod reference;
-mod server;
-mod volume;
+mod times;
 
 use anyhow::Error;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -38,98 +36,98 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a development server: no configuration needed, any credentials accepted.
-    Dev(dev::Dev),
+    Dev(commands::dev::Dev),
     /// Run a cluster node.
-    Server(server::Server),
+    Server(commands::server::Server),
     /// Validate a node's configuration, or print an example.
-    Config(config::Config),
+    Config(commands::config::Config),
     /// Diagnose connection, configuration and cluster problems.
     ///
     /// Each finding names the cause and a fix. Nothing is changed. Exits with 3 if a problem is found.
-    Doctor(operator::doctor::Doctor),
+    Doctor(commands::doctor::Doctor),
     /// List, cordon, drain, decommission and stop nodes.
-    Node(operator::node::Node),
+    Node(commands::cluster::node::Node),
     /// Show partitions, their leaders and their replicas.
-    Partition(operator::partition::Partition),
+    Partition(commands::cluster::partition::Partition),
     /// Show cluster health, set the replication factor, finalize upgrades and recover from quorum loss.
-    Cluster(operator::cluster::Cluster),
+    Cluster(commands::cluster::Cluster),
     /// List, create, configure, pause, purge, redrive, replay and delete queues.
-    Queue(operator::queue::Queue),
+    Queue(commands::queue::Queue),
     /// List, create, configure and delete topics, and manage their subscriptions.
-    Topic(operator::topic::Topic),
+    Topic(commands::topic::Topic),
     /// Monitor the depth and message rates of active queues.
-    Top(operator::top::Top),
+    Top(commands::queue::top::Top),
     /// Create and update queues and topics to match a TOML file.
-    Apply(operator::apply::Apply),
+    Apply(commands::apply::Apply),
     /// Print queue and topic definitions as a TOML file for `apply`.
-    Export(operator::apply::export::Export),
+    Export(commands::apply::export::Export),
     /// Send a message to a queue and print its id.
-    Send(operator::message::Send),
+    Send(commands::message::send::Send),
     /// Publish a message to a topic and print its id.
-    Publish(operator::publish::Publish),
+    Publish(commands::topic::publish::Publish),
     /// Receive messages from a queue and print them.
     ///
     /// Without --delete, the messages become visible again when their visibility timeout expires.
-    Receive(operator::receive::Receive),
+    Receive(commands::message::receive::Receive),
     /// Deliver the messages of a queue to a Lambda handler or an HTTP service.
     ///
     /// Runs until SIGTERM or Ctrl-C. A message is deleted when the handler has processed it.
-    #[command(override_usage = operator::worker::USAGE)]
-    Worker(Box<operator::worker::Worker>),
+    #[command(override_usage = commands::worker::USAGE)]
+    Worker(Box<commands::worker::Worker>),
     /// Kill the handlers of a worker when standard input ends.
-    #[command(name = operator::worker::WATCHDOG, hide = true)]
+    #[command(name = commands::worker::WATCHDOG, hide = true)]
     WorkerWatchdog,
     /// Relay the rows of a PostgreSQL table to queues and topics.
     ///
     /// Runs until SIGTERM or Ctrl-C. Of several relays for one table, one is active and the others are standbys.
-    Outbox(Box<operator::outbox::Outbox>),
+    Outbox(Box<commands::outbox::Outbox>),
     /// Show the oldest messages in a queue without receiving them.
-    Peek(operator::message::Peek),
+    Peek(commands::message::send::Peek),
     /// Manage individual messages in a queue.
-    Message(operator::chosen::Message),
+    Message(commands::message::Message),
     /// Manage tenants, the accounts that own queues and access keys.
-    Tenant(operator::tenant::Tenant),
+    Tenant(commands::tenant::Tenant),
     /// Manage the access keys of tenants.
-    Key(operator::key::Key),
+    Key(commands::tenant::key::Key),
     /// Show and enable encryption at rest, and rotate its keys.
-    Encryption(operator::encryption::Encryption),
+    Encryption(commands::encryption::Encryption),
     /// Manage plans: named sets of tenant limits.
-    Plan(operator::plan::Plan),
+    Plan(commands::tenant::plan::Plan),
     /// Manage named tokens for the admin port, each with a role.
-    Token(operator::token::Token),
+    Token(commands::token::Token),
     /// Show the metered usage of tenants, for billing.
     ///
     /// JSON and CSV have more fields than the table.
-    Usage(operator::usage::Usage),
+    Usage(commands::tenant::usage::Usage),
     /// Show the audit log, oldest record first.
-    Audit(operator::audit::Audit),
+    Audit(commands::audit::Audit),
     /// Create, verify, restore and prune backups.
-    Backup(operator::backup::Backup),
+    Backup(commands::backup::Backup),
     /// Shut down one node gracefully; an alias of `node stop`.
-    Drain(operator::stop::Drain),
+    Drain(commands::cluster::stop::Drain),
     /// Modify the data directory of a stopped node.
-    Volume(volume::Volume),
+    Volume(commands::volume::Volume),
     /// Commands that the Helm chart runs in its pods.
     #[command(hide = true)]
-    Kubernetes(operator::kubernetes::Kubernetes),
+    Kubernetes(commands::kubernetes::Kubernetes),
     /// Manage contexts: named, saved connection settings.
-    Context(operator::context::ContextCommand),
+    Context(commands::context::ContextCommand),
     /// Show the versions of this client and of the cluster's nodes.
-    Version(operator::version::Version),
+    Version(commands::version::Version),
     /// Print a shell completion script.
-    Completion(manual::Completion),
+    Completion(commands::manual::Completion),
     /// Generate man pages.
-    Man(manual::Manual),
+    Man(commands::manual::Manual),
     /// Benchmark an SQS endpoint and verify the messages it delivers.
     Bench(Box<hikyaku_bench::Options>),
     /// Inject faults under load and verify that no guarantee is violated.
     ///
     /// Without flags, tests a temporary local cluster for a minute. Exits with 3 if a rule is violated, and with 4 if the
     /// run is inconclusive.
-    Chaos(Box<operator::chaos::Chaos>),
+    Chaos(Box<commands::chaos::Chaos>),
     /// Inject a fault into the server of this container.
     #[command(hide = true)]
-    Fault(fault::Fault),
+    Fault(commands::fault::Fault),
 }
 
 /// Exit code for invalid flags, as clap uses it, and for an invalid configuration.
@@ -214,19 +212,19 @@ fn error_chain(error: &Error) -> String {
             line.push_str(&cause);
         }
     }
-    operator::escape::multiline(&line)
+    output::escape::multiline(&line)
 }
 
 fn exit_code(error: &Error) -> ExitCode {
     let refused = error.is::<ConfigError>()
-        || error.is::<operator::chaos::InvalidFlags>()
+        || error.is::<commands::chaos::InvalidFlags>()
         || error.is::<hikyaku_outbox::DatabaseUrlError>()
         || matches!(error.downcast_ref(), Some(ServeError::Configuration(_)))
         || matches!(error.downcast_ref(), Some(WorkerError::Options(_)))
         || matches!(error.downcast_ref(), Some(BenchError::Plan(_)));
     if refused {
         ExitCode::from(EXIT_USAGE)
-    } else if error.is::<operator::Unhealthy>() {
+    } else if error.is::<commands::Unhealthy>() {
         ExitCode::from(EXIT_UNHEALTHY)
     } else {
         ExitCode::FAILURE

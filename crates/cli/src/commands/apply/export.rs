@@ -1,0 +1,155 @@
+//! `hikyaku export`: writes the queues and topics of a tenant as a file that `apply` reads.
+
+use super::state::{QueueState, Sqs, list_names, read_tags};
+use super::topic_state::{all_topics, read_topic};
+use crate::commands::block_on;
+use crate::connection::TenantArgs;
+use crate::connection::endpoint::is_missing_queue;
+use crate::connection::sqs::TenantQueues;
+use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings, TAGS};
+use crate::definitions::subscriber::{precedence, short_attributes, short_endpoint};
+use crate::definitions::topic_file::{SUBSCRIPTIONS, table_name};
+use crate::output::{escape, note};
+use anyhow::{Context, ensure};
+use clap::Args;
+use hikyaku_admin_api::topics::TopicDescription;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
+use hikyaku_sqs::queue_name::QueueName;
+use std::collections::BTreeMap;
+use std::io::{Write, stdout};
+
+#[derive(Debug, Args)]
+pub struct Export {
+    #[command(flatten)]
+    args: TenantArgs,
+}
+
+impl Export {
+    pub fn run(self) -> anyhow::Result<()> {
+        ensure!(
+            self.args.connection.output.is_text(),
+            "export always writes TOML: omit --output"
+        );
+        block_on(async {
+            // Written only when complete: `apply --delete-others` would delete the queues missing from a partial file.
+            let file = export(&mut TenantQueues::open(&self.args).await?).await?;
+            stdout()
+                .write_all(file.as_bytes())
+                .context("cannot write the export")
+        })
+    }
+}
+
+/// All queues and topics, with their tags and the attributes that differ from the defaults.
+pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
+    let mut tables = Vec::new();
+    for name in list_names(sqs).await? {
+        let parsed = QueueName::parse(&name).with_context(|| format!("queue {name:?}"))?;
+        // A queue may be deleted during the export.
+        let Some(mut queue) = QueueState::read(sqs, &name).await? else {
+            continue;
+        };
+        queue.tags = match read_tags(sqs, &name).await {
+            Err(error) if is_missing_queue(&error) => continue,
+            tags => tags?,
+        };
+        tables.push(table(&parsed, &queue));
+    }
+    let topics = all_topics(sqs).await?;
+    if topics.is_none() && sqs.is_admin() {
+        note(
+            "warning: the export omits any topics, because the server runs a release before 0.7.0",
+        );
+    }
+    for summary in topics.unwrap_or_default() {
+        let topic = read_topic(sqs, &summary.name).await?;
+        tables.extend(topic.iter().flat_map(topic_tables));
+    }
+    Ok(tables.join("\n"))
+}
+
+fn table(name: &QueueName, queue: &QueueState) -> String {
+    let mut lines = vec![format!("[{}]", key(name.as_str()))];
+    for (attribute, _) in queue.non_default(name) {
+        // The short form has no region or account, so it also applies to another cluster.
+        if attribute == Attribute::RedrivePolicy
+            && let Some((target, receives)) = queue.dead_letters()
+        {
+            lines.push(format!("{DEAD_LETTER_QUEUE} = {}", string(&target)));
+            lines.push(format!("{MAX_RECEIVE_COUNT} = {receives}"));
+        } else {
+            lines.push(format!(
+                "{} = {}",
+                key(attribute.as_str()),
+                scalar(queue.value(attribute))
+            ));
+        }
+    }
+    lines.join("\n") + "\n" + &tag_lines(&queue.tags)
+}
+
+/// The table of a topic, and one for each of its endpoints.
+fn topic_tables(topic: &TopicDescription) -> Vec<String> {
+    let header = key(&table_name(&topic.name));
+    let mut endpoints = BTreeMap::new();
+    // URLs that differ only in their passwords share a table. `apply` compares it with the same one of them.
+    let mut subscriptions: Vec<_> = topic.subscriptions.iter().collect();
+    subscriptions.sort_by_key(|it| precedence(it));
+    for subscription in subscriptions {
+        let endpoint = short_endpoint(&topic.arn, &subscription.endpoint);
+        endpoints
+            .entry(endpoint)
+            .or_insert(&subscription.attributes);
+    }
+    let (attributes, tags) = (attribute_lines(&topic.attributes), tag_lines(&topic.tags));
+    let mut tables = vec![format!("[{header}]\n{attributes}{tags}")];
+    for (endpoint, attributes) in endpoints {
+        let attributes = attribute_lines(&short_attributes(&topic.arn, attributes));
+        tables.push(format!(
+            "[{header}.{SUBSCRIPTIONS}.{}]\n{attributes}",
+            key(&endpoint)
+        ));
+    }
+    tables
+}
+
+fn attribute_lines(attributes: &Strings) -> String {
+    let line = |(name, value): (&String, &String)| format!("{} = {}\n", key(name), scalar(value));
+    attributes.iter().map(line).collect()
+}
+
+fn tag_lines(tags: &Strings) -> String {
+    let line =
+        |(tag, value): (&String, &String)| format!("{TAGS}.{} = {}\n", key(tag), string(value));
+    tags.iter().map(line).collect()
+}
+
+fn key(name: &str) -> String {
+    let is_bare = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    match !name.is_empty() && name.bytes().all(is_bare) {
+        true => name.to_owned(),
+        false => string(name),
+    }
+}
+
+fn scalar(value: &str) -> String {
+    let is_integer = value.parse::<u32>().is_ok_and(|it| it.to_string() == value);
+    match is_integer || matches!(value, "true" | "false") {
+        true => value.to_owned(),
+        false => string(value),
+    }
+}
+
+/// A TOML string that is safe on a terminal. The `toml` crate leaves C1 and bidirectional controls unescaped.
+fn string(value: &str) -> String {
+    let is_printable = |text: &str| escape::line(text) == text;
+    if value.contains('"') && !value.contains('\'') && is_printable(value) {
+        return format!("'{value}'");
+    }
+    let escape = |character: char| match character {
+        '"' | '\\' | '\n' | '\r' | '\t' => character.escape_default().to_string(),
+        _ if is_printable(&character.to_string()) => character.to_string(),
+        _ => format!("\\U{:08X}", u32::from(character)),
+    };
+    format!("\"{}\"", value.chars().map(escape).collect::<String>())
+}

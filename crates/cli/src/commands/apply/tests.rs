@@ -1,0 +1,253 @@
+//! Properties of `export` and `apply`, against queues in memory that follow the server's attribute rules.
+
+use super::execute::execute;
+use super::export::export;
+use super::plan::{Plan, Pruning};
+use super::state::{Sqs, strings};
+use crate::connection::admin::RefusedAction;
+use crate::definitions::file_entry::Strings;
+use crate::definitions::queue_file::QueueFile;
+use hikyaku_sqs::queue_attributes::QueueAttributes;
+use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_name::QueueName;
+use proptest::collection::{btree_map, vec};
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const NAMES: &[&str] = &[
+    "jobs",
+    "jobs.fifo",
+    "fifo",
+    "fifo.fifo",
+    "tags",
+    "007",
+    "true",
+    "a-b_c.fifo",
+];
+
+const ATTRIBUTES: &[(&str, &str)] = &[
+    ("VisibilityTimeout", "0"),
+    ("VisibilityTimeout", "43200"),
+    ("DelaySeconds", "900"),
+    ("MaximumMessageSize", "1024"),
+    ("MessageRetentionPeriod", "60"),
+    ("ReceiveMessageWaitTimeSeconds", "20"),
+    (
+        "Policy",
+        "{\"Statement\":\r\n[{\"Effect\":\"Allow\",\"Principal\":{\"AWS\":\"111111111111\"},\"Action\":\"sqs:*\"}]}",
+    ),
+    ("RedriveAllowPolicy", r#"{"redrivePermission":"allowAll"}"#),
+    ("KmsMasterKeyId", "007"),
+    ("KmsMasterKeyId", "alias/'a\""),
+    ("KmsDataKeyReusePeriodSeconds", "600"),
+    ("SqsManagedSseEnabled", "false"),
+    ("ContentBasedDeduplication", "true"),
+    ("DeduplicationScope", "messageGroup"),
+    ("FifoThroughputLimit", "perMessageGroupId"),
+    ("Hikyaku.Spread", "4"),
+    ("Hikyaku.Priorities", "true"),
+    ("Hikyaku.OnExpiry", "Drop"),
+    ("Hikyaku.OnExpiry", "DeadLetter"),
+    ("Hikyaku.MaximumDelaySeconds", "31622400"),
+    ("Hikyaku.Backoff", r#"{"maxSeconds": "9", "minSeconds": 1}"#),
+    ("Hikyaku.HistorySeconds", "60"),
+];
+
+/// Small, so that most listings have several pages.
+const PAGE_QUEUES: usize = 3;
+
+const PRUNE_ALL: Pruning = Pruning {
+    delete_others: true,
+    reset_omitted: true,
+};
+
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Tenant(BTreeMap<String, (QueueAttributes, Strings)>);
+
+fn arn(name: &str) -> String {
+    format!("arn:aws:sqs:us-east-1:000000000000:{name}")
+}
+
+impl Sqs for Tenant {
+    async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
+        let given = strings(&input["Attributes"]);
+        let changes = AttributeChanges::parse(given.iter().map(|(key, value)| (&**key, &**value)))?;
+        if action == "ListQueues" {
+            let after = input["NextToken"].as_str().unwrap_or_default();
+            let page: Vec<_> = self
+                .0
+                .keys()
+                .filter(|it| it.as_str() > after)
+                .take(PAGE_QUEUES)
+                .collect();
+            return Ok(json!({ "QueueUrls": page, "NextToken": page.get(PAGE_QUEUES - 1) }));
+        }
+        if action == "CreateQueue" {
+            let name = QueueName::parse(input["QueueName"].as_str().unwrap())?;
+            let queue = (QueueAttributes::create(&name, &changes)?, Strings::new());
+            assert!(self.0.insert(name.to_string(), queue).is_none());
+            return Ok(Value::Null);
+        }
+        let name = input["QueueUrl"].as_str().unwrap();
+        let (attributes, tags) = self.0.get_mut(name).ok_or_else(|| RefusedAction {
+            code: "QueueDoesNotExist".to_owned(),
+            message: name.to_owned(),
+        })?;
+        match action {
+            "GetQueueAttributes" => {
+                let mut all = json!({ "QueueArn": arn(name), "CreatedTimestamp": "1" });
+                for (key, value) in attributes.to_pairs() {
+                    all[key.as_str()] = value.into();
+                }
+                return Ok(json!({ "Attributes": all }));
+            }
+            "ListQueueTags" => return Ok(json!({ "Tags": tags })),
+            "SetQueueAttributes" => *attributes = attributes.with(&changes)?,
+            "TagQueue" => tags.extend(strings(&input["Tags"])),
+            "UntagQueue" => {
+                tags.retain(|tag, _| !input["TagKeys"].as_array().unwrap().contains(&json!(tag)))
+            }
+            "DeleteQueue" => drop(self.0.remove(name)),
+            other => panic!("unexpected action {other}"),
+        }
+        Ok(Value::Null)
+    }
+
+    fn is_admin(&self) -> bool {
+        false
+    }
+}
+
+fn wait<T>(future: impl Future<Output = anyhow::Result<T>>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    runtime.unwrap().block_on(future).unwrap()
+}
+
+fn apply(tenant: &mut Tenant, text: &str, pruning: Pruning) -> Plan {
+    let file = QueueFile::parse("export", text).unwrap();
+    let plan = wait(Plan::new(tenant, &file, pruning));
+    wait(execute(tenant, &file, &plan));
+    plan
+}
+
+fn tenants() -> impl Strategy<Value = Tenant> {
+    let text = |least| vec(any::<char>(), least..4).prop_map(String::from_iter);
+    let tags = btree_map(text(1), text(0), 0..3);
+    let queue = (
+        vec(select(ATTRIBUTES), 0..12),
+        select(NAMES),
+        1..=1_000,
+        tags,
+    );
+    btree_map(select(NAMES), queue, 0..8).prop_map(|queues| {
+        let mut tenant = Tenant::default();
+        for (name, (pairs, target, receives, tags)) in &queues {
+            let name = QueueName::parse(name).unwrap();
+            let fifo = name.is_fifo().then_some(("FifoQueue", "true"));
+            let mut attributes = QueueAttributes::from_pairs(&name, fifo).unwrap();
+            let policy = json!({ "deadLetterTargetArn": arn(target), "maxReceiveCount": receives })
+                .to_string();
+            let is_target =
+                queues.contains_key(target) && target.ends_with(".fifo") == name.is_fifo();
+            let policy = is_target.then_some(("RedrivePolicy", &*policy));
+            for pair in policy.into_iter().chain(pairs.iter().copied()) {
+                // Some attributes do not apply to this type of queue.
+                attributes = attributes
+                    .with(&AttributeChanges::parse([pair]).unwrap())
+                    .unwrap_or(attributes);
+            }
+            tenant
+                .0
+                .insert(name.to_string(), (attributes, tags.clone()));
+        }
+        tenant
+    })
+}
+
+const FRAGMENTS: &[&str] = &[
+    "[jobs]",
+    "[jobs.fifo]",
+    "[\"jobs.fifo\"]",
+    "[jobs.fifo.fifo]",
+    "[jobs.tags]",
+    "[[jobs]]",
+    "[[jobs.fifo]]",
+    "[\"\"]",
+    "jobs = { fifo = {} }",
+    "fifo = true",
+    "fifo.DelaySeconds = 1",
+    "\"\\u001b\" = 1.5",
+    "tags = 1",
+    "queues {",
+    "[\"topic:jobs\"]",
+    "[\"topic:jobs\".subscriptions.jobs.fifo]",
+    "[[\"topic:jobs\".subscriptions]]",
+    "subscriptions = { \"\\u001b\" = 1 }",
+    "é",
+];
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn apply_after_export_changes_nothing(mut tenant in tenants(), reset_omitted: bool, deleted in select(NAMES)) {
+        // This may leave a redrive policy without its dead-letter queue.
+        tenant.0.remove(deleted);
+        let before = tenant.clone();
+        let file = wait(export(&mut tenant));
+        prop_assert!(!file.contains(|it: char| it.is_control() && it != '\n'));
+        let plan = apply(&mut tenant, &file, Pruning { reset_omitted, ..PRUNE_ALL });
+        prop_assert_eq!(plan.changes(), []);
+        prop_assert_eq!(plan.omitted().next(), None);
+        prop_assert_eq!(tenant, before);
+    }
+
+    #[test]
+    fn an_export_turns_any_tenant_into_the_exported_one(mut source in tenants(), mut other in tenants()) {
+        apply(&mut other, &wait(export(&mut source)), PRUNE_ALL);
+        prop_assert_eq!(other, source);
+    }
+
+    #[test]
+    fn apply_never_deletes_a_queue_that_the_file_names(
+        mut tenant in tenants(),
+        dropped in vec(select(NAMES), 0..8),
+        is_quoted: bool,
+        reset_omitted: bool,
+    ) {
+        let mut declared = tenant.clone();
+        declared.0.retain(|name, _| !dropped.contains(&name.as_str()));
+        let mut file = wait(export(&mut declared));
+        for name in NAMES.iter().filter(|_| !is_quoted) {
+            file = file.replace(&format!("[\"{name}\"]"), &format!("[{name}]"));
+        }
+        // Exactly the declared queues and their chains of dead-letter queues remain.
+        let mut expected = declared.clone();
+        for _ in NAMES {
+            for policy in expected.0.clone().into_values().filter_map(|it| it.0.redrive_policy().cloned()) {
+                let target = policy.target().name.as_str();
+                expected.0.insert(target.to_owned(), tenant.0[target].clone());
+            }
+        }
+        apply(&mut tenant, &file, Pruning { reset_omitted, ..PRUNE_ALL });
+        prop_assert_eq!(tenant, expected);
+    }
+
+    #[test]
+    fn any_file_is_parsed_or_rejected_with_a_line(lines in vec(select(FRAGMENTS), 0..5)) {
+        match QueueFile::parse("file", &lines.join("\r\n")) {
+            Ok(file) => prop_assert!(!lines.contains(&"[jobs]") || file.queues.contains_key("jobs")),
+            Err(error) => {
+                let error = error.to_string();
+                prop_assert!(error.contains("file, line ") && !error.contains('\x1b'), "{}", error);
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Reads the current topics of a tenant.
+
+use super::state::Sqs;
+use crate::connection::admin::RefusedAction;
+use anyhow::ensure;
+use hikyaku_admin_api::topics::{DescribeTopic, ListTopics, TopicDescription, TopicSummary};
+use std::collections::BTreeSet;
+
+/// The topics whose names start with `prefix`, from all pages.
+pub async fn list_topics(sqs: &mut impl Sqs, prefix: &str) -> anyhow::Result<Vec<TopicSummary>> {
+    let (mut topics, mut tokens, mut next_token) = (Vec::new(), BTreeSet::new(), None);
+    loop {
+        let prefix = prefix.to_owned();
+        let page = sqs.admin(&ListTopics { prefix, next_token }).await?;
+        topics.extend(page.topics);
+        let Some(token) = page.next_token else {
+            return Ok(topics);
+        };
+        ensure!(
+            tokens.insert(token.clone()),
+            "the server returned the same page of topics twice"
+        );
+        next_token = Some(token);
+    }
+}
+
+/// All topics; `None` from an SQS endpoint or a release before 0.7.0, which cannot list them.
+pub async fn all_topics(sqs: &mut impl Sqs) -> anyhow::Result<Option<Vec<TopicSummary>>> {
+    if !sqs.is_admin() {
+        return Ok(None);
+    }
+    match list_topics(sqs, "").await {
+        Ok(topics) => Ok(Some(topics)),
+        Err(error) if has_code(&error, "UnknownOperationException") => Ok(None),
+        Err(error) => Err(error.context("cannot list the topics")),
+    }
+}
+
+/// A topic with its subscriptions; `None` if it does not exist.
+pub async fn read_topic(
+    sqs: &mut impl Sqs,
+    name: &str,
+) -> anyhow::Result<Option<TopicDescription>> {
+    let request = DescribeTopic {
+        name: name.to_owned(),
+    };
+    match sqs.admin(&request).await {
+        Ok(topic) => Ok(Some(topic)),
+        Err(error) if has_code(&error, "ResourceNotFoundException") => Ok(None),
+        Err(error) => Err(error.context(format!("cannot read topic {name}"))),
+    }
+}
+
+fn has_code(error: &anyhow::Error, code: &str) -> bool {
+    error
+        .downcast_ref::<RefusedAction>()
+        .is_some_and(|it| it.code == code)
+}

@@ -1,0 +1,359 @@
+//! `hikyaku backup`: creates, lists, verifies, restores and prunes backups.
+
+mod connection;
+mod view;
+
+use anyhow::{bail, ensure};
+use clap::{Args, Subcommand};
+use hikyaku_backup::{
+    self as backup, BackupError, CreateOptions, Location, Pace, Repository, RestoreOptions,
+    Retention, Selection,
+};
+use serde_json::json;
+
+use super::{Unhealthy, block_on};
+use crate::connection::ConnectionArgs;
+use crate::connection::admin::Connection;
+use crate::output::note;
+use crate::times::Time;
+
+#[derive(Debug, Args)]
+pub struct Backup {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Back up the running cluster. Only new messages are written, and an interrupted backup is resumed.
+    Create(Create),
+    /// List the backups in a location, oldest first.
+    List(At),
+    /// Read a backup and name every object that is missing, truncated or altered. Exits with 3 if there is one.
+    Verify(Verify),
+    /// Restore everything, one tenant or one queue into a running cluster. Run it again to resume.
+    Restore(Restore),
+    /// Delete old backups, and the objects that only they need.
+    Prune(Prune),
+}
+
+#[derive(Debug, Args)]
+struct At {
+    /// A directory, or `s3://BUCKET[/PREFIX]` with the endpoint and credentials in the `AWS_*` variables.
+    location: Location,
+}
+
+#[derive(Debug, Args)]
+struct Create {
+    #[command(flatten)]
+    at: At,
+    /// Read and write everything again. This replaces corrupted objects.
+    #[arg(long)]
+    full: bool,
+    /// The maximum rate of reading from the cluster; 0 for no limit.
+    #[arg(long, value_name = "MIB_PER_SECOND", default_value = "16", value_parser = rate)]
+    rate: u64,
+}
+
+#[derive(Debug, Args)]
+struct Verify {
+    #[command(flatten)]
+    at: At,
+    /// The backup to verify. Defaults to the latest.
+    #[arg(long, value_name = "ID")]
+    backup: Option<String>,
+    /// Verify every backup.
+    #[arg(long, conflicts_with = "backup")]
+    all: bool,
+}
+
+#[derive(Debug, Args)]
+struct Restore {
+    #[command(flatten)]
+    at: At,
+    /// The backup to restore. Defaults to the latest, if all are of one cluster.
+    #[arg(long, value_name = "ID")]
+    backup: Option<String>,
+    /// Restore only this tenant, given by its id or name in the backup. This also brings back a deleted tenant.
+    #[arg(long)]
+    tenant: Option<String>,
+    /// Restore only this queue of the tenant, which defaults to `default`.
+    #[arg(long, value_name = "NAME")]
+    queue: Option<String>,
+    /// Give the restored queue this name.
+    #[arg(long = "as", value_name = "NAME", requires = "queue")]
+    new_name: Option<String>,
+    /// Leave out the queues and topics that exist in the cluster, instead of failing.
+    #[arg(long)]
+    skip_existing: bool,
+    /// Leave out what is corrupted or cannot be decrypted, instead of failing.
+    #[arg(long)]
+    skip_unreadable: bool,
+    /// The maximum rate of writing to the cluster; 0 for no limit.
+    #[arg(long, value_name = "MIB_PER_SECOND", default_value = "0", value_parser = rate)]
+    rate: u64,
+    /// Check names, keys and the presence of objects, but change nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+struct Prune {
+    #[command(flatten)]
+    at: At,
+    /// Keep this many of each cluster's latest backups. 0 requires --cluster.
+    #[arg(long, value_name = "COUNT")]
+    keep: usize,
+    /// Also keep the backups since this time, or of this duration (12h, 30d).
+    #[arg(long, value_name = "TIME", value_parser = Time::parse)]
+    keep_within: Option<Time>,
+    /// Delete only backups of this cluster.
+    #[arg(long, value_name = "ID")]
+    cluster: Option<String>,
+    /// Show what would be deleted.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl Backup {
+    pub fn run(self) -> anyhow::Result<()> {
+        let args = &self.connection;
+        block_on(async {
+            match self.command {
+                Command::Create(create) => create.run(args).await,
+                Command::List(at) => list(at, args).await,
+                Command::Verify(verify) => verify.run(args).await,
+                Command::Restore(restore) => restore.run(args).await,
+                Command::Prune(prune) => prune.run(args).await,
+            }
+        })
+    }
+}
+
+/// The error without its source, which its text includes.
+fn failure(error: BackupError) -> anyhow::Error {
+    anyhow::Error::msg(error.to_string())
+}
+
+impl Create {
+    async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
+        args.output.check_columns(&view::backups(&[], Some(0)))?;
+        let mut connection = Connection::open(args).await?;
+        let repository = Repository::open(self.at.location, true).map_err(failure)?;
+        let (options, mut report) = (CreateOptions { is_full: self.full }, view::progress());
+        let created = backup::create(
+            &repository,
+            &mut connection,
+            options,
+            &mut Pace::new(Some(self.rate), &mut report),
+        )
+        .await;
+        drop(report);
+        let created = created.map_err(failure)?;
+        view::warn(&created.warnings);
+        let table = view::backups(
+            std::slice::from_ref(&created.backup),
+            Some(created.written_bytes),
+        );
+        args.output.print(&table, || {
+            let mut value = view::json(&created.backup);
+            value["written_bytes"] = json!(created.written_bytes);
+            value["warnings"] = json!(created.warnings);
+            value
+        })?;
+        let contents = &created.backup.manifest.contents;
+        if args.output.is_text() && !contents.sealing_keys.is_empty() {
+            let keys = contents.sealing_keys.join(" and ");
+            note(&format!(
+                "A restore needs sealing key {keys}, which is not in the backup. Keep a copy outside the cluster."
+            ));
+        }
+        if let Some(source) = contents.unfinished_restores.first() {
+            bail!(Unhealthy(format!(
+                "the backup lacks queues that are being restored; finish `hikyaku backup restore --backup {source}`, or delete them"
+            )));
+        }
+        match contents.corrupted {
+            0 => Ok(()),
+            count => bail!(Unhealthy(format!(
+                "the backup lacks {count} messages that no replica could read; see `hikyaku cluster status`"
+            ))),
+        }
+    }
+}
+
+async fn list(at: At, args: &ConnectionArgs) -> anyhow::Result<()> {
+    let repository = Repository::open(at.location, false).map_err(failure)?;
+    let (backups, corrupted) = repository.backups().await.map_err(failure)?;
+    args.output.print(&view::backups(&backups, None), || {
+        backups.iter().map(view::json).collect()
+    })?;
+    for backup in backups
+        .iter()
+        .filter(|it| !it.manifest.contents.is_complete())
+    {
+        note(&format!("backup {} is incomplete", backup.id));
+    }
+    let corrupted: Vec<_> = corrupted.iter().map(|(_, it)| it.to_string()).collect();
+    ensure!(corrupted.is_empty(), Unhealthy(corrupted.join("; ")));
+    Ok(())
+}
+
+impl Verify {
+    async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
+        let repository = Repository::open(self.at.location, false).map_err(failure)?;
+        let (mut backups, mut unreadable) = repository.backups().await.map_err(failure)?;
+        if !self.all {
+            let ids = backups.iter().map(|it| &it.id).next_back().into_iter();
+            let latest = ids
+                .chain(unreadable.iter().map(|(id, _)| id))
+                .max_by_key(|id| &id[..16]);
+            let id = self.backup.or(latest.cloned());
+            backups.retain(|it| Some(&it.id) == id.as_ref());
+            unreadable.retain(|(it, _)| Some(it) == id.as_ref());
+            if unreadable.is_empty() && backups.is_empty() {
+                backups.push(
+                    repository
+                        .choose(id.as_deref(), false)
+                        .await
+                        .map_err(failure)?,
+                );
+            }
+        }
+        ensure!(
+            !backups.is_empty() || !unreadable.is_empty(),
+            failure(repository.no_backups())
+        );
+        let mut report = view::progress();
+        let corrupted =
+            backup::verify(&repository, &backups, &mut Pace::new(None, &mut report)).await;
+        drop(report);
+        let mut results: Vec<_> = backups
+            .into_iter()
+            .map(|it| it.id)
+            .zip(corrupted.map_err(failure)?)
+            .collect();
+        results.extend(
+            unreadable
+                .into_iter()
+                .map(|(id, corruption)| (id, vec![corruption])),
+        );
+        view::verified(&results, &args.output)?;
+        match results
+            .iter()
+            .filter(|(_, corrupted)| !corrupted.is_empty())
+            .count()
+        {
+            0 => Ok(()),
+            count => bail!(Unhealthy(format!(
+                "corrupted backups: {count}. Take a new one with `hikyaku backup create --full`"
+            ))),
+        }
+    }
+}
+
+impl Restore {
+    async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
+        args.output
+            .check_columns(&view::restored(&Default::default()))?;
+        let selection = match (self.tenant, self.queue) {
+            (None, None) => Selection::Everything,
+            (Some(tenant), None) => Selection::Tenant(tenant),
+            (tenant, Some(name)) => Selection::Queue {
+                tenant: tenant.unwrap_or_else(|| "default".to_owned()),
+                name,
+                new_name: self.new_name,
+            },
+        };
+        let options = RestoreOptions {
+            selection,
+            skips_existing: self.skip_existing,
+            skips_unreadable: self.skip_unreadable,
+            dry_run: self.dry_run,
+        };
+        let repository = Repository::open(self.at.location, false).map_err(failure)?;
+        let chosen = repository
+            .choose(self.backup.as_deref(), true)
+            .await
+            .map_err(failure)?;
+        let mut connection = Connection::open(args).await?;
+        let mut report = view::progress();
+        let restored = backup::restore(
+            &repository,
+            &chosen,
+            &mut connection,
+            &options,
+            &mut Pace::new(Some(self.rate), &mut report),
+        )
+        .await;
+        drop(report);
+        let restored = restored.map_err(failure)?;
+        view::warn(&restored.warnings);
+        if restored.unreadable > 0 {
+            note(&format!(
+                "warning: {} unreadable messages were left out",
+                restored.unreadable
+            ));
+        }
+        if restored.already_restored > 0 {
+            note(&format!(
+                "queues and topics already restored from this backup: {}; to restore one again, delete it or use --as",
+                restored.already_restored
+            ));
+        }
+        if self.dry_run {
+            note("dry run: nothing was changed, and messages were not read or counted");
+        }
+        args.output
+            .print(&view::restored(&restored), || json!(restored))
+    }
+}
+
+impl Prune {
+    async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
+        args.output
+            .check_columns(&view::pruned(&Default::default()))?;
+        ensure!(
+            self.keep > 0 || self.cluster.is_some(),
+            "--keep 0 can delete every backup, so it requires --cluster"
+        );
+        let retention = Retention {
+            last: self.keep,
+            since_ms: self.keep_within.map(Time::past_ms),
+            cluster: self.cluster,
+        };
+        let repository = Repository::open(self.at.location, false).map_err(failure)?;
+        let pruned = backup::prune(&repository, &retention, self.dry_run)
+            .await
+            .map_err(failure)?;
+        if args.output.is_text() {
+            let verb = if self.dry_run {
+                "would delete"
+            } else {
+                "deleted"
+            };
+            pruned
+                .deleted
+                .iter()
+                .for_each(|id| note(&format!("{verb} {id}")));
+        }
+        if pruned.is_deferred {
+            note(
+                "a backup is running, or was interrupted in the last 5 minutes; a later prune frees the space",
+            );
+        }
+        args.output.print(&view::pruned(&pruned), || json!(pruned))
+    }
+}
+
+/// Reads MiB per second as bytes per second.
+fn rate(text: &str) -> Result<u64, &'static str> {
+    match text.parse::<f64>() {
+        Ok(mib) if mib == 0.0 || (0.01..=1e6).contains(&mib) => {
+            Ok((mib * f64::from(1 << 20)) as u64)
+        }
+        _ => Err("expected a number of MiB per second from 0.01 to 1000000, or 0 for no limit"),
+    }
+}

@@ -1,0 +1,142 @@
+//! Shows backups, and the progress and results of the commands on them.
+
+use std::time::{Duration, Instant};
+
+use hikyaku_admin_api::v1::time;
+use hikyaku_backup::{Backup, Corruption, Progress, Pruned, Restored};
+use serde_json::{Value, json};
+
+use crate::output::table::{Cell, Table};
+use crate::output::{OutputArgs, is_interactive, note, progress};
+use crate::times::ms_to_second;
+
+/// How often progress is shown on a terminal, and in a log.
+const TERMINAL_INTERVAL: Duration = Duration::from_millis(250);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Shows the progress of a command on standard error, until it is dropped.
+pub fn progress() -> impl FnMut(Progress) {
+    let interval = if is_interactive() {
+        TERMINAL_INTERVAL
+    } else {
+        LOG_INTERVAL
+    };
+    let (mut line, mut shown_at) = (progress::Progress::new(), Instant::now());
+    move |Progress {
+              stage,
+              done,
+              total,
+              bytes,
+          }| {
+        if shown_at.elapsed() >= interval {
+            shown_at = Instant::now();
+            let steps = (total > 0).then(|| format!(" {done}/{total}"));
+            line.show(&format!(
+                "{stage}{}, {} MiB",
+                steps.unwrap_or_default(),
+                bytes >> 20
+            ));
+        }
+    }
+}
+
+pub fn warn(warnings: &[String]) {
+    const SHOWN: usize = 50;
+    warnings
+        .iter()
+        .take(SHOWN)
+        .for_each(|it| note(&format!("warning: {it}")));
+    if warnings.len() > SHOWN {
+        note(&format!(
+            "{} more warnings are in the JSON output",
+            warnings.len() - SHOWN
+        ));
+    }
+}
+
+/// A table of backups, with the bytes that were written if one is new.
+pub fn backups(all: &[Backup], written_bytes: Option<u64>) -> Table {
+    let headings = [
+        "ID", "STARTED", "CLUSTER", "TENANTS", "QUEUES", "TOPICS", "MESSAGES", "SIZE", "WRITTEN",
+    ];
+    let mut table = Table::new(&headings[..headings.len() - usize::from(written_bytes.is_none())]);
+    for Backup { id, manifest } in all {
+        let it = &manifest.contents;
+        let texts = [
+            id.clone(),
+            ms_to_second(manifest.started_at_ms),
+            manifest.cluster.clone(),
+        ];
+        let counts = [it.tenants, it.queues, it.topics, it.messages].map(|it| it.to_string());
+        let sizes = [manifest.size()]
+            .into_iter()
+            .chain(written_bytes)
+            .map(Cell::Bytes);
+        table.row(texts.into_iter().chain(counts).map(Cell::from).chain(sizes));
+    }
+    table
+}
+
+pub fn json(Backup { id, manifest }: &Backup) -> Value {
+    let mut value = json!(manifest.contents);
+    value["id"] = json!(id);
+    value["cluster"] = json!(manifest.cluster);
+    value["format_level"] = json!(manifest.format_level);
+    value["started_at"] = json!(time::format(manifest.started_at_ms));
+    value["finished_at"] = json!(time::format(manifest.finished_at_ms));
+    value["size_bytes"] = json!(manifest.size());
+    value
+}
+
+/// The corrupted objects of each backup.
+pub fn verified(results: &[(String, Vec<Corruption>)], output: &OutputArgs) -> anyhow::Result<()> {
+    let mut table = Table::new(&["ID", "RESULT"]);
+    for (id, corrupted) in results {
+        if corrupted.is_empty() {
+            table.row([id.as_str(), "intact"]);
+        }
+        corrupted
+            .iter()
+            .for_each(|it| table.row([id.clone(), it.to_string()]));
+    }
+    let each = results
+        .iter()
+        .map(|(id, it)| json!({"id": id, "intact": it.is_empty(), "corrupted": it}));
+    output.print(&table, || each.collect())
+}
+
+pub fn restored(it: &Restored) -> Table {
+    let mut table = Table::new(&[
+        "BACKUP",
+        "TENANTS",
+        "QUEUES",
+        "TOPICS",
+        "SUBSCRIPTIONS",
+        "MESSAGES",
+        "HISTORY",
+    ]);
+    let counts = [
+        it.tenants,
+        it.queues,
+        it.topics,
+        it.subscriptions,
+        it.messages,
+        it.history,
+    ];
+    table.row(
+        [it.backup.clone()]
+            .into_iter()
+            .chain(counts.map(|it| it.to_string())),
+    );
+    table
+}
+
+pub fn pruned(it: &Pruned) -> Table {
+    let mut table = Table::new(&["DELETED", "KEPT", "FREED"]);
+    table.row([
+        it.deleted.len().to_string().into(),
+        it.kept.to_string().into(),
+        Cell::Bytes(it.freed_bytes),
+    ]);
+    table
+}

@@ -1,0 +1,207 @@
+//! `hikyaku cluster recover`: groups go on that lost most of their replicas for good.
+
+use crate::connection::ConnectionArgs;
+use crate::connection::admin::Connection;
+use crate::output::table::Table;
+use crate::output::{confirm, names, note};
+use clap::Args;
+use hikyaku_proto::admin as wire;
+use serde_json::{Value, json};
+use std::time::{Duration, UNIX_EPOCH};
+
+#[derive(Debug, Args)]
+pub struct Recover {
+    /// A permanently lost node: its id, a prefix of its id, or its address. Repeat the flag for each lost node. Omit it
+    /// if all nodes are running but Raft groups have no quorum after a restore from backup.
+    #[arg(long, value_name = "NODE")]
+    lost: Vec<String>,
+
+    /// If a partition has no surviving replica, recreate it empty.
+    #[arg(long)]
+    start_empty: bool,
+
+    /// Show the recovery plan without changing anything.
+    #[arg(long, visible_alias = "plan", conflicts_with = "yes")]
+    dry_run: bool,
+
+    /// Skip the confirmation prompt.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Recover {
+    pub async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
+        let mut connection = Connection::open(args).await?;
+        let nodes = connection.survey().await?.nodes;
+        let lost = self.lost.iter().map(|meant| names::find(&nodes, meant));
+        let lost = lost.map(|node| node.map(|node| node.node));
+        let mut request = wire::RecoverRequest {
+            lost: lost.collect::<anyhow::Result<_>>()?,
+            start_empty: self.start_empty,
+            plan_only: true,
+        };
+        let planned = connection.recover(request.clone()).await?;
+        if self.dry_run {
+            return print(args, &planned);
+        }
+        if !self.yes {
+            note(&effect(&planned));
+        }
+        // Also with `--yes`: after an interruption, the cluster can no longer tell what was undone.
+        note_rollback(&planned);
+        confirm(
+            "force the recovery and permanently remove any lost nodes",
+            self.yes,
+        )?;
+        request.plan_only = false;
+        print(args, &connection.recover(request).await?)
+    }
+}
+
+/// What an operator should know before agreeing.
+fn effect(planned: &[wire::RecoveredGroup]) -> String {
+    let groups = planned.len();
+    let empty = planned.iter().filter(|it| it.node.is_none()).count();
+    let mut effect = match groups {
+        0 => "every group has a quorum without the lost nodes".to_owned(),
+        _ => format!(
+            "{groups} groups will be recovered from one replica each; data stored only on the lost nodes will be lost"
+        ),
+    };
+    if empty > 0 {
+        effect.push_str(&format!("; {empty} of them will be recreated empty"));
+    }
+    effect
+}
+
+fn print(args: &ConnectionArgs, recovered: &[wire::RecoveredGroup]) -> anyhow::Result<()> {
+    let json = || recovered.iter().map(in_json).collect();
+    args.output.print(&table(recovered), json)?;
+    note_rollback(recovered);
+    Ok(())
+}
+
+fn note_rollback(recovered: &[wire::RecoveredGroup]) {
+    if let Some(rollback) = recovered.iter().find_map(|it| it.rollback.as_ref()) {
+        note(rollback_text(rollback).trim_end());
+    }
+}
+
+fn rollback_text(rollback: &wire::Rollback) -> String {
+    let since = match rollback.since_ms {
+        0 => "the last entry of the surviving metadata".to_owned(),
+        ms => httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(ms)),
+    };
+    let mut text = format!(
+        "Changes to queues, tenants and access keys after {since} may be undone.\n\
+         After the recovery, repeat them, and check `hikyaku key list` for revoked keys that are enabled again.\n"
+    );
+    if rollback.later_queues > 0 {
+        let queues = rollback.later_queues;
+        text.push_str(&format!(
+            "At least {queues} queues were created since then. Routers log the names that only they know.\n"
+        ));
+    }
+    let mut table = Table::new(&["KIND", "TENANT", "NAME", "STATE"]);
+    for it in &rollback.records {
+        table.row([&it.kind, &it.tenant, &it.name, &it.state].map(String::as_str));
+    }
+    if !rollback.records.is_empty() {
+        text.push_str(&table.text(true, Default::default()));
+    }
+    if rollback.omitted > 0 {
+        text.push_str(&format!("and {} more", rollback.omitted));
+    }
+    text
+}
+
+fn table(recovered: &[wire::RecoveredGroup]) -> Table {
+    let mut table =
+        Table::new(&["GROUP", "SOURCE NODE", "LAST ENTRY"]).csv_name("SOURCE NODE", "goes_on_from");
+    for group in recovered {
+        let (from, last) = match group.node {
+            Some(node) => (names::id(node), group.last_index.to_string()),
+            None => ("nothing".to_owned(), String::new()),
+        };
+        table.row([names::group_of(group.partition), from, last]);
+    }
+    table
+}
+
+fn in_json(group: &wire::RecoveredGroup) -> Value {
+    let mut json = json!({
+        "partition": group.partition,
+        "node": group.node.map(names::id),
+        "last_entry": group.node.map(|_| group.last_index),
+    });
+    if let Some(rollback) = &group.rollback {
+        let records = rollback.records.iter().map(|it| {
+            json!({ "kind": it.kind, "tenant": it.tenant, "name": it.name, "state": it.state })
+        });
+        json["rollback"] = json!({
+            "since_ms": rollback.since_ms,
+            "records": records.collect::<Value>(),
+            "later_queues": rollback.later_queues,
+            "omitted": rollback.omitted,
+        });
+    }
+    json
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rollback_is_reported_with_its_time_and_records() {
+        let key = wire::AffectedRecord {
+            kind: "key".to_owned(),
+            tenant: "000000000007".to_owned(),
+            name: "HIKYA".to_owned(),
+            state: "enabled".to_owned(),
+        };
+        let rollback = wire::Rollback {
+            since_ms: 86_400_000,
+            records: vec![key],
+            omitted: 2,
+            later_queues: 3,
+        };
+        let text = rollback_text(&rollback);
+        for part in [
+            "02 Jan 1970",
+            "HIKYA",
+            "enabled",
+            "and 2 more",
+            "At least 3 queues",
+        ] {
+            assert!(text.contains(part), "{text}");
+        }
+        let group = wire::RecoveredGroup {
+            rollback: Some(rollback),
+            ..wire::RecoveredGroup::default()
+        };
+        assert_eq!(in_json(&group)["rollback"]["records"][0]["name"], "HIKYA");
+    }
+
+    #[test]
+    fn the_question_says_what_is_lost() {
+        assert!(effect(&[]).contains("every group has a quorum"));
+        let whole = wire::RecoveredGroup {
+            partition: None,
+            node: Some(1),
+            last_index: 90,
+            rollback: None,
+        };
+        let empty = wire::RecoveredGroup {
+            partition: Some(4),
+            ..wire::RecoveredGroup::default()
+        };
+        let both = effect(&[whole, empty.clone()]);
+        assert!(both.starts_with("2 groups will be recovered from one replica each"));
+        assert!(both.ends_with("1 of them will be recreated empty"));
+        assert_eq!(
+            in_json(&empty),
+            json!({ "partition": 4, "node": null, "last_entry": null })
+        );
+    }
+}

@@ -1,0 +1,159 @@
+//! `hikyaku encryption`: encryption at rest and its keys.
+
+use super::{Unhealthy, block_on};
+use crate::connection::ConnectionArgs;
+use crate::connection::admin::Connection;
+use crate::output::table::Table;
+use crate::output::{confirm, note};
+use crate::times;
+use clap::{Args, Subcommand};
+use hikyaku_admin_api::v1;
+use serde_json::json;
+
+#[derive(Debug, Args)]
+pub struct Encryption {
+    #[command(flatten)]
+    args: ConnectionArgs,
+
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Show whether messages are encrypted, and which wrapping keys are in use.
+    Status,
+    /// Encrypt all new messages. This cannot be undone.
+    ///
+    /// Every node and router needs the wrapping key first. If that key is lost, so are the messages.
+    Enable {
+        /// Do not prompt for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Wrap all data keys and access key secrets with the current keys, so that the previous ones can be destroyed.
+    ///
+    /// Data keys move to Transit if it is configured. Exits with 3 if a key is missing.
+    Reseal,
+    /// Give a tenant a new data key. Existing messages keep theirs.
+    Rotate {
+        /// The tenant's id or name.
+        tenant: String,
+
+        /// Give up data keys whose wrapping key is lost, and the messages encrypted with them.
+        #[arg(long)]
+        abandon_missing: bool,
+        /// Do not prompt for confirmation of --abandon-missing.
+        #[arg(long, requires = "abandon_missing")]
+        yes: bool,
+    },
+}
+
+impl Encryption {
+    pub fn run(self) -> anyhow::Result<()> {
+        let args = &self.args;
+        match self.command {
+            Command::Status => block_on(status(args)),
+            Command::Enable { yes } => block_on(enable(args, yes)),
+            Command::Reseal => block_on(reseal(args)),
+            Command::Rotate {
+                tenant,
+                abandon_missing,
+                yes,
+            } => {
+                confirm(
+                    "give up every data key of this tenant that the responding node cannot unwrap, even if only its \
+                     configuration is wrong, and lose their messages",
+                    yes || !abandon_missing,
+                )?;
+                block_on(rotate(args, tenant, v1::Rotation { abandon_missing }))
+            }
+        }
+    }
+}
+
+async fn status(args: &ConnectionArgs) -> anyhow::Result<()> {
+    let mut connection = Connection::open(args).await?;
+    show(args, &connection.request(&v1::GetEncryption {}).await?)
+}
+
+async fn enable(args: &ConnectionArgs, yes: bool) -> anyhow::Result<()> {
+    confirm(
+        "encrypt all new messages, which are lost if the wrapping key is lost",
+        yes,
+    )?;
+    let mut connection = Connection::open(args).await?;
+    show(args, &connection.request(&v1::EnableEncryption {}).await?)
+}
+
+async fn reseal(args: &ConnectionArgs) -> anyhow::Result<()> {
+    let mut connection = Connection::open(args).await?;
+    let (mut total, mut cursor) = (v1::Resealed::default(), None);
+    loop {
+        let page = connection.request(&v1::Reseal { cursor }).await?;
+        total.data_keys += page.data_keys;
+        total.access_keys += page.access_keys;
+        total.failures.extend(page.failures);
+        cursor = page.next_cursor;
+        if cursor.is_none() {
+            break;
+        }
+    }
+    note(&format!(
+        "resealed data keys: {}, access keys: {}",
+        total.data_keys, total.access_keys
+    ));
+    show(args, &connection.request(&v1::GetEncryption {}).await?)?;
+    if total.failures.is_empty() {
+        return Ok(());
+    }
+    total.failures.iter().for_each(|it| note(it));
+    Err(Unhealthy("some tenants were not resealed; keep the previous keys".to_owned()).into())
+}
+
+async fn rotate(
+    args: &ConnectionArgs,
+    tenant: String,
+    rotation: v1::Rotation,
+) -> anyhow::Result<()> {
+    let mut connection = Connection::open(args).await?;
+    let key = connection
+        .request(&v1::RotateDataKey { tenant, rotation })
+        .await?;
+    if !key.abandoned.is_empty() {
+        note(&format!(
+            "abandoned data keys: {}; purge the queues that have their messages",
+            key.abandoned.join(", ")
+        ));
+    }
+    let mut table = Table::new(&["DATA KEY", "TENANT"]);
+    table.row([key.id.as_str(), &key.tenant]);
+    args.output.print(&table, || json!(key))
+}
+
+fn show(args: &ConnectionArgs, state: &v1::Encryption) -> anyhow::Result<()> {
+    let mut page = Table::page();
+    let since = state.enabled_at.as_deref().map(times::to_second);
+    page.row([
+        "encryption",
+        &since.map_or_else(|| "disabled".to_owned(), |it| format!("enabled since {it}")),
+    ]);
+    page.row([
+        "current wrapping key",
+        state.wrapping_key.as_deref().unwrap_or("none"),
+    ]);
+    for key in &state.wrapping_keys {
+        let uses = format!(
+            "data keys: {}, access keys: {}",
+            key.data_keys, key.access_keys
+        );
+        page.row([key.name.as_str(), &uses]);
+    }
+    if state.abandoned_data_keys > 0 {
+        page.row([
+            "abandoned data keys",
+            &state.abandoned_data_keys.to_string(),
+        ]);
+    }
+    args.output.print(&page, || json!(state))
+}

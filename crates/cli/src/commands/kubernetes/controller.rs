@@ -1,0 +1,156 @@
+//! The controller of a release: it maintains the generated Secrets, decommissions removed nodes that are down, and deletes
+//! the volume claims of decommissioned ones. Requests never depend on it.
+
+use super::admin::Admin;
+use super::membership::ClaimAction;
+use super::warnings::{SCALE_IN_BLOCKED, Warnings};
+use crate::output::note;
+use anyhow::ensure;
+use clap::Args;
+use hikyaku_kubernetes::{Claim, Release, SecretSync};
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Consecutive checks that must find a lost quorum before a scale-in is reverted, so that slow nodes do not count as down.
+const CHECKS_BEFORE_REVERT: u32 = 3;
+
+#[derive(Debug, Args)]
+pub struct Options {
+    /// Delete the volume claim of a removed node once it is decommissioned.
+    #[arg(long)]
+    delete_when_scaled: bool,
+
+    /// The API path of an object that terminating pods need after a rollback; may be repeated.
+    #[arg(long, value_name = "PATH")]
+    keep: Vec<String>,
+}
+
+pub async fn run(
+    release: &Release,
+    admin: &Admin,
+    mut secrets: SecretSync,
+    options: &Options,
+) -> anyhow::Result<()> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut failed_checks = 0;
+    // Separate loops, so that nodes that wait for their Secrets cannot delay them.
+    tokio::select! {
+        () = repeat(release, "SecretsIncomplete", async || require_secrets(release, &mut secrets).await) => {}
+        () = repeat(release, SCALE_IN_BLOCKED, async || sync_nodes(release, admin, options, &mut failed_checks).await) => {}
+        () = keep(release, &options.keep) => {}
+        _ = terminate.recv() => {}
+    }
+    // A rollback to a chart before 0.3.0 overwrites the Secrets, and then deletes this pod.
+    sync_secrets(release, &mut secrets).await?;
+    mark_claims(release).await.map(drop)
+}
+
+async fn repeat(
+    release: &Release,
+    reason: &'static str,
+    mut task: impl AsyncFnMut() -> anyhow::Result<()>,
+) {
+    let mut warnings = Warnings::new(release, reason);
+    loop {
+        warnings.check(task().await).await;
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn keep(release: &Release, mut paths: &[String]) {
+    let annotate = async || {
+        while let [path, rest @ ..] = paths {
+            release.keep_on_rollback(path).await?;
+            paths = rest;
+        }
+        Ok(())
+    };
+    repeat(release, "RollbackUnprotected", annotate).await;
+}
+
+async fn sync_secrets(release: &Release, secrets: &mut SecretSync) -> anyhow::Result<()> {
+    for name in secrets.run(release).await? {
+        note(&format!("wrote the Secret {name}"));
+    }
+    Ok(())
+}
+
+async fn require_secrets(release: &Release, secrets: &mut SecretSync) -> anyhow::Result<()> {
+    sync_secrets(release, secrets).await?;
+    ensure!(
+        secrets.missing().is_empty(),
+        "pods cannot start without these Secrets: {}; upgrade or apply the release again to restore them from the backup",
+        secrets.missing().join(", ")
+    );
+    Ok(())
+}
+
+/// Marks the claims of removed pods. Returns the desired number of nodes and all marked claims.
+async fn mark_claims(release: &Release) -> anyhow::Result<(u64, Vec<Claim>)> {
+    // In this order, a claim from a concurrent scale-out is never compared with the earlier size.
+    let mut claims = release.claims().await?;
+    let replicas = release.replicas().await?;
+    claims.retain(|claim| replicas > 0 && (claim.scaled_in || claim.ordinal >= replicas));
+    for claim in claims.iter().filter(|claim| !claim.scaled_in) {
+        release.set_scaled_in(claim, true).await?;
+    }
+    Ok((replicas, claims))
+}
+
+async fn sync_nodes(
+    release: &Release,
+    admin: &Admin,
+    options: &Options,
+    failed_checks: &mut u32,
+) -> anyhow::Result<()> {
+    let failed_before = std::mem::take(failed_checks);
+    let (replicas, claims) = mark_claims(release).await?;
+    if claims.is_empty() {
+        return Ok(());
+    }
+    let mut session = admin.connect().await?;
+    // Connecting can take long.
+    if release.replicas().await? != replicas {
+        return Ok(());
+    }
+    if let Some(size) = session.membership.size_to_restore(replicas) {
+        *failed_checks = failed_before + 1;
+        if *failed_checks >= CHECKS_BEFORE_REVERT {
+            revert(release, replicas, size).await?;
+        }
+        return Ok(());
+    }
+    for claim in &claims {
+        match session
+            .membership
+            .claim_action(claim, replicas, options.delete_when_scaled)
+        {
+            ClaimAction::Keep => {}
+            ClaimAction::Delete => {
+                release.delete_claim(claim).await?;
+                note(&format!(
+                    "deleted the volume claim of the removed node {}",
+                    claim.ordinal
+                ));
+            }
+            ClaimAction::Reactivate => {
+                session.reactivate(claim.ordinal).await?;
+                release.set_scaled_in(claim, false).await?;
+            }
+        }
+    }
+    session.decommission(replicas).await
+}
+
+async fn revert(release: &Release, replicas: u64, size: u64) -> anyhow::Result<()> {
+    release.scale(replicas, size).await?;
+    let message = format!(
+        "restored {size} nodes: partitions had no quorum, because removed pods stopped before their replicas had moved; \
+         scale in again once all pods are ready"
+    );
+    note(&message);
+    Ok(release.warn("ScaleInReverted", &message).await?)
+}

@@ -1,0 +1,54 @@
+//! The commands, with a folder for each resource that has several.
+//!
+//! An admin command sends a request to the operators' port of one node, which may be any node of the cluster. It prints a table,
+//! or CSV, names or JSON for scripts. The exit code is 1 for an error, and 3 if the answer reports a problem or unfinished work. All
+//! commands may be repeated, but for `send`, `publish` and `receive`, which then take another message.
+
+pub mod apply;
+pub mod audit;
+pub mod backup;
+pub mod chaos;
+pub mod cluster;
+pub mod config;
+pub mod context;
+pub mod dev;
+pub mod doctor;
+pub mod encryption;
+pub mod fault;
+pub mod kubernetes;
+pub mod manual;
+pub mod message;
+pub mod outbox;
+pub mod queue;
+mod records;
+pub mod server;
+pub mod tenant;
+pub mod token;
+pub mod topic;
+pub mod version;
+pub mod volume;
+pub mod worker;
+
+use std::fmt;
+
+/// The command was answered, but reports a problem or unfinished work.
+#[derive(Debug)]
+pub struct Unhealthy(String);
+
+impl fmt::Display for Unhealthy {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Unhealthy {}
+
+/// Runs a command on a runtime of its own.
+fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build()?;
+    let result = runtime.block_on(command);
+    // Does not wait for the name lookup of an address that was abandoned.
+    runtime.shutdown_background();
+    result
+}

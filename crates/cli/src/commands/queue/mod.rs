@@ -1,0 +1,394 @@
+//! `hikyaku queue`: the queues of a tenant.
+
+mod blocked;
+pub mod listing;
+mod overview;
+mod pause;
+mod replay;
+pub mod top;
+
+use super::block_on;
+use crate::connection::TenantArgs;
+use crate::connection::sqs::TenantQueues;
+use crate::output::note;
+use crate::output::progress::Progress;
+use crate::output::table::{Cell, Table};
+use anyhow::bail;
+use blocked::Blocked;
+use clap::{Args, Subcommand, ValueEnum};
+use hikyaku_admin_api::operations::{PauseQueue, ResumeQueue};
+use hikyaku_admin_api::replays::ReplayDescription;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
+use overview::{ListedQueue, Overview};
+use pause::{Pause, paused};
+use replay::ReplayArgs;
+use serde_json::{Map, Value, json};
+use std::time::Duration;
+
+/// The pause between two looks at a redrive.
+const REDRIVE_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Args)]
+pub struct Queue {
+    #[command(flatten)]
+    args: TenantArgs,
+
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List queues with their message counts.
+    List {
+        /// List only queues whose names start with this prefix.
+        #[arg(default_value = "", hide_default_value = true)]
+        prefix: String,
+
+        /// The sort order.
+        #[arg(long, value_enum, default_value_t = Sort::Name)]
+        sort: Sort,
+
+        /// List the queues of all tenants.
+        #[arg(long)]
+        all_tenants: bool,
+    },
+    /// Show the attributes and tags of a queue, the start of its history, and its latest replay.
+    Show(One),
+    /// Create a queue and show it. Also succeeds if the queue already exists with the same attributes.
+    Create {
+        #[command(flatten)]
+        one: One,
+
+        /// SQS queue attributes, such as `VisibilityTimeout=60`.
+        #[arg(value_name = "NAME=VALUE", value_parser = pair)]
+        attributes: Vec<(String, String)>,
+    },
+    /// Set attributes of a queue.
+    Set {
+        #[command(flatten)]
+        one: One,
+
+        /// SQS queue attributes, such as `VisibilityTimeout=60`. To remove a policy or an option, use an empty value.
+        #[arg(value_name = "NAME=VALUE", value_parser = pair, required = true)]
+        attributes: Vec<(String, String)>,
+    },
+    /// Pause delivery from a queue. Sends are still accepted.
+    Pause(Pause),
+    /// Resume delivery from a paused queue.
+    Resume(Pause),
+    /// List FIFO message groups that are paused or blocked by a message in flight or in backoff, and their consumers.
+    Blocked(Blocked),
+    /// Delete all messages in a queue.
+    Purge(Sure),
+    /// Delete a queue and its messages.
+    Delete(Sure),
+    /// Move messages from a dead-letter queue back to their source queues, and show progress.
+    Redrive {
+        #[command(flatten)]
+        one: One,
+
+        /// Move the messages to this queue instead of their source queues.
+        #[arg(long, value_name = "QUEUE")]
+        to: Option<String>,
+
+        /// The rate limit, 1 to 500 messages per second. Unlimited by default.
+        #[arg(long, value_name = "MESSAGES")]
+        rate: Option<u32>,
+    },
+    /// Send the messages of a period again from the queue's history, and show progress.
+    Replay(ReplayArgs),
+}
+
+#[derive(Debug, Args)]
+struct One {
+    /// The name of the queue.
+    queue: String,
+}
+
+#[derive(Debug, Args)]
+struct Sure {
+    #[command(flatten)]
+    one: One,
+
+    /// Confirm that all messages in the queue will be permanently deleted. Required.
+    #[arg(long)]
+    yes: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Sort {
+    /// By name.
+    Name,
+    /// By message count, largest first.
+    Messages,
+    /// By the age of the oldest message, oldest first.
+    Age,
+}
+
+/// Parses `NAME=VALUE`.
+pub fn pair(text: &str) -> Result<(String, String), String> {
+    let pair = text.split_once('=');
+    let (name, value) = pair.ok_or("expected NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+impl Queue {
+    pub fn run(self) -> anyhow::Result<()> {
+        let args = &self.args;
+        match self.command {
+            Command::List {
+                prefix,
+                sort,
+                all_tenants,
+            } => block_on(list(args, &prefix, sort, all_tenants)),
+            Command::Show(one) => block_on(show_one(args, &one.queue)),
+            Command::Create { one, attributes } => block_on(create(args, &one.queue, attributes)),
+            Command::Set { one, attributes } => block_on(set(args, &one.queue, attributes)),
+            Command::Pause(pause) => pause.run(args, PauseQueue),
+            Command::Resume(pause) => pause.run(args, ResumeQueue),
+            Command::Blocked(blocked) => block_on(blocked.run(args)),
+            Command::Purge(sure) => block_on(end(args, sure, "PurgeQueue")),
+            Command::Delete(sure) => block_on(end(args, sure, "DeleteQueue")),
+            Command::Redrive { one, to, rate } => block_on(redrive(args, &one.queue, to, rate)),
+            Command::Replay(replay) => block_on(replay.run(args)),
+        }
+    }
+}
+
+async fn list(
+    args: &TenantArgs,
+    prefix: &str,
+    sort: Sort,
+    all_tenants: bool,
+) -> anyhow::Result<()> {
+    let mut overview = Overview::open(args, all_tenants).await?;
+    let (mut queues, listing) = overview.read(prefix).await?;
+    listing.warn_if_incomplete();
+    match sort {
+        Sort::Name => {}
+        Sort::Messages => queues.sort_by_key(|queue| std::cmp::Reverse(queue.stats.messages())),
+        Sort::Age => queues.sort_by(|one, other| {
+            let age = |queue: &ListedQueue| queue.stats.oldest_seconds.unwrap_or_default();
+            age(other).total_cmp(&age(one))
+        }),
+    }
+    let json = || queues.iter().map(ListedQueue::json).collect();
+    args.connection
+        .output
+        .print(&table(&overview, &queues), json)?;
+    if queues.is_empty() {
+        overview.suggest_all_tenants(args, prefix).await;
+    }
+    Ok(())
+}
+
+fn table(overview: &Overview, queues: &[ListedQueue]) -> Table {
+    let mut table = overview
+        .table(&[
+            "QUEUE",
+            "VISIBLE",
+            "IN FLIGHT",
+            "DELAYED",
+            "OLDEST",
+            "BYTES",
+            "PAUSED",
+            "DEAD-LETTER QUEUE",
+        ])
+        .csv_name("DEAD-LETTER QUEUE", "dead_letters_to");
+    for listed in queues {
+        let queue = &listed.stats;
+        let oldest = queue.oldest_seconds.filter(|_| queue.messages() > 0);
+        table.row(
+            listed.row([
+                queue.name.as_str().into(),
+                queue.visible.to_string().into(),
+                queue.in_flight.to_string().into(),
+                queue.delayed.to_string().into(),
+                oldest.map_or_else(|| Cell::from(""), Cell::Seconds),
+                queue
+                    .bytes
+                    .map_or_else(String::new, |it| it.to_string())
+                    .into(),
+                paused(queue).into(),
+                queue
+                    .dead_letter_queue
+                    .as_deref()
+                    .unwrap_or_default()
+                    .into(),
+            ]),
+        );
+    }
+    table
+}
+
+async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
+    let mut queues = TenantQueues::open(args).await?;
+    let input = json!({ "QueueUrl": queue, "AttributeNames": ["All"] });
+    let mut answer = queues.run("GetQueueAttributes", &input).await?;
+    let attributes = answer["Attributes"].take();
+    let input = json!({ "QueueUrl": queue });
+    let answer = queues.run("ListQueueTags", &input).await?;
+    let tags = answer.get("Tags").cloned().unwrap_or_else(|| json!({}));
+    let mut table = Table::new(&["ATTRIBUTE", "VALUE"]);
+    for (name, value) in attributes.as_object().into_iter().flatten() {
+        table.row([name.as_str(), value.as_str().unwrap_or_default()]);
+    }
+    for (name, value) in tags.as_object().into_iter().flatten() {
+        table.row([&*format!("tag {name}"), value.as_str().unwrap_or_default()]);
+    }
+    let stats = queues.stats(queue).await?.unwrap_or_default();
+    if let Some(encrypted) = stats.encrypted {
+        let shown = match (encrypted, stats.may_have_plaintext) {
+            (false, _) => "no",
+            (true, Some(false)) => "yes",
+            (true, _) => "only messages sent since encryption was enabled",
+        };
+        table.row(["encrypted", shown]);
+    }
+    if stats.paused == Some(true) {
+        table.row(["paused", "yes"]);
+    }
+    if let Some(backup) = &stats.restoring_from {
+        table.row(["restoring from", backup.as_str()]);
+    }
+    for group in stats.paused_message_groups.iter().flatten() {
+        table.row(["paused group", group.as_str()]);
+    }
+    let history = read_history(&mut queues, queue, &attributes).await;
+    if let Some(history) = &history {
+        replay::add_rows(&mut table, history);
+    }
+    let json = || {
+        let mut all = json!({
+            "Attributes": attributes,
+            "Tags": tags,
+            "Encrypted": stats.encrypted,
+            "MayHavePlaintext": stats.may_have_plaintext,
+            "Paused": stats.paused,
+            "PausedMessageGroups": stats.paused_message_groups,
+        });
+        if let Some(backup) = &stats.restoring_from {
+            all["RestoringFrom"] = json!(backup);
+        }
+        if let Some(history) = &history {
+            all["HistoryStartMs"] = json!(history.history_start_ms);
+            all["Replay"] = json!(history.replay);
+        }
+        all
+    };
+    args.connection.output.print(&table, json)
+}
+
+/// The history of a queue that has one. Only the admin port reports it, and only while the queue's partitions are available.
+async fn read_history(
+    queues: &mut TenantQueues,
+    queue: &str,
+    attributes: &Value,
+) -> Option<ReplayDescription> {
+    attributes.get(Attribute::HistorySeconds.as_str())?;
+    if matches!(queues, TenantQueues::Endpoint(_)) {
+        return None;
+    }
+    let described = replay::describe(queues, queue).await;
+    let warn = |error: &_| note(&format!("warning: cannot read the history: {error}"));
+    described.inspect_err(warn).ok()
+}
+
+async fn create(
+    args: &TenantArgs,
+    queue: &str,
+    attributes: Vec<(String, String)>,
+) -> anyhow::Result<()> {
+    let mut attributes = object(attributes);
+    if queue.ends_with(".fifo") {
+        let is_fifo = attributes.entry("FifoQueue");
+        is_fifo.or_insert_with(|| Value::from("true"));
+    }
+    let input = json!({ "QueueName": queue, "Attributes": attributes });
+    let mut queues = TenantQueues::open(args).await?;
+    queues.run("CreateQueue", &input).await?;
+    drop(queues);
+    show_one(args, queue).await
+}
+
+async fn set(
+    args: &TenantArgs,
+    queue: &str,
+    attributes: Vec<(String, String)>,
+) -> anyhow::Result<()> {
+    let input = json!({ "QueueUrl": queue, "Attributes": object(attributes) });
+    let mut queues = TenantQueues::open(args).await?;
+    queues.run("SetQueueAttributes", &input).await.map(drop)
+}
+
+fn object(attributes: Vec<(String, String)>) -> Map<String, Value> {
+    let attributes = attributes.into_iter();
+    attributes
+        .map(|(name, value)| (name, Value::from(value)))
+        .collect()
+}
+
+/// Purges or deletes a queue.
+async fn end(args: &TenantArgs, sure: Sure, action: &str) -> anyhow::Result<()> {
+    let queue = &sure.one.queue;
+    if !sure.yes {
+        bail!("this permanently deletes all messages in queue {queue:?}: pass --yes to confirm");
+    }
+    let input = json!({ "QueueUrl": queue });
+    let mut queues = TenantQueues::open(args).await?;
+    queues.run(action, &input).await.map(drop)
+}
+
+async fn redrive(
+    args: &TenantArgs,
+    queue: &str,
+    to: Option<String>,
+    rate: Option<u32>,
+) -> anyhow::Result<()> {
+    let mut queues = TenantQueues::open(args).await?;
+    let source = arn(&mut queues, queue).await?;
+    let mut input = json!({ "SourceArn": source });
+    if let Some(to) = to {
+        input["DestinationArn"] = arn(&mut queues, &to).await?;
+    }
+    if let Some(rate) = rate {
+        input["MaxNumberOfMessagesPerSecond"] = rate.into();
+    }
+    queues.run("StartMessageMoveTask", &input).await?;
+    note("the redrive continues in the background if this command is interrupted");
+    let input = json!({ "SourceArn": source, "MaxResults": 1 });
+    let mut shown = Progress::new();
+    loop {
+        let mut tasks = queues.run("ListMessageMoveTasks", &input).await?;
+        let task = tasks["Results"][0].take();
+        let moved = task["ApproximateNumberOfMessagesMoved"].as_u64();
+        let all = task["ApproximateNumberOfMessagesToMove"].as_u64();
+        let progress = format!(
+            "{} of {} messages moved",
+            moved.unwrap_or_default(),
+            all.or(moved).unwrap_or_default()
+        );
+        match task["Status"].as_str() {
+            Some("COMPLETED") => {
+                drop(shown);
+                let page = Table::value("MOVED", &progress);
+                return args.connection.output.print(&page, || task);
+            }
+            Some("RUNNING" | "CANCELLING") => shown.show(&progress),
+            status => {
+                let reason = task["FailureReason"].as_str();
+                let reason = reason.or(status).unwrap_or("the task no longer exists");
+                bail!("the redrive stopped with {progress}: {reason}");
+            }
+        }
+        tokio::time::sleep(REDRIVE_PAUSE).await;
+    }
+}
+
+/// The ARN of a queue.
+pub async fn arn(queues: &mut TenantQueues, queue: &str) -> anyhow::Result<Value> {
+    let input = json!({ "QueueUrl": queue, "AttributeNames": ["QueueArn"] });
+    let mut answer = queues.run("GetQueueAttributes", &input).await?;
+    Ok(answer["Attributes"]["QueueArn"].take())
+}

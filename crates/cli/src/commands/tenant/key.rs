@@ -1,0 +1,304 @@
+//! `hikyaku key`: the access keys of tenants.
+
+use super::provisioning;
+use crate::commands::block_on;
+use crate::connection::ConnectionArgs;
+use crate::connection::admin::Connection;
+use crate::connection::channel::Client;
+use crate::output::note;
+use crate::output::table::Table;
+use crate::times::{Time, epoch_ms, or_never, to_second};
+use anyhow::{Context, ensure};
+use clap::{ArgGroup, Args, Subcommand};
+use hikyaku_admin_api::v1::{self, CONSUME_ACTIONS, SEND_ACTIONS};
+use hikyaku_proto::admin as wire;
+use hikyaku_proto::admin::AccessKeyChange;
+use hikyaku_server::{read_text, read_text_from};
+use serde_json::{Map, Value, json};
+use std::io::stdin;
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, Args)]
+pub struct Key {
+    #[command(flatten)]
+    args: ConnectionArgs,
+
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Create an access key and print its secret. The secret cannot be retrieved later.
+    ///
+    /// Without --policy, --send or --consume, the key has all permissions of its tenant.
+    Create(Create),
+    /// List access keys, without their secrets.
+    List {
+        /// List only the keys of the tenant with this id or name.
+        #[arg(long)]
+        tenant: Option<String>,
+    },
+    /// Show an access key with its policy.
+    Show(One),
+    /// Change the policy or expiry of an access key.
+    Update(Update),
+    /// Disable an access key. Requests signed with it are rejected until it is enabled again.
+    Disable(One),
+    /// Enable a disabled access key.
+    Enable(One),
+    /// Delete an access key permanently.
+    Delete(One),
+}
+
+#[derive(Debug, Args)]
+struct One {
+    /// The access key id.
+    key: String,
+}
+
+#[derive(Debug, Args)]
+struct Create {
+    /// The tenant's id or name.
+    tenant: String,
+
+    /// A description of the key's purpose.
+    #[arg(long, default_value = "", hide_default_value = true)]
+    description: String,
+
+    /// Allow only what the IAM policy in this JSON file allows; `-` reads standard input.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["send", "consume"])]
+    policy: Option<PathBuf>,
+
+    /// Allow sending to the queues whose names match this pattern, in which `*` and `?` are wildcards.
+    #[arg(long, value_name = "PATTERN")]
+    send: Option<String>,
+
+    /// Allow receiving and deleting messages in the queues whose names match this pattern.
+    #[arg(long, value_name = "PATTERN")]
+    consume: Option<String>,
+
+    /// When the key expires: an RFC 3339 time, a date in UTC, or a duration such as `90d`. By default it never does.
+    #[arg(long, value_name = "TIME", value_parser = Time::parse)]
+    expires: Option<Time>,
+
+    /// Make the command safe to repeat: for 24 hours, the same value returns the same key and secret.
+    #[arg(long, value_name = "TEXT")]
+    idempotency_key: Option<String>,
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("changes").required(true).multiple(true))]
+struct Update {
+    #[command(flatten)]
+    one: One,
+
+    /// Replace the key's policy with the IAM policy in this JSON file; `-` reads standard input.
+    #[arg(long, value_name = "FILE", group = "changes")]
+    policy: Option<PathBuf>,
+
+    /// Remove the policy, which gives the key all permissions of its tenant.
+    #[arg(long, group = "changes", conflicts_with = "policy")]
+    no_policy: bool,
+
+    /// When the key expires: an RFC 3339 time, a date in UTC, or a duration such as `90d`.
+    #[arg(long, value_name = "TIME", value_parser = Time::parse, group = "changes")]
+    expires: Option<Time>,
+
+    /// Remove the expiry.
+    #[arg(long, group = "changes", conflicts_with = "expires")]
+    no_expiry: bool,
+}
+
+impl Key {
+    pub fn run(self) -> anyhow::Result<()> {
+        let args = &self.args;
+        match self.command {
+            Command::Create(key) => block_on(create(args, key)),
+            Command::List { tenant } => block_on(list(args, tenant.filter(|it| !it.is_empty()))),
+            Command::Show(one) => block_on(show(args, one)),
+            Command::Update(changes) => block_on(update(args, changes)),
+            Command::Disable(one) => block_on(change(args, one, AccessKeyChange::Disable)),
+            Command::Enable(one) => block_on(change(args, one, AccessKeyChange::Enable)),
+            Command::Delete(one) => block_on(change(args, one, AccessKeyChange::Delete)),
+        }
+    }
+}
+
+async fn create(args: &ConnectionArgs, new: Create) -> anyhow::Result<()> {
+    ensure!(
+        new.idempotency_key.is_none() || !matches!(new.expires, Some(Time::Relative(_))),
+        "with --idempotency-key, --expires must be a time or a date: a duration changes when the command is repeated"
+    );
+    let request = v1::CreateKey {
+        tenant: new.tenant,
+        key: v1::NewKey {
+            description: new.description,
+            policy: new.policy.as_deref().map(read_policy).transpose()?,
+            send: new.send,
+            consume: new.consume,
+            expires_at: new.expires.map(Time::future),
+            idempotency_key: new.idempotency_key,
+        },
+    };
+    let mut table = Table::new(&["TENANT", "ACCESS KEY", "SECRET"]).named_by("ACCESS KEY");
+    args.output.check_columns(&table)?;
+    let mut connection = Connection::open(args).await?;
+    let v1::CreatedKey {
+        key,
+        secret,
+        existed,
+    } = provisioning::create_key(&mut connection, request).await?;
+    if existed {
+        note("the access key already exists");
+    }
+    note("save the secret now: it cannot be retrieved later");
+    let mut json = json_of(&key);
+    json["secret"] = Value::from(&*secret);
+    table.row([key.tenant, key.id, secret]);
+    args.output.print(&table, || json)
+}
+
+async fn list(args: &ConnectionArgs, tenant: Option<String>) -> anyhow::Result<()> {
+    let keys = provisioning::keys(&mut Connection::open(args).await?, tenant).await?;
+    let mut table = Table::new(&[
+        "ACCESS KEY",
+        "TENANT",
+        "STATE",
+        "SEALED BY",
+        "DESCRIPTION",
+        "SCOPE",
+        "EXPIRES",
+        "LAST USED",
+    ]);
+    for key in &keys {
+        table.row([
+            &key.id,
+            &key.tenant,
+            state(key),
+            &key.sealed_by,
+            &key.description,
+            &scope(key),
+            &or_never(key.expires_at.as_deref()),
+            &last_used(key),
+        ]);
+    }
+    args.output
+        .print(&table, || keys.iter().map(json_of).collect())
+}
+
+async fn show(args: &ConnectionArgs, one: One) -> anyhow::Result<()> {
+    let mut connection = Connection::open(args).await?;
+    let key = connection.request(&v1::GetKey { key: one.key }).await?;
+    args.output.print(&page(&key), || json_of(&key))
+}
+
+async fn update(args: &ConnectionArgs, update: Update) -> anyhow::Result<()> {
+    let policy = update.policy.as_deref().map(read_policy).transpose()?;
+    let expires_at = update.expires.map(Time::future);
+    let request = v1::UpdateKey {
+        key: update.one.key,
+        changes: v1::KeyChanges {
+            state: None,
+            policy: (update.no_policy || policy.is_some()).then_some(policy),
+            expires_at: (update.no_expiry || expires_at.is_some()).then_some(expires_at),
+        },
+    };
+    let key = Connection::open(args).await?.request(&request).await?;
+    args.output.print(&page(&key), || json_of(&key))
+}
+
+async fn change(args: &ConnectionArgs, one: One, change: AccessKeyChange) -> anyhow::Result<()> {
+    let request = wire::ChangeAccessKeyRequest {
+        key: one.key,
+        change: change.into(),
+    };
+    let mut connection = Connection::open(args).await?;
+    connection
+        .call(Client::change_access_key, request)
+        .await
+        .map(drop)
+}
+
+fn read_policy(path: &Path) -> anyhow::Result<Map<String, Value>> {
+    let (source, text) = if path == Path::new("-") {
+        ("standard input".to_owned(), read_text_from(stdin()))
+    } else {
+        (path.display().to_string(), read_text(path))
+    };
+    let text = text.with_context(|| format!("cannot read the policy from {source}"))?;
+    serde_json::from_str(&text)
+        .with_context(|| format!("the policy in {source} is not a JSON object"))
+}
+
+fn state(key: &v1::AccessKey) -> &'static str {
+    match key.state {
+        v1::KeyState::Active => "active",
+        v1::KeyState::Disabled => "disabled",
+        v1::KeyState::Expired => "expired",
+    }
+}
+
+/// Empty, not `never`: a use is not recorded at once, and not at all before 0.4.0.
+fn last_used(key: &v1::AccessKey) -> String {
+    key.last_used_at
+        .as_deref()
+        .map(to_second)
+        .unwrap_or_default()
+}
+
+/// `full` without a policy, the shortcuts if they generate exactly this policy, and otherwise `policy`.
+fn scope(key: &v1::AccessKey) -> String {
+    let Some(policy) = &key.policy else {
+        return "full".to_owned();
+    };
+    let prefix = format!("arn:aws:sqs:*:{}:", key.tenant);
+    let shortcut = |statement: &Value| {
+        let resource = statement["Resource"].as_str()?;
+        let generates = |actions| {
+            *statement == json!({ "Effect": "Allow", "Action": actions, "Resource": resource })
+        };
+        let shortcuts = [("send", SEND_ACTIONS), ("consume", CONSUME_ACTIONS)];
+        let (name, _) = shortcuts
+            .into_iter()
+            .find(|(_, actions)| generates(*actions))?;
+        Some(format!("{name}:{}", resource.strip_prefix(&prefix)?))
+    };
+    let statements = policy.get("Statement").and_then(Value::as_array);
+    let shortcuts: Option<Vec<String>> =
+        statements.and_then(|it| it.iter().map(shortcut).collect());
+    let shortcuts = shortcuts.filter(|it| !it.is_empty());
+    shortcuts.map_or_else(|| "policy".to_owned(), |it| it.join(" "))
+}
+
+fn page(key: &v1::AccessKey) -> Table {
+    let mut page = Table::page();
+    let mut line = |name: &str, text: &str| page.row([name, text]);
+    line("access key", &key.id);
+    line("tenant", &key.tenant);
+    line("state", state(key));
+    line("description", &key.description);
+    line("scope", &scope(key));
+    line("created", &to_second(&key.created_at));
+    line("expires", &or_never(key.expires_at.as_deref()));
+    line("last used", &last_used(key));
+    line("sealed by", &key.sealed_by);
+    if let Some(policy) = &key.policy {
+        line("policy", &json!(policy).to_string());
+    }
+    page
+}
+
+fn json_of(key: &v1::AccessKey) -> Value {
+    json!({
+        "access_key_id": key.id,
+        "tenant": key.tenant,
+        "state": state(key),
+        "description": key.description,
+        "created_at_ms": epoch_ms(Some(&key.created_at)),
+        "sealed_by": key.sealed_by,
+        "policy": key.policy,
+        "expires_at_ms": epoch_ms(key.expires_at.as_deref()),
+        "last_used_at_ms": epoch_ms(key.last_used_at.as_deref()),
+    })
+}

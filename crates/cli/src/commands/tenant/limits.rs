@@ -1,0 +1,161 @@
+//! The limits of tenants and plans, as flags and in tables.
+
+use crate::output::table::{Cell, Table};
+use clap::Args;
+use hikyaku_admin_api::v1::{Limits, LimitsPatch, TenantLimits, UNLIMITED};
+use hikyaku_server::config::bytes_as_number;
+
+/// One flag for each limit.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Limits")]
+pub struct LimitArgs {
+    /// The sustained request rate. Every limit also accepts `inherit`, which unsets it, and all but the weight `unlimited`.
+    #[arg(long, value_name = "COUNT", value_parser = count, allow_negative_numbers = true)]
+    requests_per_second: Option<Setting>,
+
+    /// The requests allowed at once after an idle period. Defaults to one second of the rate.
+    #[arg(long, value_name = "COUNT", value_parser = count, allow_negative_numbers = true)]
+    request_burst: Option<Setting>,
+
+    /// The sustained rate of sent bytes, such as `5MiB`.
+    #[arg(long, value_name = "SIZE", value_parser = size, allow_negative_numbers = true)]
+    bytes_per_second: Option<Setting>,
+
+    /// The bytes allowed at once after an idle period. Defaults to one second of the rate.
+    #[arg(long, value_name = "SIZE", value_parser = size, allow_negative_numbers = true)]
+    byte_burst: Option<Setting>,
+
+    /// The total size of stored messages, such as `10GiB`.
+    #[arg(long, value_name = "SIZE", value_parser = size, allow_negative_numbers = true)]
+    stored_bytes: Option<Setting>,
+
+    /// The number of queues.
+    #[arg(long, value_name = "COUNT", value_parser = count, allow_negative_numbers = true)]
+    queues: Option<Setting>,
+
+    /// The number of open client connections.
+    #[arg(long, value_name = "COUNT", value_parser = count, allow_negative_numbers = true)]
+    connections: Option<Setting>,
+
+    /// The share of contended resources relative to other tenants, 1 to 1000. Defaults to 1.
+    #[arg(long, value_name = "NUMBER", value_parser = count)]
+    weight: Option<Setting>,
+}
+
+/// The value of a flag as the API has it; `None` unsets the limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Setting(Option<i64>);
+
+impl LimitArgs {
+    /// The changes that the flags make.
+    pub fn patch(&self) -> LimitsPatch {
+        let value = |flag: Option<Setting>| flag.map(|it| it.0);
+        LimitsPatch {
+            requests_per_second: value(self.requests_per_second),
+            request_burst: value(self.request_burst),
+            bytes_per_second: value(self.bytes_per_second),
+            byte_burst: value(self.byte_burst),
+            stored_bytes: value(self.stored_bytes),
+            queues: value(self.queues),
+            connections: value(self.connections),
+            weight: value(self.weight),
+        }
+    }
+
+    /// The limits after these changes.
+    pub fn applied_to(&self, mut limits: Limits) -> Limits {
+        for ((_, limit), (_, change)) in limits.fields().into_iter().zip(self.patch().fields()) {
+            *limit = change.unwrap_or(*limit);
+        }
+        limits
+    }
+}
+
+fn count(text: &str) -> Result<Setting, String> {
+    match (text, text.parse()) {
+        ("inherit", _) => Ok(Setting(None)),
+        ("unlimited", _) => Ok(Setting(Some(UNLIMITED))),
+        (_, Ok(number @ UNLIMITED..)) => Ok(Setting(Some(number))),
+        _ => Err("expected a whole number, `unlimited` or `inherit`".to_owned()),
+    }
+}
+
+fn size(text: &str) -> Result<Setting, String> {
+    count(text).or_else(|_| count(&bytes_as_number(text)?))
+}
+
+/// A value of the limit with this name.
+pub fn cell(name: &str, value: i64) -> Cell {
+    match u64::try_from(value) {
+        Err(_) => "unlimited".into(),
+        Ok(bytes) if name.contains("byte") => Cell::Bytes(bytes),
+        Ok(count) => count.to_string().into(),
+    }
+}
+
+/// Each limit of a tenant with its value, its source and the current use.
+pub fn table(tenant: &TenantLimits) -> Table {
+    let (mut own, mut effective, used) = (tenant.limits, tenant.effective_limits, &tenant.usage);
+    let plan = format!("plan {}", tenant.plan.as_deref().unwrap_or("default"));
+    let mut table = Table::new(&["LIMIT", "VALUE", "SOURCE", "USED"]);
+    for ((name, own), (_, value)) in own.fields().into_iter().zip(effective.fields()) {
+        let source = match (own, &value) {
+            (Some(_), _) => "tenant",
+            (None, Some(_)) => &plan,
+            (None, None) => "default",
+        };
+        let (default, used): (_, Option<Cell>) = match name {
+            "requests_per_second" => (
+                None,
+                used.requests_per_second.map(|it| format!("{it:.1}").into()),
+            ),
+            "request_burst" => (tenant.effective_limits.requests_per_second, None),
+            "bytes_per_second" => (None, used.bytes_per_second.map(|it| Cell::Bytes(it as u64))),
+            "byte_burst" => (tenant.effective_limits.bytes_per_second, None),
+            "stored_bytes" => (None, used.stored_bytes.map(Cell::Bytes)),
+            "queues" => (None, Some(used.queues.to_string().into())),
+            "connections" => (None, used.connections.map(|it| it.to_string().into())),
+            "weight" => (Some(1), None),
+            _ => (None, None),
+        };
+        let default = default.filter(|_| source == "default");
+        table.row([
+            name.into(),
+            cell(name, value.or(default).unwrap_or(UNLIMITED)),
+            source.into(),
+            used.unwrap_or_else(|| "".into()),
+        ]);
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Setting, count, size};
+
+    #[test]
+    fn a_limit_is_a_number_unlimited_or_inherited() {
+        for (text, value) in [
+            ("0", Some(0)),
+            ("10GiB", Some(10 << 30)),
+            ("2 MB", Some(2_000_000)),
+            ("unlimited", Some(-1)),
+            ("-1", Some(-1)),
+            ("inherit", None),
+        ] {
+            assert_eq!(size(text), Ok(Setting(value)), "{text}");
+        }
+        for text in [
+            "",
+            "-2",
+            "-1KiB",
+            "1.5GiB",
+            "none",
+            "9223372036854775808",
+            "9999999TiB",
+        ] {
+            assert!(size(text).is_err(), "{text}");
+        }
+        assert!(count("1k").is_err());
+    }
+}

@@ -1,0 +1,115 @@
+//! `hikyaku plan`: named sets of limits.
+
+use super::limits::{self, LimitArgs};
+use crate::commands::block_on;
+use crate::connection::admin::{Connection, Rejected};
+use crate::connection::{ConnectionArgs, pages};
+use crate::output::table::Table;
+use crate::output::{confirm, note};
+use clap::{Args, Subcommand};
+use hikyaku_admin_api::v1;
+use serde_json::json;
+use tonic::Code;
+
+#[derive(Debug, Args)]
+pub struct Plan {
+    #[command(flatten)]
+    args: ConnectionArgs,
+
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Create a plan, or change its limits. Limits that are not given keep their values.
+    Set {
+        /// The plan name. The plan named `default` applies to every tenant without a plan.
+        name: String,
+
+        #[command(flatten)]
+        limits: LimitArgs,
+    },
+    /// List the plans with their limits.
+    List,
+    /// Delete a plan that is not assigned to any tenant.
+    Delete {
+        /// The plan name.
+        name: String,
+
+        /// Do not prompt for confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+impl Plan {
+    pub fn run(self) -> anyhow::Result<()> {
+        let args = &self.args;
+        match self.command {
+            Command::Set { name, limits } => block_on(set(args, name, &limits)),
+            Command::List => block_on(list(args)),
+            Command::Delete { name, yes } => block_on(delete(args, name, yes)),
+        }
+    }
+}
+
+async fn set(args: &ConnectionArgs, name: String, changes: &LimitArgs) -> anyhow::Result<()> {
+    let mut connection = Connection::open(args).await?;
+    let current = match connection
+        .request(&v1::GetPlan { name: name.clone() })
+        .await
+    {
+        Err(error) if Rejected::is(&error, Code::NotFound) => None,
+        result => Some(result?.limits),
+    };
+    let plan = v1::PlanDefinition {
+        limits: changes.applied_to(current.unwrap_or_default()),
+    };
+    let plan = connection.request(&v1::PutPlan { name, plan }).await?;
+    if current.is_none() {
+        note("created a new plan");
+    }
+    args.output
+        .print(&table(std::slice::from_ref(&plan)), || json!(plan))
+}
+
+async fn list(args: &ConnectionArgs) -> anyhow::Result<()> {
+    let mut connection = Connection::open(args).await?;
+    let plans = pages::all(&mut connection, v1::ListPlans::default()).await?;
+    args.output.print(&table(&plans), || json!(plans))
+}
+
+async fn delete(args: &ConnectionArgs, name: String, yes: bool) -> anyhow::Result<()> {
+    let effect = match name.as_str() {
+        "default" => " and lift its limits from every tenant without a plan",
+        _ => "",
+    };
+    confirm(&format!("delete plan {name:?}{effect}"), yes)?;
+    let mut connection = Connection::open(args).await?;
+    connection.request(&v1::DeletePlan { name }).await
+}
+
+fn table(plans: &[v1::Plan]) -> Table {
+    let mut table = Table::new(&[
+        "PLAN",
+        "REQUESTS/S",
+        "REQUEST BURST",
+        "BYTES/S",
+        "BYTE BURST",
+        "STORED BYTES",
+        "QUEUES",
+        "CONNECTIONS",
+        "WEIGHT",
+    ])
+    .csv_name("REQUESTS/S", "requests_per_second")
+    .csv_name("BYTES/S", "bytes_per_second");
+    for plan in plans {
+        let mut limits = plan.limits;
+        let cells = limits
+            .fields()
+            .map(|(name, value)| value.map_or_else(|| "".into(), |it| limits::cell(name, it)));
+        table.row([plan.name.as_str().into()].into_iter().chain(cells));
+    }
+    table
+}

@@ -1,0 +1,37 @@
+//! `hikyaku worker`: delivers the messages of a queue to a handler.
+
+use super::block_on;
+use crate::connection::connector::ConnectorArgs;
+use clap::Args;
+use hikyaku_server::config::LogOutput;
+use hikyaku_server::start_logging;
+use hikyaku_worker::Options;
+use std::env;
+use std::process::Command;
+
+/// The hidden command that kills the handlers of a worker that was killed.
+pub const WATCHDOG: &str = "worker-watchdog";
+
+/// The generated usage would omit `--` and put the command before the queue.
+pub const USAGE: &str = "hikyaku worker [OPTIONS] <QUEUE> -- <COMMAND>...
+       hikyaku worker [OPTIONS] <QUEUE> --url <URL>";
+
+#[derive(Debug, Args)]
+pub struct Worker {
+    #[command(flatten)]
+    options: Options,
+
+    #[command(flatten)]
+    connection: ConnectorArgs,
+}
+
+impl Worker {
+    pub fn run(self) -> anyhow::Result<()> {
+        start_logging(&LogOutput::default())?;
+        let mut watchdog = Command::new(env::current_exe()?);
+        watchdog.arg(WATCHDOG);
+        let worker =
+            async |connector| hikyaku_worker::run(&self.options, connector, watchdog).await;
+        block_on(async { Ok(self.connection.with_connector(worker).await??) })
+    }
+}

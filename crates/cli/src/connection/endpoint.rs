@@ -1,0 +1,279 @@
+//! Queues at an SQS endpoint, with access keys: this service, AWS, or another one.
+
+use super::admin::RefusedAction;
+use super::context::Context as Chosen;
+use super::port::connection_fault;
+use super::profile::credentials;
+use super::retry::{Backoff, Transient};
+use crate::output::progress::Progress;
+use anyhow::{Error, anyhow, ensure};
+use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
+use hikyaku_admin_api::{Declaration, QueueStats};
+use hikyaku_bench::{CallError, SqsClient};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::{Duration, Instant, SystemTime};
+
+/// How long an answer may take: longer than the longest poll, which is 20 seconds.
+const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+
+/// Queues that are listed with their numbers, each of which takes a request.
+const QUEUES_MAX: usize = 1_000;
+
+/// After so many of them the progress is shown.
+const QUEUES_OF_PROGRESS: usize = 100;
+
+/// Temporary credentials are renewed this long before they expire.
+const RENEWAL_MARGIN: Duration = Duration::from_secs(30);
+
+/// The error of SQS for a queue that does not exist, as the query protocol and as JSON have it.
+const NO_QUEUE: (&str, &str) = (
+    "AWS.SimpleQueueService.NonExistentQueue",
+    "QueueDoesNotExist",
+);
+
+/// The queues of the owner of access keys.
+pub struct EndpointQueues {
+    client: SqsClient,
+    url: String,
+    chosen: Chosen,
+    /// When the credentials expire.
+    expires_at: Option<SystemTime>,
+    /// URLs by the names of queues.
+    queue_urls: BTreeMap<String, Value>,
+}
+
+impl EndpointQueues {
+    /// Uses the keys of the environment, or of a profile. Connects with the first action.
+    pub fn open(url: &str, chosen: &Chosen) -> anyhow::Result<Self> {
+        let (credentials, expires_at) = credentials(chosen, is_loopback(url))?;
+        let client = SqsClient::new(url, chosen.ca_file.as_deref(), credentials, ANSWER_LIMIT);
+        Ok(Self {
+            client: client?,
+            url: url.to_owned(),
+            chosen: chosen.clone(),
+            expires_at,
+            queue_urls: BTreeMap::new(),
+        })
+    }
+
+    /// Runs an action. `QueueUrl` may be a queue's name.
+    pub async fn run(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
+        ensure!(SqsClient::knows(action), "unknown SQS action {action}");
+        let mut input = input.clone();
+        if let Some(name) = input["QueueUrl"].as_str() {
+            input["QueueUrl"] = self.queue_url(name).await?;
+        }
+        self.call(action, &input).await
+    }
+
+    async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
+        if self
+            .expires_at
+            .is_some_and(|it| it < SystemTime::now() + RENEWAL_MARGIN)
+        {
+            let renewed = Self::open(&self.url, &self.chosen)?;
+            (self.client, self.expires_at) = (renewed.client, renewed.expires_at);
+        }
+        let mut backoff = Backoff::new(Declaration::of_action(action).kind);
+        loop {
+            let began = Instant::now();
+            let error = match self.client.call(action, input).await {
+                Ok(output) => return Ok(output),
+                Err(error) => error,
+            };
+            match transient(&error) {
+                Some(cause) if backoff.pause(cause, began.elapsed()).await => {}
+                Some(_) | None => return Err(self.explain(error)),
+            }
+        }
+    }
+
+    /// The URL of a queue, which may be given already.
+    async fn queue_url(&mut self, name: &str) -> anyhow::Result<Value> {
+        if name.contains("://") {
+            return Ok(Value::from(name));
+        }
+        if let Some(url) = self.queue_urls.get(name) {
+            return Ok(url.clone());
+        }
+        let input = json!({ "QueueName": name });
+        let url = self.call("GetQueueUrl", &input).await?["QueueUrl"].take();
+        ensure!(url.is_string(), no_endpoint(&self.url));
+        self.queue_urls.insert(name.to_owned(), url.clone());
+        Ok(url)
+    }
+
+    /// Emulates `ListQueueNumbers`, without the statistics that SQS does not report.
+    pub async fn list(&mut self, request: &ListQueueNumbers) -> anyhow::Result<QueuePage> {
+        let mut input = json!({ "MaxResults": QUEUES_MAX });
+        if !request.queue_name_prefix.is_empty() {
+            input["QueueNamePrefix"] = json!(request.queue_name_prefix);
+        }
+        if let Some(token) = &request.next_token {
+            input["NextToken"] = json!(token);
+        }
+        let listed = self.call("ListQueues", &input).await?;
+        // Other ports answer with nothing.
+        ensure!(listed.is_object(), no_endpoint(&self.url));
+        let urls = listed["QueueUrls"].as_array().cloned().unwrap_or_default();
+        let mut queues = Vec::new();
+        let mut progress = Progress::new();
+        for (done, url) in urls.iter().enumerate() {
+            if done % QUEUES_OF_PROGRESS == 0 && done > 0 {
+                progress.show(&format!("{done} of {} queues read", urls.len()));
+            }
+            let input = json!({ "QueueUrl": url, "AttributeNames": ["All"] });
+            match self.call("GetQueueAttributes", &input).await {
+                Ok(answer) => queues.push(queue(url, &answer["Attributes"])),
+                // It was deleted meanwhile.
+                Err(error) if is_missing_queue(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        queues.sort_by(|one, other| one.name.cmp(&other.name));
+        let token = listed["NextToken"].as_str().filter(|it| !it.is_empty());
+        Ok(QueuePage {
+            queues,
+            truncated: token.is_some(),
+            next_token: token.map(str::to_owned),
+            complete: true,
+        })
+    }
+
+    fn explain(&self, error: CallError) -> Error {
+        let url = &self.url;
+        match error {
+            CallError::Refused { status, code, .. }
+                if code.starts_with('(') && Transient::of_status(status).is_some() =>
+            {
+                anyhow!("{url} is unavailable or overloaded (HTTP {status})")
+            }
+            // The error has no name of its own: it is not one of SQS.
+            CallError::Refused { code, .. } if code.starts_with('(') => anyhow!(no_endpoint(url)),
+            CallError::Refused { code, message, .. } => {
+                let (query, json) = NO_QUEUE;
+                let code = if code == query { json.to_owned() } else { code };
+                Error::new(RefusedAction { code, message })
+            }
+            CallError::Connect(error) => {
+                anyhow!(
+                    "cannot reach {url}: {}",
+                    connection_fault(&error, "--ca-file")
+                )
+            }
+            error => anyhow!("{url} did not return a valid SQS response: {error}"),
+        }
+    }
+}
+
+fn transient(error: &CallError) -> Option<Transient> {
+    match error {
+        CallError::Refused { status, code, .. } => {
+            Transient::of_code(code).or(Transient::of_status(*status))
+        }
+        CallError::Broken(error) => error
+            .is_incomplete_message()
+            .then_some(Transient::NoResponse),
+        CallError::Connect(_) | CallError::TooSlow(_) | CallError::NotUnderstood(_) => None,
+    }
+}
+
+/// What to say of a URL that answers something else.
+pub fn no_endpoint(url: &str) -> String {
+    format!("{url} is not an SQS endpoint: use a node's SQS port (listen)")
+}
+
+/// Whether an action was refused because there is no such queue.
+pub fn is_missing_queue(error: &Error) -> bool {
+    let refused = error.downcast_ref::<RefusedAction>();
+    refused.is_some_and(|refused| refused.code == NO_QUEUE.1)
+}
+
+/// The statistics in the attributes of a queue.
+fn queue(url: &Value, attributes: &Value) -> QueueStats {
+    let name = url.as_str().and_then(|url| url.rsplit('/').next());
+    let name = name.unwrap_or_default();
+    let count = |attribute: &str| {
+        let count = attributes[attribute].as_str();
+        count
+            .and_then(|count| count.parse::<u64>().ok())
+            .unwrap_or_default()
+    };
+    let policy = attributes["RedrivePolicy"].as_str().unwrap_or_default();
+    let policy: Value = serde_json::from_str(policy).unwrap_or_default();
+    let target = policy["deadLetterTargetArn"].as_str();
+    QueueStats {
+        name: name.to_owned(),
+        fifo: name.ends_with(".fifo"),
+        visible: count("ApproximateNumberOfMessages"),
+        in_flight: count("ApproximateNumberOfMessagesNotVisible"),
+        delayed: count("ApproximateNumberOfMessagesDelayed"),
+        dead_letter_queue: target
+            .and_then(|arn| arn.rsplit(':').next())
+            .map(str::to_owned),
+        ..QueueStats::default()
+    }
+}
+
+/// The host and, if it is there, the port of a URL.
+pub fn authority(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    rest.split('/').next().unwrap_or(rest)
+}
+
+/// Whether a URL leads to this machine, by its text alone.
+pub fn is_loopback(url: &str) -> bool {
+    let authority = authority(url);
+    let host = match authority.rsplit_once(':') {
+        Some((host, port)) if port.bytes().all(|it| it.is_ascii_digit()) => host,
+        _ => authority,
+    };
+    let address: Option<IpAddr> = host.trim_matches(['[', ']']).parse().ok();
+    host == "localhost" || address.is_some_and(|address| address.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{is_loopback, queue};
+    use serde_json::json;
+
+    #[test]
+    fn only_this_machine_is_loopback() {
+        for url in [
+            "http://127.0.0.1:9324",
+            "https://localhost/",
+            "http://[::1]:1",
+            "http://[::1]",
+        ] {
+            assert!(is_loopback(url), "{url}");
+        }
+        for url in [
+            "http://127.0.0.1.example:1",
+            "https://sqs.example",
+            "http://localhost.example",
+        ] {
+            assert!(!is_loopback(url), "{url}");
+        }
+    }
+
+    #[test]
+    fn numbers_are_those_of_the_attributes() {
+        let attributes = json!({
+            "ApproximateNumberOfMessages": "3",
+            "ApproximateNumberOfMessagesNotVisible": "2",
+            "RedrivePolicy": r#"{"deadLetterTargetArn":"arn:aws:sqs:eu:1:failed","maxReceiveCount":1}"#,
+        });
+        let expected = json!({
+            "Name": "orders",
+            "Fifo": false,
+            "Visible": 3,
+            "InFlight": 2,
+            "Delayed": 0,
+            "DeadLetterQueue": "failed",
+        });
+        let stats = queue(&json!("http://a/1/orders"), &attributes);
+        assert_eq!(json!(stats), expected);
+    }
+}

@@ -1,0 +1,80 @@
+//! Follows the pages of a list of the admin API.
+
+use super::admin::Connection;
+use anyhow::ensure;
+use hikyaku_admin_api::v1::{self, ApiOperation, PAGE_SIZE_MAX, Page};
+
+/// The request of a list.
+pub trait List: ApiOperation<Response = Page<Self::Item>> {
+    type Item;
+
+    /// Its `limit` and `cursor`.
+    fn paging(&mut self) -> (&mut Option<u32>, &mut Option<String>);
+}
+
+macro_rules! lists {
+    ($($request:ident of $item:ident,)+) => {$(
+        impl List for v1::$request {
+            type Item = v1::$item;
+
+            fn paging(&mut self) -> (&mut Option<u32>, &mut Option<String>) {
+                (&mut self.limit, &mut self.cursor)
+            }
+        }
+    )+};
+}
+
+lists! {
+    ListAudit of AuditRecord,
+    ListKeys of AccessKey,
+    ListPlans of Plan,
+    ListQueues of Queue,
+    ListTenants of Tenant,
+    ListTokens of Token,
+    ListUsage of UsageRecord,
+}
+
+/// A position in a list.
+pub struct Pages<L> {
+    /// The request for the next page; `None` after the last.
+    request: Option<L>,
+}
+
+impl<L: List> Pages<L> {
+    pub fn new(mut request: L) -> Self {
+        *request.paging().0 = Some(PAGE_SIZE_MAX);
+        Self {
+            request: Some(request),
+        }
+    }
+
+    /// The items of the next page, which may be empty; `None` at the end of the list.
+    pub async fn next(
+        &mut self,
+        connection: &mut Connection,
+    ) -> anyhow::Result<Option<Vec<L::Item>>> {
+        let Some(mut request) = self.request.take() else {
+            return Ok(None);
+        };
+        let Page { items, next_cursor } = connection.request(&request).await?;
+        if next_cursor.is_some() {
+            let (_, cursor) = request.paging();
+            ensure!(
+                *cursor != next_cursor,
+                "the node returned the same page twice"
+            );
+            *cursor = next_cursor;
+            self.request = Some(request);
+        }
+        Ok(Some(items))
+    }
+}
+
+/// The items of all pages.
+pub async fn all<L: List>(connection: &mut Connection, request: L) -> anyhow::Result<Vec<L::Item>> {
+    let (mut pages, mut items) = (Pages::new(request), Vec::new());
+    while let Some(page) = pages.next(connection).await? {
+        items.extend(page);
+    }
+    Ok(items)
+}

@@ -1,0 +1,208 @@
+//! Access keys for an SQS endpoint, from where AWS's tools have them: the environment, or a profile in the user's files.
+
+use super::context::Context as Chosen;
+use super::credential_process::{self, AccessKey};
+use crate::output::note;
+use anyhow::{Context, bail};
+use hikyaku_bench::Credentials;
+use hikyaku_server::read_text;
+use std::collections::BTreeMap;
+use std::env;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::time::SystemTime;
+use zeroize::Zeroizing;
+
+const DEFAULT_REGION: &str = "us-east-1";
+
+/// The key that signs on loopback when none is given: `hikyaku dev` and emulators take any.
+const ANY_KEY: &str = "any";
+
+/// The credentials for an endpoint, and when they expire. Those of the environment win over the profile.
+pub fn credentials(
+    chosen: &Chosen,
+    is_loopback: bool,
+) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+    let named = chosen.profile.clone().or_else(|| variable("AWS_PROFILE"));
+    let profile = Profile::read(named.as_deref())?;
+    let key = match (
+        variable("AWS_ACCESS_KEY_ID"),
+        variable("AWS_SECRET_ACCESS_KEY"),
+    ) {
+        (Some(id), Some(secret)) => AccessKey::new(id, secret, variable("AWS_SESSION_TOKEN")),
+        (None, None) => key_of_profile(&profile, named.as_deref(), is_loopback)?,
+        (Some(_), None) => bail!("AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY"),
+        (None, Some(_)) => bail!("AWS_SECRET_ACCESS_KEY is set without AWS_ACCESS_KEY_ID"),
+    };
+    in_region(
+        key,
+        chosen.region.clone().or_else(|| profile.text("region")),
+    )
+}
+
+/// The credentials of a profile, whatever keys the environment has.
+pub fn credentials_of(name: &str) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+    let profile = Profile::read(Some(name))?;
+    in_region(
+        key_of_profile(&profile, Some(name), false)?,
+        profile.text("region"),
+    )
+}
+
+/// The region of the environment wins over `configured`.
+fn in_region(
+    key: AccessKey,
+    configured: Option<String>,
+) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
+    let region = region
+        .or(configured)
+        .unwrap_or_else(|| DEFAULT_REGION.to_owned());
+    let credentials = Credentials::new(key.id, key.secret, key.session_token, region)?;
+    Ok((credentials, key.expires_at))
+}
+
+fn key_of_profile(
+    profile: &Profile,
+    named: Option<&str>,
+    is_loopback: bool,
+) -> anyhow::Result<AccessKey> {
+    let key = profile
+        .key()
+        .with_context(|| format!("profile {}", named.unwrap_or("default")));
+    let placeholder = || AccessKey::new(ANY_KEY.to_owned(), ANY_KEY.to_owned(), None);
+    match (key, named) {
+        (Ok(Some(key)), _) => Ok(key),
+        (Ok(None), None) if is_loopback => Ok(placeholder()),
+        // A default profile that is meant for AWS must not block the use of a local server.
+        (Err(error), None) if is_loopback => {
+            note(&format!(
+                "warning: {error:#}; signing with a placeholder key"
+            ));
+            Ok(placeholder())
+        }
+        (Err(error), _) => Err(error),
+        (Ok(None), Some(name)) => bail!(
+            "profile {name} has no credentials: set aws_access_key_id and aws_secret_access_key, or credential_process"
+        ),
+        (Ok(None), None) => bail!(
+            "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
+        ),
+    }
+}
+
+/// Fails if one of these sources of credentials is set.
+fn reject(sources: &[&str], value: impl Fn(&str) -> Option<String>) -> anyhow::Result<()> {
+    match sources.iter().find(|name| value(name).is_some()) {
+        Some(name) => bail!(
+            "{name} is not supported: use access keys or credential_process, or export keys with \
+             `aws configure export-credentials --format env`"
+        ),
+        None => Ok(()),
+    }
+}
+
+/// An environment variable; `None` if it is empty.
+fn variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// The settings of a profile, from both files.
+struct Profile(BTreeMap<String, String>);
+
+impl Profile {
+    /// Reads a profile, or the default one, which need not exist.
+    fn read(named: Option<&str>) -> anyhow::Result<Self> {
+        let name = named.unwrap_or("default");
+        let config = match name {
+            "default" => name.to_owned(),
+            name => format!("profile {name}"),
+        };
+        let mut settings = BTreeMap::new();
+        for (variable, file, section) in [
+            ("AWS_CONFIG_FILE", ".aws/config", &*config),
+            ("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials", name),
+        ] {
+            if let Some(text) = read(variable, file)? {
+                settings.extend(section_of(&text, section));
+            }
+        }
+        if let Some(name) = named.filter(|_| settings.is_empty()) {
+            bail!("profile {name} not found in ~/.aws/credentials or ~/.aws/config");
+        }
+        Ok(Self(settings))
+    }
+
+    /// The profile's access key, if it has a source for one.
+    fn key(&self) -> anyhow::Result<Option<AccessKey>> {
+        let setting = |name: &str| self.text(name);
+        // Keys next to a role belong to another identity: the one that assumes it.
+        reject(&["web_identity_token_file", "role_arn"], setting)?;
+        if let Some((id, secret)) =
+            setting("aws_access_key_id").zip(setting("aws_secret_access_key"))
+        {
+            return Ok(Some(AccessKey::new(
+                id,
+                secret,
+                setting("aws_session_token"),
+            )));
+        }
+        if let Some(command) = setting("credential_process") {
+            return credential_process::run(&command)
+                .context("credential_process")
+                .map(Some);
+        }
+        reject(&["sso_session", "sso_start_url", "login_session"], setting)?;
+        reject(&["AWS_WEB_IDENTITY_TOKEN_FILE"], variable)?;
+        Ok(None)
+    }
+
+    fn text(&self, key: &str) -> Option<String> {
+        self.0.get(key).filter(|value| !value.is_empty()).cloned()
+    }
+}
+
+/// The text of one of AWS's files; `None` if there is none.
+fn read(name: &str, below_home: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
+    let home = || Some(env::home_dir()?.join(below_home));
+    let Some(path) = variable(name).map(PathBuf::from).or_else(home) else {
+        return Ok(None);
+    };
+    match read_text(&path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+    }
+}
+
+/// The settings under `[section]`: lines of `key = value`. Comments are lines of their own.
+fn section_of(text: &str, section: &str) -> BTreeMap<String, String> {
+    let mut settings = BTreeMap::new();
+    let mut is_meant = false;
+    for line in text.lines().map(str::trim) {
+        if let Some(name) = line.strip_prefix('[') {
+            let name = name.split(']').next().unwrap_or_default();
+            is_meant = name.split_whitespace().eq(section.split_whitespace());
+        } else if is_meant
+            && !line.starts_with(['#', ';'])
+            && let Some((key, value)) = line.split_once('=')
+        {
+            settings.insert(key.trim().to_lowercase(), value.trim().to_owned());
+        }
+    }
+    settings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::section_of;
+
+    #[test]
+    fn a_profile_has_the_settings_of_its_section() {
+        let text = "[default]\r\nregion=eu\r\n\r\n[profile  shop] # ours\r\n# region = no\r\nregion = us = 1\r\n[x]\nregion=z";
+        let region = |section| section_of(text, section).remove("region");
+        assert_eq!(region("default").as_deref(), Some("eu"));
+        assert_eq!(region("profile shop").as_deref(), Some("us = 1"));
+        assert_eq!(region("shop"), None);
+    }
+}

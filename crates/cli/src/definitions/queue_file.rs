@@ -1,0 +1,372 @@
+//! The queues file: TOML with a table for each queue and topic, and attributes as SQS and SNS name them.
+//!
+//! Names and values are validated here with the server's own parsers. Rules that depend on existing queues are checked
+//! when the changes are planned.
+
+use super::file_entry::{
+    DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Problem, TAGS, parse_target, tag_texts, text,
+    unknown_attribute,
+};
+use super::topic_file::{
+    SUBSCRIPTIONS, TOPIC_PREFIX, WantedTopic, parse_topic, subject, subscription_key,
+};
+use crate::output::escape;
+use anyhow::{Context, anyhow, bail, ensure};
+use hikyaku_server::{read_text, read_text_from};
+use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::redrive::MAX_RECEIVE_COUNT as RECEIVES_MAX;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
+use hikyaku_sqs::queue_name::QueueName;
+use hikyaku_sqs::tags::Tags;
+use std::collections::BTreeMap;
+use std::io::stdin;
+use std::path::Path;
+use toml::{Table, Value};
+use toml_edit::{Document, Item, TableLike};
+
+/// How often a message is received before it is a dead letter, if the file does not say.
+const DEFAULT_RECEIVES: u32 = 3;
+
+/// Problems that one error lists.
+const PROBLEMS_SHOWN: usize = 50;
+
+/// A parsed file.
+#[derive(Debug, Default)]
+pub struct QueueFile {
+    pub queues: Queues,
+    pub topics: BTreeMap<String, WantedTopic>,
+    /// The file's name in errors.
+    source: String,
+    /// Line numbers by table and key; the empty key is the table's header.
+    lines: BTreeMap<String, BTreeMap<String, usize>>,
+}
+
+/// The queues of a file, by name.
+pub type Queues = BTreeMap<String, WantedQueue>;
+
+/// A queue as the file declares it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WantedQueue {
+    /// Attributes with their texts.
+    pub attributes: BTreeMap<String, String>,
+    /// The name of the dead-letter queue, and after how many receives messages go there.
+    pub dead_letters: Option<(String, u32)>,
+    /// All tags, if the file has any for the queue.
+    pub tags: Option<BTreeMap<String, String>>,
+}
+
+impl QueueFile {
+    /// Reads a file, or standard input for `-`.
+    pub fn read(path: &Path) -> anyhow::Result<Self> {
+        let (source, text) = match path == Path::new("-") {
+            true => ("standard input".to_owned(), read_text_from(stdin())),
+            false => (path.display().to_string(), read_text(path)),
+        };
+        let text = text.with_context(|| format!("cannot read {source}"))?;
+        Self::parse(&source, &text)
+    }
+
+    /// Parses and validates a file's contents. The error lists every problem.
+    pub fn parse(source: &str, text: &str) -> anyhow::Result<Self> {
+        let breaks: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
+        let line_at = |offset: usize| 1 + breaks.partition_point(|at| *at < offset);
+        let line_of = |parent: &Item, key: &str| {
+            let span = parent.as_table_like().and_then(|it| it.key(key)?.span());
+            line_at(span.unwrap_or_default().start)
+        };
+        let tables: Table = text.parse().map_err(|error: toml::de::Error| {
+            let line = line_at(error.span().unwrap_or_default().start);
+            let (cause, hint) = (escape::line(error.message()), format_hint(text));
+            anyhow!("{source}, line {line}: invalid TOML: {cause}{hint}")
+        })?;
+        // Only the document has positions, and distinguishes declared tables from implicit ones.
+        let document = Document::parse(text)?;
+        let root = document.as_item();
+        let mut declared = Vec::new();
+        for (name, table) in tables {
+            let (item, line) = (&root[&name], line_of(root, &name));
+            let Value::Table(mut table) = table else {
+                let name = escape::line(&name);
+                bail!(
+                    "{source}, line {line}: {name} is not a queue: each queue is a table, [{name}]"
+                );
+            };
+            if name.starts_with(TOPIC_PREFIX) {
+                declared.push((name, table, item, line));
+                continue;
+            }
+            // `[jobs.fifo]` without quotes is the table `fifo` in `jobs`.
+            if let Some(Value::Table(fifo)) = table.get("fifo").cloned() {
+                table.remove("fifo");
+                declared.push((
+                    format!("{name}.fifo"),
+                    fifo,
+                    &item["fifo"],
+                    line_of(item, "fifo"),
+                ));
+                let has_header = item.as_table().is_some_and(|it| !it.is_implicit());
+                if table.is_empty() && !has_header {
+                    continue;
+                }
+            }
+            declared.push((name, table, item, line));
+        }
+        let mut file = Self {
+            source: source.to_owned(),
+            ..Self::default()
+        };
+        let mut problems = Vec::new();
+        for (name, table, item, line) in declared {
+            let lines = table.keys().map(|key| (key.clone(), line_of(item, key)));
+            let mut lines: BTreeMap<_, _> = lines.chain([(String::new(), line)]).collect();
+            if let Some(topic) = name.strip_prefix(TOPIC_PREFIX) {
+                lines.extend(subscription_lines(item, line_of));
+                let wanted = parse_topic(topic, table, &mut problems);
+                file.topics.insert(topic.to_owned(), wanted);
+                file.lines.insert(name, lines);
+                continue;
+            }
+            if file.lines.insert(name.clone(), lines).is_some() {
+                problems.push(Problem::new(&name, "", "the queue is declared twice"));
+            }
+            let wanted = parse_queue(&name, table, &mut problems);
+            file.queues.insert(name, wanted);
+        }
+        file.reject(problems)?;
+        Ok(file)
+    }
+
+    /// File, line and queue or topic, as the prefix of an error about a key of a table.
+    pub fn position(&self, table: &str, key: &str) -> String {
+        let subject = subject(table);
+        match self.line(table, key) {
+            Some(line) => format!("{}, line {line}: {subject}", self.source),
+            None => subject,
+        }
+    }
+
+    fn line(&self, table: &str, key: &str) -> Option<usize> {
+        let lines = self.lines.get(table)?;
+        lines.get(key).or(lines.get("")).copied()
+    }
+
+    /// Fails with the problems in file order, if there are any.
+    pub fn reject(&self, mut problems: Vec<Problem>) -> anyhow::Result<()> {
+        problems.sort_by_key(|it| self.line(&it.table, &it.key));
+        let describe = |Problem { table, key, cause }: &Problem| {
+            let separator = if key.is_empty() { "" } else { ": " };
+            escape::line(&format!(
+                "{}: {key}{separator}{cause}",
+                self.position(table, key)
+            ))
+        };
+        let mut lines: Vec<String> = problems.iter().take(PROBLEMS_SHOWN).map(describe).collect();
+        if problems.len() > PROBLEMS_SHOWN {
+            lines.push(format!("and {} more", problems.len() - PROBLEMS_SHOWN));
+        }
+        ensure!(
+            lines.is_empty(),
+            "invalid queues file; nothing was changed\n  {}",
+            lines.join("\n  ")
+        );
+        Ok(())
+    }
+}
+
+/// The line numbers of a topic's subscriptions and of their keys.
+fn subscription_lines(
+    topic: &Item,
+    line_of: impl Fn(&Item, &str) -> usize,
+) -> Vec<(String, usize)> {
+    let mut lines = Vec::new();
+    let subscriptions = topic.get(SUBSCRIPTIONS).unwrap_or(&Item::None);
+    for (endpoint, item) in subscriptions
+        .as_table_like()
+        .into_iter()
+        .flat_map(TableLike::iter)
+    {
+        lines.push((
+            subscription_key(endpoint, ""),
+            line_of(subscriptions, endpoint),
+        ));
+        for (key, _) in item.as_table_like().into_iter().flat_map(TableLike::iter) {
+            lines.push((subscription_key(endpoint, key), line_of(item, key)));
+        }
+    }
+    lines
+}
+
+/// An error of the SQS parsers, with the detail that AWS's message omits.
+pub fn explain(error: SqsError) -> anyhow::Error {
+    match error.detail {
+        Some(detail) => anyhow!("{} ({detail})", error.message.trim_end_matches('.')),
+        None => anyhow!(error.message),
+    }
+}
+
+/// Advice for a file that looks like the configuration of another SQS emulator.
+fn format_hint(text: &str) -> &'static str {
+    let mut lines = text
+        .lines()
+        .filter_map(|line| line.split('#').next())
+        .map(str::trim);
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with("//"));
+    let first = first.unwrap_or_default();
+    if first.starts_with("include ") || first == "---" || first.ends_with(['{', ':']) {
+        "; convert HOCON (ElasticMQ) or YAML (goaws) to one [NAME] table per queue"
+    } else {
+        ""
+    }
+}
+
+fn parse_queue(name: &str, table: Table, problems: &mut Vec<Problem>) -> WantedQueue {
+    let mut wanted = WantedQueue::default();
+    let mut report =
+        |key: &str, cause: anyhow::Error| problems.push(Problem::new(name, key, cause));
+    let name = match QueueName::parse(name) {
+        Ok(name) => name,
+        Err(error) => {
+            report("", anyhow!("invalid name: {}", error.message));
+            return wanted;
+        }
+    };
+    let has_target = table.contains_key(DEAD_LETTER_QUEUE);
+    let (mut target, mut receives) = (None, DEFAULT_RECEIVES);
+    for (key, value) in table {
+        let parsed = match key.as_str() {
+            DEAD_LETTER_QUEUE => parse_target(value).map(|it| target = Some(it)),
+            MAX_RECEIVE_COUNT if !has_target => Err(anyhow!("requires {DEAD_LETTER_QUEUE}")),
+            MAX_RECEIVE_COUNT => parse_receives(value).map(|it| receives = it),
+            "RedrivePolicy" if has_target => Err(anyhow!("conflicts with {DEAD_LETTER_QUEUE}")),
+            TAGS => parse_tags(&name, value).map(|it| wanted.tags = Some(it)),
+            "fifo" | "FifoQueue" => check_type(&name, value),
+            _ if is_misplaced_topic(&name, &key, &value) => Err(anyhow!(
+                "unknown attribute; to declare a topic, write [\"{TOPIC_PREFIX}{key}\"]"
+            )),
+            "Hikyaku" => {
+                let first = value.as_table().and_then(|it| it.keys().next());
+                let name = first.map_or("Spread", String::as_str);
+                Err(anyhow!(
+                    "quote a key that contains a dot: \"Hikyaku.{name}\""
+                ))
+            }
+            _ => parse_attribute(&key, value).map(|it| {
+                wanted.attributes.insert(key.clone(), it);
+            }),
+        };
+        if let Err(cause) = parsed {
+            report(&key, cause);
+        }
+    }
+    wanted.dead_letters = target.map(|target| (target, receives));
+    if name.is_fifo() {
+        wanted
+            .attributes
+            .insert("FifoQueue".to_owned(), "true".to_owned());
+    }
+    wanted
+}
+
+/// Whether a key looks like `[topics.NAME]`, which is a key of the queue `topics`.
+fn is_misplaced_topic(queue: &QueueName, key: &str, value: &Value) -> bool {
+    matches!(queue.as_str(), "topic" | "topics")
+        && value.is_table()
+        && Attribute::from_name(key).is_none()
+}
+
+fn parse_attribute(key: &str, value: Value) -> anyhow::Result<String> {
+    if Attribute::from_name(key).is_none() {
+        let known = Attribute::ALL.into_iter().map(Attribute::as_str);
+        let known = known.chain([DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, TAGS]);
+        return Err(unknown_attribute(key, known));
+    }
+    let value = text(value)?;
+    AttributeChanges::parse([(key, &*value)]).map_err(explain)?;
+    Ok(value)
+}
+
+fn parse_receives(value: Value) -> anyhow::Result<u32> {
+    let count = text(value)?.parse().ok();
+    let count = count.filter(|count| (1..=RECEIVES_MAX).contains(count));
+    count.with_context(|| format!("expected an integer from 1 to {RECEIVES_MAX}"))
+}
+
+fn parse_tags(name: &QueueName, value: Value) -> anyhow::Result<BTreeMap<String, String>> {
+    let tags = Tags::new(name.as_str(), tag_texts(value)?);
+    Ok(tags.map_err(explain)?.into_map())
+}
+
+/// The name decides the type of a queue; a key may only confirm it.
+fn check_type(name: &QueueName, value: Value) -> anyhow::Result<()> {
+    match (text(value)?.to_lowercase().parse(), name.is_fifo()) {
+        (Ok(true), true) | (Ok(false), false) => Ok(()),
+        (Ok(true), false) => {
+            bail!("the name of a FIFO queue must end with .fifo: write [\"{name}.fifo\"]")
+        }
+        (Ok(false), true) => bail!("a queue whose name ends with .fifo is a FIFO queue"),
+        (Err(_), _) => bail!("expected true or false"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{QueueFile, Queues, WantedQueue};
+    use std::collections::BTreeMap;
+
+    fn parse(text: &str) -> anyhow::Result<Queues> {
+        Ok(QueueFile::parse("queues.toml", text)?.queues)
+    }
+
+    fn texts(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+        let pairs = pairs.iter();
+        pairs
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect()
+    }
+
+    #[test]
+    fn a_table_is_a_queue() {
+        let file = r#"
+            [failed]
+
+            [orders]
+            VisibilityTimeout = 60
+            DeadLetterQueue = "failed"
+            Policy = { Statement = [{ Action = "sqs:*", Effect = "Deny", Principal = "*" }] }
+            tags = { team = "mail" }
+
+            [jobs.fifo]
+            ContentBasedDeduplication = true
+        "#;
+        let policy = r#"{"Statement":[{"Action":"sqs:*","Effect":"Deny","Principal":"*"}]}"#;
+        let orders = WantedQueue {
+            attributes: texts(&[("VisibilityTimeout", "60"), ("Policy", policy)]),
+            dead_letters: Some(("failed".to_owned(), 3)),
+            tags: Some(texts(&[("team", "mail")])),
+        };
+        let jobs = WantedQueue {
+            attributes: texts(&[("FifoQueue", "true"), ("ContentBasedDeduplication", "true")]),
+            ..WantedQueue::default()
+        };
+        let queues = Queues::from([
+            ("failed".to_owned(), WantedQueue::default()),
+            ("orders".to_owned(), orders),
+            ("jobs.fifo".to_owned(), jobs),
+        ]);
+        assert_eq!(parse(file).unwrap(), queues);
+    }
+
+    #[test]
+    fn what_is_wrong_is_named() {
+        for (file, expected) in [
+            ("name = 1", "each queue is a table, [name]"),
+            ("[orders]\nDelaySeconds = 1.5", "orders: DelaySeconds"),
+            ("[orders]\nMaxReceiveCount = 2", "requires DeadLetterQueue"),
+            ("[orders]\n= 3", "line 2"),
+        ] {
+            let error = format!("{:#}", parse(file).unwrap_err());
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
