@@ -1,8 +1,9 @@
 //! The Kubernetes objects of a Helm release, for the commands that the chart runs in its pods.
 //!
-//! This crate knows nothing of cluster membership: `hikyaku kubernetes` combines it with the admin API.
+//! Only [`controller`] knows of cluster membership, through an admin client that `hikyaku kubernetes` provides.
 
 mod api;
+pub mod controller;
 mod export;
 mod generate;
 mod release;

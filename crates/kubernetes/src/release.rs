@@ -13,6 +13,7 @@ pub struct Release {
     pub(crate) api: Api,
     namespace: String,
     pub(crate) name: String,
+    log: fn(&str),
 }
 
 /// The PersistentVolumeClaim of a node.
@@ -31,13 +32,18 @@ pub struct Claim {
 }
 
 impl Release {
-    /// The release whose StatefulSet has this name.
-    pub fn new(api: Api, namespace: String, name: String) -> Self {
+    /// The release whose StatefulSet has this name. `log` receives a line for each change and warning.
+    pub fn new(api: Api, namespace: String, name: String, log: fn(&str)) -> Self {
         Self {
             api,
             namespace,
             name,
+            log,
         }
+    }
+
+    pub(crate) fn log(&self, line: &str) {
+        (self.log)(line);
     }
 
     /// The name of the StatefulSet.

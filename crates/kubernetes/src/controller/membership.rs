@@ -1,8 +1,7 @@
 //! Maps the cluster's nodes to the pods of a StatefulSet, and decides what a change of its size means for them.
 
+use crate::Claim;
 use anyhow::ensure;
-use hikyaku_admin::status::is_member;
-use hikyaku_kubernetes::Claim;
 use hikyaku_proto::admin as wire;
 use std::collections::BTreeSet;
 
@@ -25,6 +24,10 @@ pub enum ClaimAction {
 pub fn ordinal(stateful_set: &str, pod: &str) -> Option<u64> {
     let rest = pod.strip_prefix(stateful_set)?.strip_prefix('-')?;
     rest.split(['.', ':']).next()?.parse().ok()
+}
+
+fn is_member(node: &wire::Node) -> bool {
+    node.state() != wire::NodeState::Decommissioned
 }
 
 impl Membership {

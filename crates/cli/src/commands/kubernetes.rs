@@ -1,37 +1,22 @@
 //! `hikyaku kubernetes`: the commands that the Helm chart runs in its pods. `docs/kubernetes.md` describes their effect.
 
-mod admin;
-mod controller;
-mod membership;
-mod pre_stop;
-mod warnings;
-
 use super::block_on;
 use crate::connection::ConnectionArgs;
+use crate::connection::admin::Connection;
+use crate::connection::context::Context as Target;
 use crate::output::note;
 use crate::output::progress::Progress;
-use admin::Admin;
 use anyhow::Context;
 use clap::{Args, Subcommand, value_parser};
+use hikyaku_kubernetes::controller::jobs::{self, RETRY_LIMIT, retry};
+use hikyaku_kubernetes::controller::{self, Admin, AdminClient, pre_stop};
 use hikyaku_kubernetes::{Api, Release, SecretSpec, SecretSync, check_export};
+use hikyaku_proto::admin::{NodeState, Survey};
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::time::Duration;
 use std::{env, fs, process};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, sleep};
-
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Longer than a failover, and than a network policy takes to admit a new pod.
-const RETRY_LIMIT: Duration = Duration::from_secs(60);
-
-/// How long a new cluster may take to get its volumes and bootstrap.
-const BOOTSTRAP_LIMIT: Duration = Duration::from_mins(10);
-
-/// How long a Job waits for a decommission, which continues without it.
-const SCALE_IN_LIMIT: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Args)]
 pub struct Kubernetes {
@@ -56,8 +41,12 @@ enum Command {
     Controller {
         #[command(flatten)]
         secrets: SecretArgs,
-        #[command(flatten)]
-        options: controller::Options,
+        /// Delete the volume claim of a removed node once it is decommissioned.
+        #[arg(long)]
+        delete_when_scaled: bool,
+        /// The API path of an object that terminating pods need after a rollback; may be repeated.
+        #[arg(long, value_name = "PATH")]
+        keep: Vec<String>,
     },
     /// Back up the generated Secrets once.
     AdoptSecrets(SecretArgs),
@@ -122,11 +111,16 @@ impl Kubernetes {
     }
 
     async fn execute(self) -> anyhow::Result<()> {
-        let release = Release::new(Api::in_cluster()?, self.namespace, self.name);
+        let release = Release::new(Api::in_cluster()?, self.namespace, self.name, note);
         let admin = Admin::new(self.args.given(), release.name());
         match self.command {
-            Command::Controller { secrets, options } => {
-                controller::run(&release, &admin, secrets.into_sync(), &options).await
+            Command::Controller {
+                secrets,
+                delete_when_scaled,
+                keep,
+            } => {
+                let secrets = secrets.into_sync();
+                controller::run(&release, &admin, secrets, delete_when_scaled, &keep).await
             }
             Command::AdoptSecrets(secrets) => {
                 let mut secrets = secrets.into_sync();
@@ -139,31 +133,35 @@ impl Kubernetes {
                 Ok(check_export(&keys, &checksum)?)
             }
             Command::PreStop { pod } => pre_stop::run(&release, &admin, &pod).await,
-            Command::ScaleIn { replicas } => scale_in(&admin, replicas).await,
-            Command::Wait => retry(BOOTSTRAP_LIMIT, async || admin.connect().await.map(drop)).await,
+            Command::ScaleIn { replicas } => {
+                let mut progress = Progress::new();
+                jobs::scale_in(&admin, replicas, |text| progress.show(text)).await
+            }
+            Command::Wait => jobs::wait_for_leader(&admin).await,
             Command::WithZone { host, command } => with_zone(&host, &command).await,
         }
     }
 }
 
-async fn scale_in(admin: &Admin, replicas: u64) -> anyhow::Result<()> {
-    let deadline = Instant::now() + SCALE_IN_LIMIT;
-    let mut progress = Progress::new();
-    while Instant::now() < deadline {
-        let session = retry(RETRY_LIMIT, async || admin.connect().await).await?;
-        let departing = session.membership.departing(replicas)?;
-        if departing.is_empty() {
-            return Ok(());
-        }
-        let left: u32 = departing.iter().map(|node| node.replicas).sum();
-        progress.show(&format!("{left} replicas left to move"));
-        retry(RETRY_LIMIT, async || {
-            admin.connect().await?.decommission(replicas).await
-        })
-        .await?;
-        sleep(RETRY_INTERVAL).await;
+impl AdminClient for Target {
+    type Connection = Connection;
+
+    fn addresses(&self) -> &[String] {
+        &self.admin
     }
-    anyhow::bail!("the decommission has not finished yet; repeat the upgrade to keep waiting")
+
+    async fn survey(&self, address: &str) -> anyhow::Result<(Survey, Connection)> {
+        let mut connection = Connection::open_at(self, address).await?;
+        Ok((connection.survey().await?, connection))
+    }
+
+    async fn set_node_state(
+        connection: &mut Connection,
+        node: u64,
+        state: NodeState,
+    ) -> anyhow::Result<()> {
+        connection.set_node_state(node, state).await.map(drop)
+    }
 }
 
 async fn with_zone(host: &str, arguments: &[OsString]) -> anyhow::Result<()> {
@@ -184,17 +182,4 @@ async fn with_zone(host: &str, arguments: &[OsString]) -> anyhow::Result<()> {
         Err(error) => note(&format!("cannot read the zone of {host}: {error}")),
     }
     Err(command.args(arguments).exec()).context("cannot run the command")
-}
-
-async fn retry<T, E>(
-    limit: Duration,
-    mut attempt: impl AsyncFnMut() -> Result<T, E>,
-) -> Result<T, E> {
-    let deadline = Instant::now() + limit;
-    loop {
-        match attempt().await {
-            Err(_) if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
-            result => return result,
-        }
-    }
 }

@@ -2,11 +2,11 @@
 //!
 //! The hook belongs to the running pod, so it acts however the StatefulSet was changed, even by a rollback to a chart without it.
 
-use super::admin::Admin;
+use super::admin::{Admin, AdminClient};
 use super::membership::ordinal;
 use super::warnings::{SCALE_IN_BLOCKED, Warnings};
+use crate::Release;
 use anyhow::Context;
-use hikyaku_kubernetes::Release;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -34,7 +34,12 @@ enum Outcome {
     Reverted,
 }
 
-pub async fn run(release: &Release, admin: &Admin, pod: &str) -> anyhow::Result<()> {
+/// Returns when the node in this pod may stop.
+pub async fn run(
+    release: &Release,
+    admin: &Admin<impl AdminClient>,
+    pod: &str,
+) -> anyhow::Result<()> {
     let ordinal = ordinal(release.name(), pod)
         .with_context(|| format!("{pod} is not a pod of {}", release.name()))?;
     if ordinal == 0 {
@@ -71,7 +76,12 @@ async fn desired_replicas(release: &Release) -> Option<u64> {
     }
 }
 
-async fn leave(release: &Release, admin: &Admin, ordinal: u64, mut replicas: u64) -> Outcome {
+async fn leave(
+    release: &Release,
+    admin: &Admin<impl AdminClient>,
+    ordinal: u64,
+    mut replicas: u64,
+) -> Outcome {
     let mut warnings = Warnings::new(release, SCALE_IN_BLOCKED);
     let mut release_seen = Instant::now();
     while replicas > 0
@@ -102,7 +112,11 @@ async fn leave(release: &Release, admin: &Admin, ordinal: u64, mut replicas: u64
 }
 
 /// Advances the scale-in, and returns whether this node has left.
-async fn try_leave(admin: &Admin, ordinal: u64, replicas: u64) -> anyhow::Result<bool> {
+async fn try_leave(
+    admin: &Admin<impl AdminClient>,
+    ordinal: u64,
+    replicas: u64,
+) -> anyhow::Result<bool> {
     let mut session = admin.connect().await?;
     session.decommission(replicas).await?;
     Ok(!session.membership.has_member(ordinal))
@@ -110,7 +124,11 @@ async fn try_leave(admin: &Admin, ordinal: u64, replicas: u64) -> anyhow::Result
 
 /// Lets nodes that terminate together stop one at a time, the highest ordinal first. Returns the size of the StatefulSet if
 /// a scale-in removes this pod meanwhile.
-async fn wait_for_turn(release: &Release, admin: &Admin, ordinal: u64) -> Option<u64> {
+async fn wait_for_turn(
+    release: &Release,
+    admin: &Admin<impl AdminClient>,
+    ordinal: u64,
+) -> Option<u64> {
     let deadline = Instant::now() + TURN_LIMIT;
     let mut healthy_since = Instant::now();
     let mut cluster_seen = Instant::now();

@@ -1,10 +1,8 @@
 //! Reads and changes the cluster's membership through the admin port of any node that has a current view of it.
 
 use super::membership::Membership;
-use crate::connection::admin::Connection;
-use crate::connection::context::Context as Target;
 use anyhow::{bail, ensure};
-use hikyaku_proto::admin::NodeState;
+use hikyaku_proto::admin::{NodeState, Survey};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -12,29 +10,52 @@ use tokio::time::timeout;
 /// Longer than a node waits for peers that do not respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The admin ports of a release, that of pod 0 first.
-pub struct Admin {
-    target: Target,
+/// The calls of the admin API that the controller needs.
+pub trait AdminClient {
+    /// A connection to one admin port.
+    type Connection;
+
+    /// The admin ports of the release, that of pod 0 first.
+    fn addresses(&self) -> &[String];
+
+    /// Connects to one node and reads its view of the cluster.
+    fn survey(
+        &self,
+        address: &str,
+    ) -> impl Future<Output = anyhow::Result<(Survey, Self::Connection)>>;
+
+    /// Requests a state for a node, without waiting for its replicas to move.
+    fn set_node_state(
+        connection: &mut Self::Connection,
+        node: u64,
+        state: NodeState,
+    ) -> impl Future<Output = anyhow::Result<()>>;
+}
+
+/// The admin ports of a release.
+pub struct Admin<C> {
+    client: C,
     stateful_set: String,
 }
 
 /// A connection, and the membership at the time it was opened.
-pub struct Session {
-    connection: Connection,
+pub struct Session<C: AdminClient> {
+    connection: C::Connection,
     pub membership: Membership,
 }
 
-impl Admin {
-    pub fn new(target: Target, stateful_set: &str) -> Self {
+impl<C: AdminClient> Admin<C> {
+    /// The nodes are the pods of `stateful_set`.
+    pub fn new(client: C, stateful_set: &str) -> Self {
         Self {
-            target,
+            client,
             stateful_set: stateful_set.to_owned(),
         }
     }
 
-    pub async fn connect(&self) -> anyhow::Result<Session> {
+    pub(super) async fn connect(&self) -> anyhow::Result<Session<C>> {
         let mut failures = Vec::new();
-        for address in &self.target.admin {
+        for address in self.client.addresses() {
             match timeout(REQUEST_TIMEOUT, self.connect_to(address)).await {
                 Ok(Ok(session)) => return Ok(session),
                 Ok(Err(error)) => failures.push(format!("{error:#}")),
@@ -48,9 +69,8 @@ impl Admin {
         )
     }
 
-    async fn connect_to(&self, address: &str) -> anyhow::Result<Session> {
-        let mut connection = Connection::open_at(&self.target, address).await?;
-        let survey = connection.survey().await?;
+    async fn connect_to(&self, address: &str) -> anyhow::Result<Session<C>> {
+        let (survey, connection) = self.client.survey(address).await?;
         ensure!(
             survey.current,
             "the metadata has no leader; if nodes were removed, restore the previous number"
@@ -63,8 +83,8 @@ impl Admin {
     }
 
     /// Whether pod 0, which no scale-in removes, accepts connections.
-    pub async fn first_node_is_up(&self) -> bool {
-        let Some(address) = self.target.admin.first() else {
+    pub(super) async fn first_node_is_up(&self) -> bool {
+        let Some(address) = self.client.addresses().first() else {
             return false;
         };
         matches!(
@@ -74,14 +94,13 @@ impl Admin {
     }
 }
 
-impl Session {
+impl<C: AdminClient> Session<C> {
     /// Starts to decommission the nodes that a StatefulSet of this size does not have. Fails if that cannot make progress.
     pub async fn decommission(&mut self, replicas: u64) -> anyhow::Result<()> {
         for node in self.membership.departing(replicas)? {
             if node.state() != NodeState::Decommissioning {
-                let request = self
-                    .connection
-                    .set_node_state(node.node, NodeState::Decommissioned);
+                let request =
+                    C::set_node_state(&mut self.connection, node.node, NodeState::Decommissioned);
                 timeout(REQUEST_TIMEOUT, request).await??;
             }
         }
@@ -92,7 +111,7 @@ impl Session {
     pub async fn reactivate(&mut self, ordinal: u64) -> anyhow::Result<()> {
         for node in self.membership.nodes_of(ordinal) {
             if node.state() == NodeState::Decommissioning {
-                let request = self.connection.set_node_state(node.node, NodeState::Active);
+                let request = C::set_node_state(&mut self.connection, node.node, NodeState::Active);
                 timeout(REQUEST_TIMEOUT, request).await??;
             }
         }

@@ -1,46 +1,41 @@
 //! The controller of a release: it maintains the generated Secrets, decommissions removed nodes that are down, and deletes
 //! the volume claims of decommissioned ones. Requests never depend on it.
 
-use super::admin::Admin;
-use super::membership::ClaimAction;
-use super::warnings::{SCALE_IN_BLOCKED, Warnings};
-use crate::output::note;
+mod admin;
+pub mod jobs;
+mod membership;
+pub mod pre_stop;
+mod warnings;
+
+use crate::{Claim, Release, SecretSync};
+pub use admin::{Admin, AdminClient};
 use anyhow::ensure;
-use clap::Args;
-use hikyaku_kubernetes::{Claim, Release, SecretSync};
+use membership::ClaimAction;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
+use warnings::{SCALE_IN_BLOCKED, Warnings};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Consecutive checks that must find a lost quorum before a scale-in is reverted, so that slow nodes do not count as down.
 const CHECKS_BEFORE_REVERT: u32 = 3;
 
-#[derive(Debug, Args)]
-pub struct Options {
-    /// Delete the volume claim of a removed node once it is decommissioned.
-    #[arg(long)]
-    delete_when_scaled: bool,
-
-    /// The API path of an object that terminating pods need after a rollback; may be repeated.
-    #[arg(long, value_name = "PATH")]
-    keep: Vec<String>,
-}
-
+/// Runs until SIGTERM. `kept_paths` are the API paths of objects that must survive a rollback.
 pub async fn run(
     release: &Release,
-    admin: &Admin,
+    admin: &Admin<impl AdminClient>,
     mut secrets: SecretSync,
-    options: &Options,
+    delete_when_scaled: bool,
+    kept_paths: &[String],
 ) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut failed_checks = 0;
     // Separate loops, so that nodes that wait for their Secrets cannot delay them.
     tokio::select! {
         () = repeat(release, "SecretsIncomplete", async || require_secrets(release, &mut secrets).await) => {}
-        () = repeat(release, SCALE_IN_BLOCKED, async || sync_nodes(release, admin, options, &mut failed_checks).await) => {}
-        () = keep(release, &options.keep) => {}
+        () = repeat(release, SCALE_IN_BLOCKED, async || sync_nodes(release, admin, delete_when_scaled, &mut failed_checks).await) => {}
+        () = keep(release, kept_paths) => {}
         _ = terminate.recv() => {}
     }
     // A rollback to a chart before 0.3.0 overwrites the Secrets, and then deletes this pod.
@@ -73,7 +68,7 @@ async fn keep(release: &Release, mut paths: &[String]) {
 
 async fn sync_secrets(release: &Release, secrets: &mut SecretSync) -> anyhow::Result<()> {
     for name in secrets.run(release).await? {
-        note(&format!("wrote the Secret {name}"));
+        release.log(&format!("wrote the Secret {name}"));
     }
     Ok(())
 }
@@ -102,8 +97,8 @@ async fn mark_claims(release: &Release) -> anyhow::Result<(u64, Vec<Claim>)> {
 
 async fn sync_nodes(
     release: &Release,
-    admin: &Admin,
-    options: &Options,
+    admin: &Admin<impl AdminClient>,
+    delete_when_scaled: bool,
     failed_checks: &mut u32,
 ) -> anyhow::Result<()> {
     let failed_before = std::mem::take(failed_checks);
@@ -126,12 +121,12 @@ async fn sync_nodes(
     for claim in &claims {
         match session
             .membership
-            .claim_action(claim, replicas, options.delete_when_scaled)
+            .claim_action(claim, replicas, delete_when_scaled)
         {
             ClaimAction::Keep => {}
             ClaimAction::Delete => {
                 release.delete_claim(claim).await?;
-                note(&format!(
+                release.log(&format!(
                     "deleted the volume claim of the removed node {}",
                     claim.ordinal
                 ));
@@ -151,6 +146,6 @@ async fn revert(release: &Release, replicas: u64, size: u64) -> anyhow::Result<(
         "restored {size} nodes: partitions had no quorum, because removed pods stopped before their replicas had moved; \
          scale in again once all pods are ready"
     );
-    note(&message);
+    release.log(&message);
     Ok(release.warn("ScaleInReverted", &message).await?)
 }

@@ -1,7 +1,6 @@
 //! Reports lasting failures in the log and as events of the StatefulSet.
 
-use crate::output::note;
-use hikyaku_kubernetes::{ApiError, Release};
+use crate::{ApiError, Release};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -39,7 +38,7 @@ impl<'a> Warnings<'a> {
             Err(error) => {
                 self.due = Some(now + REPEAT_AFTER);
                 let message = format!("{error:#}");
-                note(&format!("{}: {message}", self.reason));
+                self.release.log(&format!("{}: {message}", self.reason));
                 let sent = self.release.warn(self.reason, &message).await;
                 self.namespace_is_terminating = matches!(sent, Err(ApiError::NamespaceTerminating));
             }
