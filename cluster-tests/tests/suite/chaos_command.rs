@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_bench::query::{Form, elements};
+use hikyaku_client::query::{Form, elements};
 use hikyaku_cluster_tests::process::{Server, binary};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

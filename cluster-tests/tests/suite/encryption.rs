@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_bench::query::Form;
 use hikyaku_chaos::client::{Incoming, Wanted};
+use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::operator::{Answer, operate};
 use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};

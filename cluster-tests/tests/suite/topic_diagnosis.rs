@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_bench::query::Form;
+use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::operator::{Answer, operate};
 use hikyaku_cluster_tests::process::Server;
 use tokio::net::TcpListener;

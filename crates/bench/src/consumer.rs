@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hikyaku_client::{Action, CallError, SqsClient};
 use tokio::time::sleep;
 
 use crate::check::MessageKey;
-use crate::connection::{CallError, Client};
 use crate::meter::{Call, Deed};
 use crate::pace::{Depth, Stop};
 use crate::producer::PAUSE;
 use crate::shared::Shared;
-use crate::wire::{Action, BATCH_LIMIT, Entries, EntryOutcome, Message, batch_outcomes, messages};
+use crate::wire::{BATCH_LIMIT, Entries, EntryOutcome, Message, batch_outcomes, messages};
 
 /// Between two rounds through several queues that were all empty: they are asked without waiting.
 const EMPTY_ROUND_PAUSE: Duration = Duration::from_millis(20);
@@ -23,7 +23,7 @@ const ENTRY_BYTES: usize = 48;
 /// One consumer.
 pub(crate) struct Consumer {
     shared: Arc<Shared>,
-    client: Client,
+    client: SqsClient,
     number: usize,
     queues: Vec<u32>,
     /// The depth that is kept, if one is.
@@ -40,7 +40,7 @@ impl Consumer {
         depth: Option<Arc<Depth>>,
     ) -> Self {
         Self {
-            client: shared.client(),
+            client: shared.connector.client(),
             shared,
             number,
             queues,
@@ -97,7 +97,7 @@ impl Consumer {
         };
         let begun = shared.clock.now();
         shared.check().begin_receive(self.number, begun);
-        let answer = self.client.call(Action::ReceiveMessage, request).await;
+        let answer = self.client.send(Action::ReceiveMessage, request).await;
         let ended = shared.clock.now();
         let mut call = Call {
             deed: Deed::Receive,
@@ -172,7 +172,7 @@ impl Consumer {
     /// Makes the call that deletes the messages of `keys`; how many it did.
     async fn delete(&mut self, action: Action, body: Vec<u8>) -> usize {
         let begun = self.shared.clock.now();
-        let answer = self.client.call(action, body.into()).await;
+        let answer = self.client.send(action, body.into()).await;
         let ended = self.shared.clock.now();
         let mut call = Call {
             deed: Deed::Delete,

@@ -22,33 +22,22 @@
 //! 60 bytes a stream, 32 bytes a message in flight on FIFO queues, and 24 bytes a message deleted
 //! while a receive is out. The four histograms together have under a mebibyte.
 //!
-//! Its client also makes single calls for other commands ([`SqsClient`]).
-//!
 //! Never here: credentials in any output, retries, anything of the server.
 
 mod check;
-mod client;
-mod connection;
 mod consumer;
-mod endpoint;
 mod meter;
 mod options;
 mod pace;
 mod plan;
 mod producer;
-pub mod query;
 mod report;
 mod run;
 mod shared;
-mod signer;
 mod stamp;
 mod topic;
 mod wire;
 
-pub use client::{SqsClient, SqsConnector};
-pub use connection::CallError;
-pub use endpoint::{Endpoint, EndpointError, Stream};
 pub use options::Options;
 pub use plan::PlanError;
 pub use run::{BenchError, run};
-pub use signer::{CredentialError, Credentials, HashedBody};

@@ -9,8 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use hdrhistogram::Histogram;
-
-use crate::connection::CallError;
+use hikyaku_client::CallError;
 
 /// Longer latencies count as this one, in microseconds: an hour.
 const LONGEST_US: u64 = 3_600_000_000;

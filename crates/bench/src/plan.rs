@@ -1,14 +1,11 @@
 //! A run whose flags make sense together, and the streams and queues of its producers and consumers.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use hikyaku_client::{CredentialError, Credentials, EndpointError, SqsConnector};
 use zeroize::Zeroizing;
 
-use crate::connection::Client;
-use crate::endpoint::{Endpoint, EndpointError};
 use crate::options::{Options, Phase};
-use crate::signer::{CredentialError, Credentials};
 use crate::stamp::{RUN_LIMIT, STAMP_BYTES, STREAM_LIMIT};
 use crate::wire::BATCH_LIMIT;
 
@@ -100,10 +97,8 @@ pub enum PlanError {
 pub(crate) struct Plan {
     pub(crate) options: Options,
     pub(crate) run: u64,
-    pub(crate) endpoint: Arc<Endpoint>,
-    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) connector: SqsConnector,
     pub(crate) groups: u32,
-    pub(crate) timeout: Duration,
     /// The queue of each stream. With a topic, the producers' streams are repeated for each queue.
     pub(crate) stream_queues: Vec<u32>,
     /// For each producer, the streams that are its own, by queue.
@@ -127,7 +122,8 @@ impl Plan {
         check_body(&options)?;
         check_together(&options)?;
         let credentials = credentials(&options)?;
-        let endpoint = Endpoint::parse(&options.endpoint, options.ca.as_deref())?;
+        let (ca, timeout) = (options.ca.as_deref(), Duration::from_secs(options.timeout));
+        let connector = SqsConnector::new(&options.endpoint, ca, credentials, timeout)?;
         let groups = match options.fifo {
             true => options.groups.unwrap_or(DEFAULT_GROUPS),
             false => 0,
@@ -141,10 +137,8 @@ impl Plan {
             .collect();
         Ok(Self {
             run: random % RUN_LIMIT,
-            endpoint: Arc::new(endpoint),
-            credentials: Arc::new(credentials),
+            connector,
             groups,
-            timeout: Duration::from_secs(options.timeout),
             stream_queues,
             producers,
             consumers,
@@ -164,12 +158,6 @@ impl Plan {
     fn name(&self, part: &str) -> String {
         let suffix = if self.options.fifo { ".fifo" } else { "" };
         format!("hikyaku-bench-{:012x}-{part}{suffix}", self.run)
-    }
-
-    /// A client with a connection of its own.
-    pub(crate) fn client(&self) -> Client {
-        let (endpoint, credentials) = (Arc::clone(&self.endpoint), Arc::clone(&self.credentials));
-        Client::new(endpoint, credentials, self.timeout)
     }
 
     /// How many messages the preload sends a call: as many as go.

@@ -7,17 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hikyaku_client::{Action, Api, CallError, SqsClient};
 use tokio::time::sleep;
 
 use crate::check::{MessageKey, SendOutcome};
-use crate::connection::{CallError, Client};
 use crate::meter::{Call, Deed};
 use crate::pace::{Pace, Stop, Turn};
 use crate::plan::Share;
 use crate::shared::Shared;
 use crate::stamp::{Stamp, put_hex};
 use crate::topic::{self, Publication, Topic};
-use crate::wire::{self, Action, Api, Entries, EntryOutcome};
+use crate::wire::{self, Entries, EntryOutcome};
 
 /// After an error, for the service to get better.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
@@ -31,7 +31,7 @@ type WriteValue<'a> = dyn Fn(&mut Vec<u8>) + 'a;
 /// One producer.
 pub(crate) struct Producer {
     shared: Arc<Shared>,
-    client: Client,
+    client: SqsClient,
     shares: Vec<Share>,
     /// The share to send to next, and in each share the stream.
     next_share: usize,
@@ -43,7 +43,7 @@ pub(crate) struct Producer {
 impl Producer {
     pub(crate) fn new(shared: Arc<Shared>, shares: Vec<Share>) -> Self {
         Self {
-            client: shared.client(),
+            client: shared.connector.client(),
             shared,
             next_share: 0,
             next_streams: vec![0; shares.len()],
@@ -68,7 +68,7 @@ impl Producer {
     async fn send(&mut self, turn: Turn) -> usize {
         let begun = turn.due.unwrap_or_else(|| self.shared.clock.now());
         let (api, body) = self.write(turn.messages, begun);
-        let answer = self.client.call(api, body).await;
+        let answer = self.client.send(api, body).await;
         let ended = self.shared.clock.now();
         let outcomes = self.outcomes(api, answer.as_deref(), ended);
         let count = |wanted| {

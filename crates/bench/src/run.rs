@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use hikyaku_client::{Action, CallError, SqsClient};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-use crate::connection::{CallError, Client};
 use crate::consumer::Consumer;
 use crate::meter::{Clock, Errors};
 use crate::options::{Options, Phase};
@@ -22,7 +22,7 @@ use crate::producer::Producer;
 use crate::report::{DrainEnd, Outcome, Preloaded, Report, Summary};
 use crate::shared::{Queue, Shared};
 use crate::topic::Topic;
-use crate::wire::{self, Action};
+use crate::wire;
 
 /// Between two looks at how far a stage has got.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
@@ -116,7 +116,7 @@ struct Created {
 async fn bench(mut plan: Plan) -> Result<Report, BenchError> {
     let mut interrupts = listen_for_interrupts()?;
     let summary = Summary::of(&plan);
-    let mut client = plan.client();
+    let mut client = plan.connector.client();
     let is_kept = plan.options.keep;
     let mut created = Created::default();
     let result = create(&mut client, &plan, &mut created).await;
@@ -156,7 +156,11 @@ fn listen_for_interrupts() -> io::Result<mpsc::Receiver<()>> {
     Ok(receiver)
 }
 
-async fn create(client: &mut Client, plan: &Plan, created: &mut Created) -> Result<(), BenchError> {
+async fn create(
+    client: &mut SqsClient,
+    plan: &Plan,
+    created: &mut Created,
+) -> Result<(), BenchError> {
     let options = &plan.options;
     let failed = |error: CallError| BenchError::Topic {
         name: plan.topic_name(),
@@ -181,7 +185,7 @@ async fn create(client: &mut Client, plan: &Plan, created: &mut Created) -> Resu
 }
 
 async fn create_queue(
-    client: &mut Client,
+    client: &mut SqsClient,
     name: &str,
     policy: Option<&str>,
     options: &Options,
@@ -201,14 +205,14 @@ async fn create_queue(
         name: name.to_owned(),
         error: error.to_string(),
     };
-    let answer = client.call(Action::CreateQueue, body.into()).await;
+    let answer = client.send(Action::CreateQueue, body.into()).await;
     let answer = answer.map_err(failed)?;
     let not_understood = || String::from_utf8_lossy(&answer).into_owned();
     let url = wire::queue_url(&answer);
     url.ok_or_else(|| failed(CallError::NotUnderstood(not_understood())))
 }
 
-async fn delete(client: &mut Client, created: &Created) {
+async fn delete(client: &mut SqsClient, created: &Created) {
     if let Some(topic) = &created.topic
         && let Err(error) = topic.delete(client).await
     {
@@ -216,7 +220,7 @@ async fn delete(client: &mut Client, created: &Created) {
     }
     for queue in &created.queues {
         let body = wire::delete_queue(&queue.url);
-        if let Err(error) = client.call(Action::DeleteQueue, body.into()).await {
+        if let Err(error) = client.send(Action::DeleteQueue, body.into()).await {
             note(&format!("cannot delete {}: {error}", queue.url));
         }
     }

@@ -1,17 +1,14 @@
 //! What all clients of a run have in common.
 
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
+use hikyaku_client::SqsConnector;
 
 use crate::check::Check;
-use crate::connection::Client;
-use crate::endpoint::Endpoint;
 use crate::meter::{Clock, Meter, locked};
 use crate::options::Options;
 use crate::plan::Plan;
-use crate::signer::Credentials;
 use crate::stamp::{Bodies, BodyFault, Stamp};
 use crate::topic::Topic;
 use crate::wire;
@@ -36,9 +33,7 @@ pub(crate) struct Shared {
     pub(crate) copies: u32,
     /// The streams that producers send. The checker has `copies` times as many.
     streams: u32,
-    endpoint: Arc<Endpoint>,
-    credentials: Arc<Credentials>,
-    timeout: Duration,
+    pub(crate) connector: SqsConnector,
     check: Mutex<Check>,
 }
 
@@ -89,9 +84,7 @@ impl Shared {
             topic,
             copies,
             streams: checked_streams / copies,
-            endpoint: plan.endpoint,
-            credentials: plan.credentials,
-            timeout: plan.timeout,
+            connector: plan.connector,
             check: Mutex::new(check),
             options,
         }
@@ -118,11 +111,5 @@ impl Shared {
     /// The checker. Its lock is never held while waiting.
     pub(crate) fn check(&self) -> MutexGuard<'_, Check> {
         locked(&self.check)
-    }
-
-    /// A client with a connection of its own.
-    pub(crate) fn client(&self) -> Client {
-        let (endpoint, credentials) = (Arc::clone(&self.endpoint), Arc::clone(&self.credentials));
-        Client::new(endpoint, credentials, self.timeout)
     }
 }

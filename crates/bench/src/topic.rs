@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
+use hikyaku_client::query::{self, Form};
+use hikyaku_client::{Action, Api, CallError, SqsClient};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::connection::{CallError, Client};
 use crate::options::{Delivery, Options};
-use crate::query::{self, Form};
-use crate::wire::{Action, Api, EntryOutcome};
+use crate::wire::EntryOutcome;
 
 /// A topic that was created.
 #[derive(Clone, Debug)]
@@ -33,7 +33,7 @@ struct Envelope<'a> {
 
 impl Topic {
     pub(crate) async fn create(
-        client: &mut Client,
+        client: &mut SqsClient,
         name: &str,
         delivery: Delivery,
         options: &Options,
@@ -47,7 +47,7 @@ impl Topic {
         }
         let form = Form::new("CreateTopic").with("Name", name);
         let form = form.with_attributes(&attributes);
-        let response = client.call(Api::Sns, form.into()).await?;
+        let response = client.send(Api::Sns, form.into()).await?;
         let response = String::from_utf8_lossy(&response);
         let arn = query::text(&response, "TopicArn").map(Cow::into_owned);
         let arn = arn.ok_or_else(|| CallError::NotUnderstood(response.into_owned()))?;
@@ -71,11 +71,11 @@ impl Topic {
 
     pub(crate) async fn subscribe(
         &self,
-        client: &mut Client,
+        client: &mut SqsClient,
         queue_url: &str,
     ) -> Result<(), CallError> {
         let body = json!({ "QueueUrl": queue_url, "AttributeNames": ["QueueArn"] });
-        let response = client.call(Action::GetQueueAttributes, body.to_string().into());
+        let response = client.send(Action::GetQueueAttributes, body.to_string().into());
         let response: Value = serde_json::from_slice(&response.await?).unwrap_or_default();
         let queue_arn = response["Attributes"]["QueueArn"].as_str();
         let queue_arn = queue_arn.ok_or_else(|| CallError::NotUnderstood(response.to_string()))?;
@@ -85,13 +85,13 @@ impl Topic {
             .with("Protocol", "sqs")
             .with("Endpoint", queue_arn)
             .with_attributes(&[("RawMessageDelivery", &is_raw)]);
-        client.call(Api::Sns, form.into()).await.map(drop)
+        client.send(Api::Sns, form.into()).await.map(drop)
     }
 
     /// Deletes the topic with its subscriptions.
-    pub(crate) async fn delete(&self, client: &mut Client) -> Result<(), CallError> {
+    pub(crate) async fn delete(&self, client: &mut SqsClient) -> Result<(), CallError> {
         let form = Form::new("DeleteTopic").with("TopicArn", &self.arn);
-        client.call(Api::Sns, form.into()).await.map(drop)
+        client.send(Api::Sns, form.into()).await.map(drop)
     }
 
     /// The published message in a received body; `None` if its envelope is missing.

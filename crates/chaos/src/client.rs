@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_bench::{HashedBody, SqsClient};
+use hikyaku_client::{HashedBody, SqsClient};
 use http::Request;
 use http_body_util::Full;
 use serde_json::{Map, Value, json};
@@ -25,7 +25,7 @@ mod topics;
 mod types;
 mod wire;
 
-pub use hikyaku_bench::CallError;
+pub use hikyaku_client::CallError;
 pub use topics::Filter;
 pub use types::{Accepted, Counts, EntryError, EntryResult, Incoming, Outgoing, Wanted};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use hikyaku_bench::SqsConnector;
+use hikyaku_client::SqsConnector;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 

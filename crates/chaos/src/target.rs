@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use hikyaku_bench::SqsConnector;
+use hikyaku_client::SqsConnector;
 
 use crate::faults::commands::Commands;
 use crate::faults::helm::Release;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::slice;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use hikyaku_bench::{CallError, HashedBody, SqsClient, SqsConnector};
+use hikyaku_client::{CallError, HashedBody, SqsClient, SqsConnector};
 use serde_json::json;
 use tokio::sync::watch;
 

@@ -1,7 +1,7 @@
 //! `SendMessageBatch` and `PublishBatch`: their requests, and the outcome of each entry in their responses.
 
-use hikyaku_bench::CallError;
-use hikyaku_bench::query::{Form, elements, text};
+use hikyaku_client::CallError;
+use hikyaku_client::query::{Form, elements, text};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -142,7 +142,7 @@ fn rejected(code: &str, message: &str) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    use hikyaku_bench::CallError;
+    use hikyaku_client::CallError;
 
     use super::{BatchResult, outcome_of_error};
     use crate::row::Outcome;

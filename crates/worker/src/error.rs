@@ -2,7 +2,7 @@
 
 use std::io;
 
-use hikyaku_bench::CallError;
+use hikyaku_client::CallError;
 
 use crate::options::InvalidOptions;
 

@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use hikyaku_bench::CallError;
+use hikyaku_client::CallError;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tracing::warn;

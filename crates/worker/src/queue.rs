@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use hikyaku_bench::CallError;
+use hikyaku_client::CallError;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::sleep;

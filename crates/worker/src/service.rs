@@ -10,7 +10,7 @@ use std::{env, io};
 
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
-use hikyaku_bench::{Endpoint, EndpointError, Stream};
+use hikyaku_client::{Endpoint, EndpointError, Stream};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
-use hikyaku_bench::{CallError, HashedBody, SqsClient, SqsConnector};
+use hikyaku_client::{CallError, HashedBody, SqsClient, SqsConnector};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -152,7 +152,7 @@ pub(crate) fn is_rejection(error: &CallError) -> bool {
 mod tests {
     use std::time::Duration;
 
-    use hikyaku_bench::CallError;
+    use hikyaku_client::CallError;
 
     use super::is_rejection;
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use hikyaku_admin_api::replays::{DescribeReplay, Replay, ReplayStatus, StartReplay};
-use hikyaku_bench::query::{self, Form};
 use hikyaku_chaos::client::Outgoing;
 use hikyaku_chaos::recorder::TENANT;
+use hikyaku_client::query::{self, Form};
 use serde_json::json;
 use tokio::time::sleep;
 

@@ -1,7 +1,7 @@
 //! Fills a cluster with some of everything that a backup holds.
 
 use anyhow::ensure;
-use hikyaku_bench::query::Form;
+use hikyaku_client::query::Form;
 use serde_json::json;
 
 use super::node::{Node, text, until};

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
-use hikyaku_bench::query::{Form, text};
 use hikyaku_chaos::client::Connection;
+use hikyaku_client::query::{Form, text};
 use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};
 

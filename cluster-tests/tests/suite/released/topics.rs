@@ -2,8 +2,8 @@
 //! outbox, because the tenant of their queue is at its limit.
 
 use anyhow::{Context, ensure};
-use hikyaku_bench::query::Form;
 use hikyaku_chaos::client::Wanted;
+use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};
 

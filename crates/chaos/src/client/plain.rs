@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_bench::{CallError, query};
+use hikyaku_client::{CallError, query};
 use http::{Request, header, request};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;

@@ -1,6 +1,6 @@
 //! The SNS actions of the load, in the Query protocol.
 
-use hikyaku_bench::query::{self, Form};
+use hikyaku_client::query::{self, Form};
 use serde_json::{Value, json};
 
 use super::types::{Accepted, EntryResult, Outgoing};

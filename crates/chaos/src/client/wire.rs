@@ -1,6 +1,6 @@
 //! The JSON of requests and answers.
 
-use hikyaku_bench::CallError;
+use hikyaku_client::CallError;
 use serde_json::{Map, Value, json};
 
 use super::types::{Accepted, Counts, EntryError, EntryResult, Incoming, Outgoing};

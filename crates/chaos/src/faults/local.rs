@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use hikyaku_bench::{Credentials, SqsConnector};
+use hikyaku_client::{Credentials, SqsConnector};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::process::Command;

@@ -11,7 +11,7 @@ mod topics;
 
 use std::time::Duration;
 
-use hikyaku_bench::SqsConnector;
+use hikyaku_client::SqsConnector;
 use tokio::time::{sleep, sleep_until};
 
 use crate::history::lines;

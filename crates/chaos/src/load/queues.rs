@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures_util::future::join_all;
-use hikyaku_bench::SqsConnector;
+use hikyaku_client::SqsConnector;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 

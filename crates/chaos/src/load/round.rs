@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_bench::SqsConnector;
+use hikyaku_client::SqsConnector;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -7,7 +7,7 @@ use super::profile::credentials;
 use anyhow::{Context, ensure};
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
-use hikyaku_bench::SqsConnector;
+use hikyaku_client::SqsConnector;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use tokio::sync::watch;

@@ -9,7 +9,7 @@ use crate::output::progress::Progress;
 use anyhow::{Error, anyhow, ensure};
 use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
 use hikyaku_admin_api::{Declaration, QueueStats};
-use hikyaku_bench::{CallError, SqsClient};
+use hikyaku_client::{CallError, SqsClient};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;

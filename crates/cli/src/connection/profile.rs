@@ -4,7 +4,7 @@ use super::context::Context as Chosen;
 use super::credential_process::{self, AccessKey};
 use crate::output::note;
 use anyhow::{Context, bail};
-use hikyaku_bench::Credentials;
+use hikyaku_client::Credentials;
 use hikyaku_server::read_text;
 use std::collections::BTreeMap;
 use std::env;

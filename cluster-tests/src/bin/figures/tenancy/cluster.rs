@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Context;
-use hikyaku_bench::{Credentials, SqsClient};
+use hikyaku_client::{Credentials, SqsClient};
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_proto::admin::CallRequest;
 use hikyaku_proto::admin::admin_client::AdminClient;

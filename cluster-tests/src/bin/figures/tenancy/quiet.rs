@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use hikyaku_bench::SqsClient;
+use hikyaku_client::SqsClient;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 

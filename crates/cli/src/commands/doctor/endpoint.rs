@@ -6,7 +6,7 @@ use crate::connection::context::Context;
 use crate::connection::endpoint::{authority, is_loopback, no_endpoint};
 use crate::connection::port::{Protocol, connection_fault, protocol};
 use crate::connection::profile::credentials;
-use hikyaku_bench::{CallError, SqsClient};
+use hikyaku_client::{CallError, SqsClient};
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -15,10 +15,10 @@ use hyper_util::rt::TokioIo;
 use serde::Deserialize;
 use tokio::time::timeout;
 
+use crate::api::Api;
 use crate::endpoint::{Endpoint, Stream};
 use crate::query;
 use crate::signer::{Credentials, HashedBody, Signer};
-use crate::wire::Api;
 
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]

@@ -55,7 +55,7 @@ impl Form {
     }
 
     /// Adds a parameter whose value needs no encoding.
-    pub(crate) fn plain(&mut self, name: &str, write: impl FnOnce(&mut Vec<u8>)) {
+    pub fn plain(&mut self, name: &str, write: impl FnOnce(&mut Vec<u8>)) {
         self.0.push(b'&');
         self.0.extend_from_slice(name.as_bytes());
         self.0.push(b'=');

@@ -13,7 +13,7 @@ use http::HeaderValue;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::wire::Api;
+use crate::api::Api;
 
 /// The key that signs, and the region. Never shown.
 pub struct Credentials {
@@ -272,7 +272,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::wire::Action;
+    use crate::api::Action;
 
     const ID: &str = "AKIAIOSFODNN7EXAMPLE";
     const SECRET: &str = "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";

@@ -5,7 +5,7 @@ use tokio::net::{TcpListener, TcpStream};
 use zeroize::Zeroizing;
 
 use super::*;
-use crate::wire::Action;
+use crate::api::Action;
 
 const BODY: &str = r#"{"QueueName":"q"}"#;
 

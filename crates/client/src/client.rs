@@ -8,10 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::Value;
 
+use crate::api::{Action, Api};
 use crate::connection::{CallError, Client};
 use crate::endpoint::{Endpoint, EndpointError};
 use crate::signer::{Credentials, HashedBody};
-use crate::wire::{Action, Api};
 
 /// A signing client with one connection, which it opens again when it broke.
 pub struct SqsClient {
@@ -119,6 +119,11 @@ impl SqsClient {
     /// As [`SqsClient::call`].
     pub async fn post_sns(&mut self, form: impl Into<Bytes>) -> Result<Bytes, CallError> {
         self.client.call(Api::Sns, form.into()).await
+    }
+
+    /// Runs an action of either API, once, and returns its output unparsed.
+    pub async fn send(&mut self, api: impl Into<Api>, input: Bytes) -> Result<Bytes, CallError> {
+        self.client.call(api, input).await
     }
 
     /// The host and port of the endpoint, as in the `Host` header.
