@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use hikyaku_client::{CredentialError, Credentials, EndpointError, SqsConnector};
+use hikyaku_client::{CredentialError, Credentials, SqsConnector};
+use hikyaku_net::EndpointError;
 use zeroize::Zeroizing;
 
 use crate::options::{Options, Phase};

@@ -52,7 +52,7 @@ impl Connection {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         Ok(Self(Transport::Plain(
-            Plain::open(stream, host, timeout).await?,
+            Plain::open(Box::new(stream), host, timeout).await?,
         )))
     }
 

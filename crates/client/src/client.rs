@@ -1,22 +1,34 @@
-//! Single calls of the SQS and SNS APIs with access keys, to any endpoint: for commands that act on queues.
+//! Signed calls over one HTTP/1.1 connection, which is kept alive and opened again when it broke.
+//!
+//! A call is one attempt: only a request that certainly never left is given to a new connection.
 
 use std::fmt;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use hikyaku_net::{Endpoint, EndpointError, HttpConnection};
+use http::{HeaderValue, Request, header, response};
+use http_body_util::Full;
 use serde_json::Value;
+use tokio::time::timeout;
 
 use crate::api::{Action, Api};
-use crate::connection::{CallError, Client};
-use crate::endpoint::{Endpoint, EndpointError};
-use crate::signer::{Credentials, HashedBody};
+use crate::error::CallError;
+use crate::signer::{Credentials, HashedBody, Signer};
 
-/// A signing client with one connection, which it opens again when it broke.
+/// A signing client that makes one call after the other.
 pub struct SqsClient {
-    client: Client,
-    authority: String,
+    endpoint: Arc<Endpoint>,
+    host: HeaderValue,
+    session_token: Option<HeaderValue>,
+    signer: Signer,
+    timeout: Duration,
+    /// A call takes the connection, so the response to a cancelled call never reaches the next one.
+    idle: Option<HttpConnection>,
+    last_date: Option<HeaderValue>,
 }
 
 /// Makes clients that share an endpoint and credentials.
@@ -48,17 +60,27 @@ impl SqsConnector {
     /// A client with a connection of its own.
     #[must_use]
     pub fn client(&self) -> SqsClient {
-        let (endpoint, credentials) = (Arc::clone(&self.endpoint), Arc::clone(&self.credentials));
+        let authority = self.endpoint.authority();
+        let session_token = self.credentials.session_token.as_ref().map(|token| {
+            let mut token = HeaderValue::from_str(token).expect("the token was checked");
+            token.set_sensitive(true);
+            token
+        });
         SqsClient {
-            authority: endpoint.authority().to_owned(),
-            client: Client::new(endpoint, credentials, self.timeout),
+            endpoint: Arc::clone(&self.endpoint),
+            host: HeaderValue::from_str(authority).expect("a URI's host is ASCII"),
+            session_token,
+            signer: Signer::new(Arc::clone(&self.credentials), authority.to_owned()),
+            timeout: self.timeout,
+            idle: None,
+            last_date: None,
         }
     }
 }
 
 impl fmt::Debug for SqsClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("SqsClient").field(&self.authority).finish()
+        f.debug_tuple("SqsClient").field(&self.authority()).finish()
     }
 }
 
@@ -110,7 +132,7 @@ impl SqsClient {
     /// As [`SqsClient::call`].
     pub async fn post(&mut self, action: &str, input: HashedBody) -> Result<Bytes, CallError> {
         let action = Action::named(action).expect("the caller asked whether it is known");
-        self.client.call_hashed(action.into(), input).await
+        self.send_hashed(action.into(), input).await
     }
 
     /// Runs an SNS action, once. The input is a [`Form`](crate::query::Form), and the output is XML.
@@ -118,23 +140,84 @@ impl SqsClient {
     /// # Errors
     /// As [`SqsClient::call`].
     pub async fn post_sns(&mut self, form: impl Into<Bytes>) -> Result<Bytes, CallError> {
-        self.client.call(Api::Sns, form.into()).await
+        self.send(Api::Sns, form.into()).await
     }
 
     /// Runs an action of either API, once, and returns its output unparsed.
     pub async fn send(&mut self, api: impl Into<Api>, input: Bytes) -> Result<Bytes, CallError> {
-        self.client.call(api, input).await
+        self.send_hashed(api.into(), HashedBody::new(input)).await
     }
 
     /// The host and port of the endpoint, as in the `Host` header.
     #[must_use]
     pub fn authority(&self) -> &str {
-        &self.authority
+        self.endpoint.authority()
     }
 
     /// The `Date` header of the last answer, by the service's clock.
     #[must_use]
     pub fn last_date(&self) -> Option<&str> {
-        self.client.last_date()
+        self.last_date.as_ref()?.to_str().ok()
+    }
+
+    async fn send_hashed(&mut self, api: Api, body: HashedBody) -> Result<Bytes, CallError> {
+        let request = self.request(api, body);
+        let response = timeout(self.timeout, self.exchange(request)).await;
+        let (head, body) = response.map_err(|_| CallError::TooSlow(self.timeout))??;
+        self.last_date = head.headers.get(header::DATE).cloned();
+        match head.status.is_success() {
+            true => Ok(body),
+            false => Err(CallError::refused(&head, &body)),
+        }
+    }
+
+    fn request(&mut self, api: Api, body: HashedBody) -> Request<Full<Bytes>> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let second = now.expect("the clock is past 1970").as_secs();
+        let signed = self.signer.sign(api, &body, second);
+        let mut request = Request::new(Full::from(body.bytes));
+        *request.method_mut() = http::Method::POST;
+        let headers = request.headers_mut();
+        headers.insert(header::HOST, self.host.clone());
+        let content_type = HeaderValue::from_static(api.content_type());
+        headers.insert(header::CONTENT_TYPE, content_type);
+        if let Some(target) = api.target() {
+            headers.insert("x-amz-target", HeaderValue::from_static(target));
+        }
+        headers.insert("x-amz-date", signed.date);
+        headers.insert(header::AUTHORIZATION, signed.authorization);
+        if let Some(token) = &self.session_token {
+            headers.insert("x-amz-security-token", token.clone());
+        }
+        request
+    }
+
+    async fn exchange(
+        &mut self,
+        mut request: Request<Full<Bytes>>,
+    ) -> Result<(response::Parts, Bytes), CallError> {
+        // The server may have closed the idle connection. A new one is then the second and last attempt.
+        loop {
+            let (mut connection, is_new) = match self.idle.take() {
+                Some(connection) => (connection, false),
+                None => {
+                    let stream = self.endpoint.connect().await.map_err(CallError::Connect)?;
+                    (HttpConnection::open(stream).await?, true)
+                }
+            };
+            match connection.exchange(request).await {
+                Ok(response) => {
+                    self.idle = Some(connection);
+                    return Ok(response);
+                }
+                Err(error) => request = *error.unsent.ok_or(error.cause)?,
+            }
+            if is_new {
+                return Err(CallError::Connect(ErrorKind::ConnectionReset.into()));
+            }
+        }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,13 +4,11 @@
 
 mod api;
 mod client;
-mod connection;
-mod endpoint;
+mod error;
 pub mod query;
 mod signer;
 
 pub use api::{Action, Api};
 pub use client::{SqsClient, SqsConnector};
-pub use connection::CallError;
-pub use endpoint::{Endpoint, EndpointError, Stream};
+pub use error::CallError;
 pub use signer::{CredentialError, Credentials, HashedBody};

@@ -1,22 +1,16 @@
 //! A client of the Kubernetes API that authenticates as the pod's service account.
 
 use bytes::Bytes;
+use hikyaku_net::{Endpoint, HttpConnection};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use serde_json::{Value, json};
 use std::error::Error;
-use std::sync::Arc;
+use std::path::Path;
 use std::time::Duration;
 use std::{env, fs};
-use tokio::net::TcpStream;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 
 const CREDENTIALS: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,8 +24,7 @@ type Cause = Box<dyn Error + Send + Sync>;
 
 /// The API server of the cluster in which this process runs.
 pub struct Api {
-    host: String,
-    port: u16,
+    url: String,
 }
 
 /// Why a request failed.
@@ -76,9 +69,13 @@ impl Api {
     pub fn in_cluster() -> Result<Self, ApiError> {
         let host = env::var("KUBERNETES_SERVICE_HOST").ok();
         let port = env::var("KUBERNETES_SERVICE_PORT").ok();
-        let port = port.and_then(|port| port.parse().ok());
+        let port = port.and_then(|port| port.parse::<u16>().ok());
         let (host, port) = host.zip(port).ok_or(ApiError::NotInPod)?;
-        Ok(Self { host, port })
+        let url = match host.contains(':') {
+            true => format!("https://[{host}]:{port}"),
+            false => format!("https://{host}:{port}"),
+        };
+        Ok(Self { url })
     }
 
     /// The zone label of a Kubernetes node, if it has one.
@@ -181,46 +178,25 @@ impl Api {
             .uri(path)
             .header(HOST, "kubernetes.default.svc")
             .header(USER_AGENT, "hikyaku")
-            .header(
-                AUTHORIZATION,
-                format!("Bearer {}", credential("token")?.trim()),
-            )
+            .header(AUTHORIZATION, format!("Bearer {}", token()?.trim()))
             .header(CONTENT_TYPE, content_type)
             .body(Full::<Bytes>::from(
                 body.map(Value::to_string).unwrap_or_default(),
             ))?;
-        let stream = TcpStream::connect((&*self.host, self.port)).await?;
-        stream.set_nodelay(true)?;
-        let name = ServerName::try_from(self.host.clone())?;
-        let stream = connector()?.connect(name, stream).await?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        // Dropping the set closes the connection.
-        let mut tasks = JoinSet::new();
-        tasks.spawn(connection);
-        let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await?;
+        let ca_file = Path::new(CREDENTIALS).join("ca.crt");
+        let endpoint = Endpoint::parse(&self.url, Some(&ca_file))?;
+        let mut connection = HttpConnection::open(endpoint.connect().await?).await?;
+        let (head, body) = connection.send(request).await?.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect();
+        let body = connection.drive(body).await?;
         Ok((head.status, body.to_bytes()))
     }
 }
 
 /// Credentials are read for each request, because the kubelet rotates them.
-fn credential(name: &str) -> Result<String, String> {
-    let path = format!("{CREDENTIALS}/{name}");
+fn token() -> Result<String, String> {
+    let path = format!("{CREDENTIALS}/token");
     fs::read_to_string(&path).map_err(|error| format!("cannot read {path}: {error}"))
-}
-
-fn connector() -> Result<TlsConnector, Cause> {
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(credential("ca.crt")?.as_bytes()) {
-        roots.add(certificate?)?;
-    }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(Arc::new(config).into())
 }
 
 fn found(response: Result<Value, ApiError>) -> Result<Option<Value>, ApiError> {

@@ -10,11 +10,10 @@ use std::{env, io};
 
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
-use hikyaku_client::{Endpoint, EndpointError, Stream};
+use hikyaku_net::{Endpoint, EndpointError, HttpConnection, Stream};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout, timeout_at};
 use tracing::warn;
@@ -183,19 +182,15 @@ async fn post(
     request: Request<Full<Bytes>>,
     status: &mut Option<StatusCode>,
 ) -> hyper::Result<()> {
-    let mut builder = http1::Builder::new();
-    let (mut sender, connection) = builder
-        .title_case_headers(true)
-        .handshake(TokioIo::new(stream))
-        .await?;
-    let exchange = async move {
-        let mut response = sender.send_request(request).await?;
-        *status = Some(response.status());
-        while response.frame().await.transpose()?.is_some() {}
-        Ok(())
-    };
-    // An error of the connection also fails the exchange.
-    tokio::join!(exchange, connection).0
+    let mut options = http1::Builder::new();
+    let mut connection =
+        HttpConnection::open_with(stream, options.title_case_headers(true)).await?;
+    let response = connection.send(request).await;
+    let mut response = response.map_err(|error| error.cause)?;
+    *status = Some(response.status());
+    while let Some(Ok(_)) = connection.drive(response.frame()).await {}
+    // A service may respond before it has read the whole request.
+    connection.ready().await
 }
 
 fn outcome(status: StatusCode) -> Outcome {

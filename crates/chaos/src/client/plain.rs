@@ -4,17 +4,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_client::{CallError, query};
+use hikyaku_net::{HttpConnection, Stream};
 use http::{Request, header, request};
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
+use http_body_util::Full;
 use tokio::task::JoinHandle;
 
 /// An open connection.
 #[derive(Debug)]
 pub struct Plain {
-    requests: http1::SendRequest<Full<Bytes>>,
+    connection: HttpConnection,
     driver: JoinHandle<Result<(), hyper::Error>>,
     host: String,
     timeout: Duration,
@@ -29,14 +27,15 @@ impl Drop for Plain {
 }
 
 impl Plain {
-    pub async fn open<S>(stream: S, host: &str, timeout: Duration) -> Result<Self, CallError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    {
-        let (requests, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    pub async fn open(
+        stream: Box<dyn Stream>,
+        host: &str,
+        timeout: Duration,
+    ) -> Result<Self, CallError> {
+        let mut connection = HttpConnection::open(stream).await?;
         Ok(Self {
-            requests,
-            driver: tokio::spawn(connection),
+            driver: tokio::spawn(connection.take_driver().expect("the connection is new")),
+            connection,
             host: host.to_owned(),
             timeout,
             traceparent: None,
@@ -44,7 +43,7 @@ impl Plain {
     }
 
     pub fn is_usable(&self) -> bool {
-        !self.requests.is_closed()
+        !self.connection.is_closed()
     }
 
     pub async fn post(&mut self, action: &str, body: Bytes) -> Result<Bytes, CallError> {
@@ -91,12 +90,8 @@ impl Plain {
         &mut self,
         request: Request<Full<Bytes>>,
     ) -> Result<(http::response::Parts, Bytes), CallError> {
-        let exchange = async {
-            self.requests.ready().await?;
-            let (head, body) = self.requests.send_request(request).await?.into_parts();
-            Ok((head, body.collect().await?.to_bytes()))
-        };
-        let answer = tokio::time::timeout(self.timeout, exchange).await;
-        answer.map_err(|_| CallError::TooSlow(self.timeout))?
+        let response = tokio::time::timeout(self.timeout, self.connection.exchange(request)).await;
+        let response = response.map_err(|_| CallError::TooSlow(self.timeout))?;
+        response.map_err(|error| CallError::Broken(error.cause))
     }
 }

@@ -7,10 +7,10 @@ use super::address::AdminAddress;
 use super::context::Context as Chosen;
 use super::port::{Protocol, connection_fault, protocol};
 use anyhow::{Context, anyhow, bail};
+use hikyaku_net::tls::system_roots;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_server::{read_pem, read_text};
-use rustls::RootCertStore;
 use std::error::Error;
 use std::path::Path;
 use std::time::Duration;
@@ -175,9 +175,7 @@ pub fn is_transport_error(status: &Status) -> bool {
 
 /// Trusts the CAs of the operating system.
 fn system_tls() -> ClientTlsConfig {
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    ClientTlsConfig::new().trust_anchors(store.roots)
+    ClientTlsConfig::new().trust_anchors(system_roots().roots)
 }
 
 fn token(path: &Path) -> anyhow::Result<MetadataValue<Ascii>> {

@@ -4,7 +4,6 @@
 //! no timer between requests.
 
 mod authentication;
-mod connection;
 mod pool;
 mod resolver;
 #[cfg(test)]
@@ -17,18 +16,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_aws::network::Network;
+use hikyaku_net::{HttpConnection, tls};
 use http::header::{self, HeaderName};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 
-use self::connection::Connection;
 use self::pool::Pool;
 use self::resolver::Resolver;
 use super::addresses::is_allowed;
@@ -58,6 +58,12 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time to connect to an address before the next is tried; enough for one retransmitted SYN.
 const FALLBACK_TIMEOUT: Duration = Duration::from_millis(2_500);
+
+/// The limit for the head of a response, and for its body, in bytes.
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
+
+/// The body of a response is read only to reuse the connection, which is not worth a longer wait.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(250);
 
 const FIXED_HEADERS: [(&str, &str); 3] = [
     ("connection", "Keep-Alive"),
@@ -121,7 +127,7 @@ impl Client {
             PostError::retryable(format!("no response in {} s", ATTEMPT_TIMEOUT.as_secs()))
         })??;
         let (head, body) = response.into_parts();
-        if connection.drain(body).await {
+        if timeout(DRAIN_TIMEOUT, drain(&mut connection, body)).await == Ok(Some(())) {
             self.pool.put(origin, connection);
         }
         Ok(Response::from_parts(head, ()))
@@ -131,7 +137,7 @@ impl Client {
         &self,
         origin: &Origin,
         request: &Request<Full<Bytes>>,
-    ) -> Result<(Connection, Response<Incoming>), PostError> {
+    ) -> Result<(HttpConnection, Response<Incoming>), PostError> {
         // The server may have closed an idle connection, with or without a 408. That is not a failed attempt.
         if let Some(mut idle) = self.pool.take(origin)
             && let Ok(response) = idle.send(request.clone()).await
@@ -140,11 +146,11 @@ impl Client {
             return Ok((idle, response));
         }
         let mut connection = self.connect(origin).await?;
-        let response = connection.send(request.clone()).await?;
-        Ok((connection, response))
+        let response = connection.send(request.clone()).await;
+        Ok((connection, response.map_err(|error| error.cause)?))
     }
 
-    async fn connect(&self, origin: &Origin) -> Result<Connection, PostError> {
+    async fn connect(&self, origin: &Origin) -> Result<HttpConnection, PostError> {
         let mut addresses = self.resolver.resolve(&origin.host).await;
         if addresses.is_empty() {
             return Err(PostError::retryable("the host name does not resolve"));
@@ -157,14 +163,16 @@ impl Client {
         let stream = connect_tcp(others, *last, origin.port)
             .await
             .map_err(|error| PostError::retryable(format!("cannot connect: {}", error.kind())))?;
+        let mut options = http1::Builder::new();
+        options.max_buf_size(MAX_RESPONSE_BYTES);
         if !origin.is_tls {
-            return Ok(Connection::open(Box::new(stream)).await?);
+            return Ok(HttpConnection::open_with(Box::new(stream), &options).await?);
         }
         let name = ServerName::try_from(origin.host.clone())
             .map_err(|_| PostError::lasting("the host name is not valid for TLS"))?;
         let connector = self.tls.get_or_init(system_connector).await;
         let stream = connector.connect(name, stream).await.map_err(tls_error)?;
-        Ok(Connection::open(Box::new(stream)).await?)
+        Ok(HttpConnection::open_with(Box::new(stream), &options).await?)
     }
 }
 
@@ -226,6 +234,18 @@ async fn connect_tcp(others: &[IpAddr], last: IpAddr, port: u16) -> io::Result<T
     connect(last).await
 }
 
+/// Discards the body of a response. `None` if the connection cannot take another request.
+async fn drain(connection: &mut HttpConnection, mut body: Incoming) -> Option<()> {
+    let mut bytes = 0;
+    while let Some(frame) = connection.drive(body.frame()).await {
+        bytes += frame.ok()?.data_ref().map_or(0, Bytes::len);
+        if bytes > MAX_RESPONSE_BYTES {
+            return None;
+        }
+    }
+    connection.ready().await.ok()
+}
+
 /// Shortens the error, which can list all the names in the server's certificate.
 fn tls_error(error: io::Error) -> PostError {
     PostError::retryable(format!("TLS handshake failed: {:.160}", error.to_string()))
@@ -233,10 +253,8 @@ fn tls_error(error: io::Error) -> PostError {
 
 /// Trusts the system's CA certificates, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
 async fn system_connector() -> TlsConnector {
-    let mut roots = RootCertStore::empty();
-    if let Ok(found) = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await {
-        roots.add_parsable_certificates(found.certs);
-    }
+    let roots = tokio::task::spawn_blocking(tls::system_roots).await;
+    let roots = roots.unwrap_or_else(|_| RootCertStore::empty());
     if roots.is_empty() {
         tracing::warn!("no CA certificates found; deliveries to HTTPS subscriptions will fail");
     }
@@ -244,11 +262,5 @@ async fn system_connector() -> TlsConnector {
 }
 
 fn connector(roots: RootCertStore) -> TlsConnector {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("the provider supports TLS 1.2 and 1.3")
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    TlsConnector::from(Arc::new(config))
+    Arc::new(tls::client_config(roots)).into()
 }

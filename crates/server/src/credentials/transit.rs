@@ -5,7 +5,6 @@
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -13,12 +12,13 @@ use base64::engine::general_purpose::STANDARD;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{KeyBytes, KeyError, KeyService};
 use hikyaku_metadata::TenantId;
+use hikyaku_net::tls::{client_config, system_roots};
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode};
+use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -67,12 +67,7 @@ impl Transit {
             return Ok(None);
         };
         read_token(token_file)?;
-        let tls =
-            ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-                .with_safe_default_protocol_versions()
-                .expect("the provider supports TLS 1.2 and 1.3")
-                .with_root_certificates(roots(config.ca_file.as_deref())?)
-                .with_no_client_auth();
+        let tls = client_config(roots(config.ca_file.as_deref())?);
         // A redirect or a proxy would get the token.
         let client = Client::builder()
             .tls_backend_preconfigured(tls)
@@ -222,10 +217,8 @@ fn read_token(path: &Path) -> Result<HeaderValue, TransitError> {
 }
 
 fn roots(ca_file: Option<&Path>) -> Result<RootCertStore, TransitError> {
-    let mut roots = RootCertStore::empty();
     let Some(path) = ca_file else {
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        return Ok(roots);
+        return Ok(system_roots());
     };
     let failed = |reason| TransitError::File {
         what: "CA certificates",
@@ -233,6 +226,7 @@ fn roots(ca_file: Option<&Path>) -> Result<RootCertStore, TransitError> {
         reason,
     };
     let pem = read_pem(path).map_err(|it| failed(it.to_string()))?;
+    let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
     match roots.is_empty() {
         true => Err(failed("it has no certificate in PEM".to_owned())),

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hikyaku_net::HttpConnection;
 use tokio::time::Instant;
 
-use super::connection::Connection;
 use crate::webhooks::endpoint::Origin;
 
 /// The idle connections to all origins, oldest first.
@@ -15,7 +15,7 @@ pub(super) struct Pool(Mutex<VecDeque<Idle>>);
 
 struct Idle {
     origin: Origin,
-    connection: Connection,
+    connection: HttpConnection,
     since: Instant,
 }
 
@@ -27,14 +27,14 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
 
 impl Pool {
     /// Takes the most recently used connection to `origin`.
-    pub(super) fn take(&self, origin: &Origin) -> Option<Connection> {
+    pub(super) fn take(&self, origin: &Origin) -> Option<HttpConnection> {
         let mut idle = self.unexpired();
         let position = idle.iter().rposition(|it| it.origin == *origin)?;
         idle.remove(position).map(|it| it.connection)
     }
 
     /// Keeps a connection; a full pool closes its oldest.
-    pub(super) fn put(&self, origin: &Origin, connection: Connection) {
+    pub(super) fn put(&self, origin: &Origin, connection: HttpConnection) {
         let mut idle = self.unexpired();
         if idle.len() == MAX_IDLE_CONNECTIONS {
             idle.pop_front();

@@ -1,18 +1,20 @@
 //! Where the service is, and how its bytes get there: TCP, or TLS over it.
 
+use std::error::Error;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use http::Uri;
 use http::uri::Scheme;
-use rustls::crypto::ring;
+use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+
+use crate::connection::Stream;
+use crate::tls::{client_config, system_roots};
 
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,11 +41,6 @@ pub struct Endpoint {
     authority: String,
     tls: Option<(TlsConnector, ServerName<'static>)>,
 }
-
-/// A connection's bytes.
-pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 impl Endpoint {
     /// Reads a URL. `ca` is a file of certificates to trust instead of the system's.
@@ -77,7 +74,7 @@ impl Endpoint {
             .to_owned();
         let tls = if is_tls {
             let name = ServerName::try_from(host.clone()).map_err(|_| invalid())?;
-            Some((connector(ca)?, name))
+            Some((Arc::new(client_config(roots(ca)?)).into(), name))
         } else {
             None
         };
@@ -105,33 +102,28 @@ impl Endpoint {
     }
 }
 
-fn connector(ca: Option<&Path>) -> Result<TlsConnector, EndpointError> {
+fn roots(ca: Option<&Path>) -> Result<RootCertStore, EndpointError> {
+    let Some(file) = ca else {
+        let roots = system_roots();
+        if roots.is_empty() {
+            let errors = rustls_native_certs::load_native_certs().errors;
+            return Err(EndpointError::NoRoots(format!("{errors:?}")));
+        }
+        return Ok(roots);
+    };
+    read_roots(file)
+        .map_err(|error| EndpointError::Ca(file.display().to_string(), error.to_string()))
+}
+
+fn read_roots(file: &Path) -> Result<RootCertStore, Box<dyn Error>> {
     let mut roots = RootCertStore::empty();
-    if let Some(file) = ca {
-        let shown = file.display().to_string();
-        let refused = |error: String| EndpointError::Ca(shown.clone(), error);
-        let certificates =
-            CertificateDer::pem_file_iter(file).map_err(|e| refused(e.to_string()))?;
-        for certificate in certificates {
-            let certificate = certificate.map_err(|e| refused(e.to_string()))?;
-            roots.add(certificate).map_err(|e| refused(e.to_string()))?;
-        }
-        if roots.is_empty() {
-            return Err(refused("the file contains no certificates".to_owned()));
-        }
-    } else {
-        let found = rustls_native_certs::load_native_certs();
-        roots.add_parsable_certificates(found.certs);
-        if roots.is_empty() {
-            return Err(EndpointError::NoRoots(format!("{:?}", found.errors)));
-        }
+    for certificate in CertificateDer::pem_file_iter(file)? {
+        roots.add(certificate?)?;
     }
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .expect("the provider has what TLS 1.2 and 1.3 need")
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(TlsConnector::from(Arc::new(config)))
+    if roots.is_empty() {
+        return Err("the file contains no certificates".into());
+    }
+    Ok(roots)
 }
 
 #[cfg(test)]

@@ -5,22 +5,20 @@ use tokio::net::{TcpListener, TcpStream};
 use zeroize::Zeroizing;
 
 use super::*;
-use crate::api::Action;
 
 const BODY: &str = r#"{"QueueName":"q"}"#;
 
 /// Nothing in these tests takes so long, but for the call that is never answered.
 const LONG: Duration = Duration::from_secs(60);
 
-fn client(url: &str, ca: Option<&std::path::Path>, timeout: Duration) -> Client {
+fn client(url: &str, ca: Option<&std::path::Path>, timeout: Duration) -> SqsClient {
     let credentials = Credentials {
         access_key_id: "id".to_owned(),
         secret: Zeroizing::new("secret".to_owned()),
         session_token: Some(Zeroizing::new("token".to_owned())),
         region: "r".to_owned(),
     };
-    let endpoint = Endpoint::parse(url, ca).unwrap();
-    Client::new(Arc::new(endpoint), Arc::new(credentials), timeout)
+    SqsClient::new(url, ca, credentials, timeout).unwrap()
 }
 
 async fn listen() -> (TcpListener, String) {
@@ -29,8 +27,8 @@ async fn listen() -> (TcpListener, String) {
     (listener, url)
 }
 
-async fn call(client: &mut Client) -> Result<Bytes, CallError> {
-    client.call(Action::CreateQueue, BODY.into()).await
+async fn call(client: &mut SqsClient) -> Result<Bytes, CallError> {
+    client.send(Action::CreateQueue, BODY.into()).await
 }
 
 /// Reads one request and gives back its head.
