@@ -10,10 +10,10 @@ use http::uri::Scheme;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::connection::Stream;
+use crate::tcp;
 use crate::tls::{client_config, system_roots};
 
 /// Why an endpoint cannot be used.
@@ -93,8 +93,7 @@ impl Endpoint {
 
     /// Opens a connection.
     pub async fn connect(&self) -> io::Result<Box<dyn Stream>> {
-        let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
-        stream.set_nodelay(true)?;
+        let stream = tcp::connect((self.host.as_str(), self.port)).await?;
         match &self.tls {
             None => Ok(Box::new(stream)),
             Some((connector, name)) => Ok(Box::new(connector.connect(name.clone(), stream).await?)),

@@ -7,6 +7,7 @@ use super::address::AdminAddress;
 use super::context::Context as Chosen;
 use super::port::{Protocol, connection_fault, protocol};
 use anyhow::{Context, anyhow, bail};
+use hikyaku_net::GrpcConnector;
 use hikyaku_net::tls::system_roots;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_client::AdminClient;
@@ -72,9 +73,7 @@ impl AdminEndpoint {
         let tls = chosen.ca_file.as_deref().map(tls).transpose()?;
         let endpoints = addresses.iter().map(|address| {
             let address = AdminAddress::parse(address, tls.is_some())?;
-            let mut endpoint = Endpoint::from_shared(address.url())?
-                .connect_timeout(CONNECT_LIMIT)
-                .timeout(RESPONSE_LIMIT);
+            let mut endpoint = Endpoint::from_shared(address.url())?.timeout(RESPONSE_LIMIT);
             if address.uses_tls {
                 endpoint = endpoint.tls_config(tls.clone().unwrap_or_else(system_tls))?;
             }
@@ -95,7 +94,9 @@ impl AdminEndpoint {
     async fn connect(&self) -> anyhow::Result<Client> {
         let address = &self.address;
         let connecting = async {
-            let channel = self.endpoint.connect().await.map_err(|error| {
+            let connector = GrpcConnector(CONNECT_LIMIT);
+            let channel = self.endpoint.connect_with_connector(connector).await;
+            let channel = channel.map_err(|error| {
                 anyhow!(
                     "cannot reach {address}: {}",
                     connection_fault(&error, "--ca-file")

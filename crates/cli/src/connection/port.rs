@@ -1,11 +1,11 @@
 //! Why a connection to a port fails, in words that say what to do.
 
+use hikyaku_net::tcp;
 use rustls::{AlertDescription, CertificateError, Error as TlsError};
 use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// How long a port may take to show what it speaks.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ pub async fn get(address: &str, path: &str) -> io::Result<Answer> {
 /// The first bytes of the answer to a plain request.
 async fn ask(address: &str, path: &str) -> io::Result<Vec<u8>> {
     let ask = async {
-        let mut stream = TcpStream::connect(address).await?;
+        let mut stream = tcp::connect(address).await?;
         let request = format!("GET {path} HTTP/1.0\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
         let mut answer = Vec::new();

@@ -10,13 +10,13 @@ mod resolver;
 mod tests;
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_aws::network::Network;
-use hikyaku_net::{HttpConnection, tls};
+use hikyaku_net::{HttpConnection, tcp, tls};
 use http::header::{self, HeaderName};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -24,7 +24,6 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
@@ -55,9 +54,6 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long Subscribe waits for DNS. Every connection is checked again.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The time to connect to an address before the next is tried; enough for one retransmitted SYN.
-const FALLBACK_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// The limit for the head of a response, and for its body, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
@@ -156,11 +152,12 @@ impl Client {
             return Err(PostError::retryable("the host name does not resolve"));
         }
         addresses.retain(|address| is_allowed(*address, &self.allowed));
-        let Some((last, others)) = addresses.split_last() else {
+        if addresses.is_empty() {
             let reason = "the address is internal and not in topics.allowed_networks";
             return Err(PostError::lasting(reason));
-        };
-        let stream = connect_tcp(others, *last, origin.port)
+        }
+        let with_port = |address| SocketAddr::new(address, origin.port);
+        let stream = tcp::connect_any(addresses.into_iter().map(with_port).collect())
             .await
             .map_err(|error| PostError::retryable(format!("cannot connect: {}", error.kind())))?;
         let mut options = http1::Builder::new();
@@ -217,21 +214,6 @@ fn build_request(
     }
     let request = request.body(Full::new(body));
     request.map_err(|error| PostError::lasting(format!("invalid request: {error}")))
-}
-
-/// Connects to the first address that accepts. The caller limits the time for the last one.
-async fn connect_tcp(others: &[IpAddr], last: IpAddr, port: u16) -> io::Result<TcpStream> {
-    let connect = |address: IpAddr| async move {
-        let stream = TcpStream::connect(SocketAddr::new(address, port)).await?;
-        stream.set_nodelay(true)?;
-        io::Result::Ok(stream)
-    };
-    for address in others {
-        if let Ok(Ok(stream)) = timeout(FALLBACK_TIMEOUT, connect(*address)).await {
-            return Ok(stream);
-        }
-    }
-    connect(last).await
 }
 
 /// Discards the body of a response. `None` if the connection cannot take another request.

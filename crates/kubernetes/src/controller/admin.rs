@@ -2,9 +2,9 @@
 
 use super::membership::Membership;
 use anyhow::{bail, ensure};
+use hikyaku_net::tcp;
 use hikyaku_proto::admin::{NodeState, Survey};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Longer than a node waits for peers that do not respond.
@@ -88,7 +88,7 @@ impl<C: AdminClient> Admin<C> {
             return false;
         };
         matches!(
-            timeout(REQUEST_TIMEOUT, TcpStream::connect(address)).await,
+            timeout(REQUEST_TIMEOUT, tcp::connect(address)).await,
             Ok(Ok(_))
         )
     }

@@ -29,6 +29,9 @@ use crate::text_file::{read_pem, read_text};
 /// The timeout of one request. A client's request may be waiting for it.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The time to connect, which the library divides among the server's addresses. It leaves time for the request.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// The longest response: a hundred times that of a wrapped key.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
@@ -73,6 +76,7 @@ impl Transit {
             .tls_backend_preconfigured(tls)
             .redirect(Policy::none())
             .no_proxy()
+            .connect_timeout(CONNECT_TIMEOUT)
             .timeout(TIMEOUT);
         Ok(Some(Self {
             client: client

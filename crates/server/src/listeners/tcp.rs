@@ -7,7 +7,7 @@ use hikyaku_gateway::bind_tcp;
 use hikyaku_raft::{BoxedStream, Net};
 use std::io;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 /// The pause after a failed accept, so that a lack of file descriptors does not cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -26,8 +26,7 @@ pub struct Tcp;
 impl Net for Tcp {
     fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
         Box::pin(async move {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
+            let stream = hikyaku_net::tcp::connect(address).await?;
             Ok(BoxedStream::new(CONNECTIONS.add(stream)))
         })
     }

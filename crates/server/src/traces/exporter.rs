@@ -8,15 +8,22 @@ use crate::blocking::blocking;
 use crate::config::Config;
 use crate::error::RunError;
 use crate::listeners::clients::ClientListener;
+use hikyaku_net::GrpcConnector;
+use hikyaku_net::tls::system_roots;
 use opentelemetry::{KeyValue, global};
-use opentelemetry_otlp::tonic_types::transport::ClientTlsConfig;
-use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig, WithTonicConfig};
+use opentelemetry_otlp::{
+    OTEL_EXPORTER_OTLP_TIMEOUT, OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT,
+    OTEL_EXPORTER_OTLP_TRACES_TIMEOUT, SpanExporter, WithTonicConfig,
+};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{
     BatchConfigBuilder, BatchSpanProcessor, Sampler, SdkTracerProvider,
 };
+use std::env;
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
+use tonic::transport::{ClientTlsConfig, Endpoint};
 
 /// The most spans that wait for the collector, with those that are on their way: about two megabytes.
 const QUEUE_SPANS: usize = 2_048;
@@ -79,18 +86,26 @@ impl Exporter {
 }
 
 /// Without CA certificates the exporter trusts no collector, so its spans are dropped and counted.
-fn span_exporter(endpoint: &str) -> Result<SpanExporter, ExporterBuildError> {
-    let builder = || SpanExporter::builder().with_tonic().with_endpoint(endpoint);
-    if !endpoint.starts_with("https:") {
-        return builder().build();
+fn span_exporter(url: &str) -> Result<SpanExporter, Box<dyn Error>> {
+    // The library applies these variables only to a channel of its own, which would wait for a silent address.
+    let timeout = [
+        OTEL_EXPORTER_OTLP_TRACES_TIMEOUT,
+        OTEL_EXPORTER_OTLP_TIMEOUT,
+    ]
+    .into_iter()
+    .find_map(|name| env::var(name).ok()?.parse().ok())
+    .map_or(OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, Duration::from_millis);
+    let mut endpoint = Endpoint::from_shared(url.to_owned())?.timeout(timeout);
+    if url.starts_with("https:") {
+        let roots = system_roots().roots;
+        if roots.is_empty() {
+            tracing::error!(
+                "no CA certificates for traces.endpoint, so all spans are dropped; install them or set SSL_CERT_FILE, then restart"
+            );
+        }
+        endpoint = endpoint.tls_config(ClientTlsConfig::new().trust_anchors(roots))?;
     }
-    let with_tls = |tls| builder().with_tls_config(tls).build();
-    with_tls(ClientTlsConfig::new().with_enabled_roots()).or_else(|error| {
-        let exporter = with_tls(ClientTlsConfig::new())?;
-        tracing::error!(
-            %error,
-            "no CA certificates for traces.endpoint, so all spans are dropped; install them or set SSL_CERT_FILE, then restart"
-        );
-        Ok(exporter)
-    })
+    let channel = endpoint.connect_with_connector_lazy(GrpcConnector(timeout));
+    let exporter = SpanExporter::builder().with_tonic().with_channel(channel);
+    Ok(exporter.build()?)
 }

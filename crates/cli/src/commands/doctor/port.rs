@@ -5,9 +5,10 @@ use crate::connection::address::AdminAddress;
 use crate::connection::admin::Connection;
 use crate::connection::context::Context;
 use crate::connection::port::connection_fault;
+use hikyaku_net::tcp;
 use hikyaku_proto::admin as wire;
 use std::time::Duration;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 /// The released name of this check in JSON and CSV. The table shows "admin port".
@@ -49,7 +50,7 @@ pub async fn is_open(address: &str, check: &'static str, report: &mut Report) ->
             return None;
         }
     };
-    match timeout(CONNECT_LIMIT, TcpStream::connect(&*addresses)).await {
+    match timeout(CONNECT_LIMIT, tcp::connect_any(addresses)).await {
         Ok(Ok(_)) => Some(()),
         Ok(Err(error)) => {
             let fault = connection_fault(&error, "--ca-file");
