@@ -2,7 +2,7 @@
 //!
 //! | module | provides | the service supplies |
 //! |---|---|---|
-//! | [`sigv4`] | signature verification | its signing name |
+//! | [`sigv4`] | signing and signature verification | its signing name |
 //! | [`protocol`] | the JSON and Query protocols | an [`action::ApiAction`]: action and member names, XML namespace |
 //! | [`policy`] | IAM policy parsing and evaluation | a [`policy::PolicyAction`] and the resource's ARN |
 //! | [`error`] | the errors that any request can cause | a [`protocol::ServiceError`], which adds its own |

@@ -16,14 +16,13 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::api::{Action, Api};
+use crate::credentials::Credentials;
 use crate::error::CallError;
-use crate::signer::{Credentials, HashedBody, Signer};
+use crate::signer::{HashedBody, Signer};
 
 /// A signing client that makes one call after the other.
 pub struct SqsClient {
     endpoint: Arc<Endpoint>,
-    host: HeaderValue,
-    session_token: Option<HeaderValue>,
     signer: Signer,
     timeout: Duration,
     /// A call takes the connection, so the response to a cancelled call never reaches the next one.
@@ -60,17 +59,9 @@ impl SqsConnector {
     /// A client with a connection of its own.
     #[must_use]
     pub fn client(&self) -> SqsClient {
-        let authority = self.endpoint.authority();
-        let session_token = self.credentials.session_token.as_ref().map(|token| {
-            let mut token = HeaderValue::from_str(token).expect("the token was checked");
-            token.set_sensitive(true);
-            token
-        });
         SqsClient {
             endpoint: Arc::clone(&self.endpoint),
-            host: HeaderValue::from_str(authority).expect("a URI's host is ASCII"),
-            session_token,
-            signer: Signer::new(Arc::clone(&self.credentials), authority.to_owned()),
+            signer: Signer::new(Arc::clone(&self.credentials)),
             timeout: self.timeout,
             idle: None,
             last_date: None,
@@ -161,7 +152,10 @@ impl SqsClient {
     }
 
     async fn send_hashed(&mut self, api: Api, body: HashedBody) -> Result<Bytes, CallError> {
-        let request = self.request(api, body);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let second = now.expect("the clock is past 1970").as_secs();
+        let host = self.endpoint.authority();
+        let request = self.signer.sign(host, api, body, second);
         let response = timeout(self.timeout, self.exchange(request)).await;
         let (head, body) = response.map_err(|_| CallError::TooSlow(self.timeout))??;
         self.last_date = head.headers.get(header::DATE).cloned();
@@ -169,27 +163,6 @@ impl SqsClient {
             true => Ok(body),
             false => Err(CallError::refused(&head, &body)),
         }
-    }
-
-    fn request(&mut self, api: Api, body: HashedBody) -> Request<Full<Bytes>> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let second = now.expect("the clock is past 1970").as_secs();
-        let signed = self.signer.sign(api, &body, second);
-        let mut request = Request::new(Full::from(body.bytes));
-        *request.method_mut() = http::Method::POST;
-        let headers = request.headers_mut();
-        headers.insert(header::HOST, self.host.clone());
-        let content_type = HeaderValue::from_static(api.content_type());
-        headers.insert(header::CONTENT_TYPE, content_type);
-        if let Some(target) = api.target() {
-            headers.insert("x-amz-target", HeaderValue::from_static(target));
-        }
-        headers.insert("x-amz-date", signed.date);
-        headers.insert(header::AUTHORIZATION, signed.authorization);
-        if let Some(token) = &self.session_token {
-            headers.insert("x-amz-security-token", token.clone());
-        }
-        request
     }
 
     async fn exchange(

@@ -4,11 +4,13 @@
 
 mod api;
 mod client;
+mod credentials;
 mod error;
 pub mod query;
 mod signer;
 
 pub use api::{Action, Api};
 pub use client::{SqsClient, SqsConnector};
+pub use credentials::{CredentialError, Credentials};
 pub use error::CallError;
-pub use signer::{CredentialError, Credentials, HashedBody};
+pub use signer::HashedBody;

@@ -3,6 +3,8 @@
 //! The path is percent-encoded once more than it came (all services but S3 do so), which tells every
 //! path from every other; the query is in its canonical form already but for its order.
 
+use std::fmt::Display;
+
 use sha2::{Digest, Sha256};
 
 use super::head::RequestHead;
@@ -11,7 +13,6 @@ use super::query::{Query, is_unreserved};
 use super::rules::SignedHeader;
 use super::scope::Scope;
 use crate::hex;
-use crate::timestamp::Timestamp;
 
 /// What stands in the place of a session token.
 const HIDDEN: &str = "(hidden)";
@@ -88,7 +89,7 @@ fn write_value(out: &mut Vec<u8>, value: &[u8]) {
 }
 
 /// What the key signs, given the canonical request as far as it is hashed: whole.
-pub(super) fn string_to_sign(timestamp: &Timestamp, scope: &Scope, canonical: Sha256) -> Vec<u8> {
+pub(super) fn string_to_sign(timestamp: &dyn Display, scope: &Scope, canonical: Sha256) -> Vec<u8> {
     let Scope {
         day,
         region,

@@ -110,12 +110,7 @@ impl AccessKey {
     }
 
     fn derive_key(&self, scope: &Scope) -> Zeroizing<[u8; 32]> {
-        let initial = Zeroizing::new([b"AWS4", self.secret.as_bytes()].concat());
-        let mut key = Zeroizing::new(mac(&initial, scope.day.as_bytes()));
-        for part in [&scope.region, &scope.service, "aws4_request"] {
-            key = Zeroizing::new(mac(&*key, part.as_bytes()));
-        }
-        key
+        derive_key(&self.secret, scope)
     }
 }
 
@@ -131,11 +126,20 @@ pub(super) fn is_access_key_id(text: &str) -> bool {
     (1..=ID_MAX).contains(&text.len()) && text.bytes().all(word)
 }
 
+pub(super) fn derive_key(secret: &str, scope: &Scope) -> Zeroizing<[u8; 32]> {
+    let initial = Zeroizing::new([b"AWS4", secret.as_bytes()].concat());
+    let mut key = Zeroizing::new(mac(&initial, scope.day.as_bytes()));
+    for part in [&scope.region, &scope.service, "aws4_request"] {
+        key = Zeroizing::new(mac(&*key, part.as_bytes()));
+    }
+    key
+}
+
 fn keyed(key: &[u8]) -> HmacSha256 {
     HmacSha256::new_from_slice(key).expect("HMAC takes keys of every length")
 }
 
-fn mac(key: &[u8], text: &[u8]) -> [u8; 32] {
+pub(super) fn mac(key: &[u8], text: &[u8]) -> [u8; 32] {
     keyed(key).chain_update(text).finalize().into_bytes().into()
 }
 

@@ -15,6 +15,8 @@
 //! not in canonical form). So an accepted request is, byte for byte, the one that was signed, except
 //! for unsigned headers without any meaning here.
 //!
+//! [`Signer`] is the client's side.
+//!
 //! Not here: a clock, a list of keys, tenants, policies.
 
 mod canonical;
@@ -26,6 +28,7 @@ mod query;
 pub mod refusal;
 mod rules;
 mod scope;
+mod signer;
 mod unverified;
 
 use std::fmt;
@@ -43,6 +46,7 @@ use presented::Presented;
 use refusal::Refusal;
 use scope::Scope;
 pub use scope::{EXPIRES_LIMIT_S, Policy, SKEW_LIMIT_MS};
+pub use signer::Signer;
 pub use unverified::unverified_region;
 
 /// A well-formed and timely signature whose key is not known yet.

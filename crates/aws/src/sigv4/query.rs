@@ -7,6 +7,7 @@
 use super::refusal::Refusal;
 
 /// Names and values as they came, in the order in which they came; every name once.
+#[derive(Default)]
 pub(super) struct Query<'a>(Vec<(&'a str, &'a str)>);
 
 impl<'a> Query<'a> {
