@@ -3,12 +3,12 @@
 use std::borrow::Cow;
 
 use hikyaku_client::query::{self, Form};
-use hikyaku_client::{Action, Api, CallError, SqsClient};
+use hikyaku_client::{Action, Api, BatchResult, CallError, SqsClient};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::options::{Delivery, Options};
-use crate::wire::EntryOutcome;
+use crate::wire::{EntryOutcome, outcomes};
 
 /// A topic that was created.
 #[derive(Clone, Debug)]
@@ -138,20 +138,7 @@ impl Publication {
 
 /// The outcomes of a `PublishBatch` of so many entries, in their order. `None` if the response is invalid.
 pub(crate) fn batch_outcomes(response: &[u8], entries: usize) -> Option<Vec<EntryOutcome>> {
-    let response = std::str::from_utf8(response).ok()?;
-    let members = |list| query::elements(response, list).flat_map(|l| query::elements(l, "member"));
-    let index = |member| query::text(member, "Id")?.parse::<usize>().ok();
-    let mut outcomes = vec![EntryOutcome::Unanswered; entries];
-    for member in members("Successful") {
-        *outcomes.get_mut(index(member)?)? = EntryOutcome::Done;
-    }
-    for member in members("Failed") {
-        *outcomes.get_mut(index(member)?)? = EntryOutcome::Failed {
-            code: query::text(member, "Code")?.into_owned(),
-            sender_fault: query::text(member, "SenderFault")? == "true",
-        };
-    }
-    Some(outcomes)
+    outcomes(&BatchResult::from_xml(response), entries)
 }
 
 #[cfg(test)]

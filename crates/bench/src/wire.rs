@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use hikyaku_client::BatchResult;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -133,42 +134,20 @@ impl EntryOutcome {
     }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct BatchAnswer<'a> {
-    #[serde(borrow)]
-    successful: Option<Vec<Successful<'a>>>,
-    #[serde(borrow)]
-    failed: Option<Vec<Failed<'a>>>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Successful<'a> {
-    #[serde(borrow)]
-    id: Cow<'a, str>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Failed<'a> {
-    #[serde(borrow)]
-    id: Cow<'a, str>,
-    code: String,
-    #[serde(default)]
-    sender_fault: bool,
-}
-
 /// The outcomes of a batch of so many entries, in their order. `None` if the answer is not readable.
 pub(crate) fn batch_outcomes(answer: &[u8], entries: usize) -> Option<Vec<EntryOutcome>> {
-    let answer: BatchAnswer<'_> = serde_json::from_slice(answer).ok()?;
+    outcomes(&BatchResult::from_json(answer).ok()?, entries)
+}
+
+/// The same for a parsed response. `None` if it names an entry that was not sent.
+pub(crate) fn outcomes(result: &BatchResult, entries: usize) -> Option<Vec<EntryOutcome>> {
     let mut outcomes = vec![EntryOutcome::Unanswered; entries];
-    for done in answer.successful.into_iter().flatten() {
+    for done in result.successful() {
         *outcomes.get_mut(done.id.parse::<usize>().ok()?)? = EntryOutcome::Done;
     }
-    for failed in answer.failed.into_iter().flatten() {
+    for failed in result.failed() {
         *outcomes.get_mut(failed.id.parse::<usize>().ok()?)? = EntryOutcome::Failed {
-            code: failed.code,
+            code: failed.code.clone(),
             sender_fault: failed.sender_fault,
         };
     }

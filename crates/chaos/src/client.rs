@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_client::{HashedBody, SqsClient};
+use hikyaku_client::{BatchResult, HashedBody, SqsClient};
 use http::Request;
 use http_body_util::Full;
 use serde_json::{Map, Value, json};
@@ -135,7 +135,8 @@ impl Connection {
     ) -> Result<Vec<EntryResult<Accepted>>, CallError> {
         let entries: Vec<Value> = messages.iter().enumerate().map(send_entry).collect();
         let body = json!({ "QueueUrl": queue_url, "Entries": entries });
-        let answer = self.call("SendMessageBatch", &body).await?;
+        let answer = self.post("SendMessageBatch", body.to_string().into());
+        let answer = BatchResult::from_json(&answer.await?)?;
         batch_results(&answer, messages.len(), accepted)
     }
 
@@ -187,7 +188,8 @@ impl Connection {
         let entry = |(id, handle)| json!({ "Id": entry_id(id), "ReceiptHandle": handle });
         let entries: Vec<Value> = receipt_handles.iter().enumerate().map(entry).collect();
         let body = json!({ "QueueUrl": queue_url, "Entries": entries });
-        let answer = self.call("DeleteMessageBatch", &body).await?;
+        let answer = self.post("DeleteMessageBatch", body.to_string().into());
+        let answer = BatchResult::from_json(&answer.await?)?;
         batch_results(&answer, receipt_handles.len(), |_| Ok(()))
     }
 

@@ -3,6 +3,7 @@
 //! Credentials never appear in errors or in debug output.
 
 mod api;
+mod batch;
 mod client;
 mod credentials;
 mod error;
@@ -10,6 +11,7 @@ pub mod query;
 mod signer;
 
 pub use api::{Action, Api};
+pub use batch::{BatchEntry, BatchResult};
 pub use client::{SqsClient, SqsConnector};
 pub use credentials::{CredentialError, Credentials};
 pub use error::CallError;

@@ -43,6 +43,17 @@ impl Form {
         self
     }
 
+    /// Adds the members of a structure that have a value, as `PREFIX.NAME`.
+    #[must_use]
+    pub fn with_members(self, prefix: &str, members: &[(&str, Option<&str>)]) -> Self {
+        members
+            .iter()
+            .fold(self, |form, (name, value)| match value {
+                Some(value) => form.with(&format!("{prefix}.{name}"), value),
+                None => form,
+            })
+    }
+
     /// Adds the map `Attributes`.
     #[must_use]
     pub fn with_attributes(self, attributes: &[(&str, &str)]) -> Self {
@@ -84,7 +95,10 @@ pub fn elements<'a>(xml: &'a str, name: &str) -> impl Iterator<Item = &'a str> +
 /// The unescaped text of the first element with this name.
 #[must_use]
 pub fn text<'a>(xml: &'a str, name: &str) -> Option<Cow<'a, str>> {
-    let mut rest = elements(xml, name).next()?;
+    unescape(elements(xml, name).next()?)
+}
+
+pub(crate) fn unescape(mut rest: &str) -> Option<Cow<'_, str>> {
     if !rest.contains('&') {
         return Some(Cow::Borrowed(rest));
     }

@@ -4,14 +4,14 @@ use std::collections::HashMap;
 use std::slice;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use hikyaku_client::{CallError, HashedBody, SqsClient, SqsConnector};
+use hikyaku_client::{BatchResult, CallError, HashedBody, SqsClient, SqsConnector};
 use serde_json::json;
 use tokio::sync::watch;
 
 use crate::destination::Destination;
 use crate::message::Message;
 use crate::row::{Outcome, Row};
-use crate::wire::{self, BatchResult};
+use crate::wire;
 
 /// The most connections that stay open without a request.
 const IDLE_CLIENTS_MAX: usize = 128;
@@ -80,7 +80,12 @@ impl Sender {
         messages: &[Message<'_>],
     ) -> Vec<Outcome> {
         match self.request(client, destination, messages).await {
-            Ok(result) => return messages.iter().map(|it| result.outcome(&it.id)).collect(),
+            Ok(result) => {
+                return messages
+                    .iter()
+                    .map(|it| wire::outcome(&result, &it.id))
+                    .collect();
+            }
             Err(Outcome::Failed(_)) if messages.len() > 1 => {}
             Err(outcome) => return vec![outcome; messages.len()],
         }
@@ -89,7 +94,7 @@ impl Sender {
         for message in messages {
             let result = self.request(client, destination, slice::from_ref(message));
             match result.await {
-                Ok(result) => outcomes.push(result.outcome(&message.id)),
+                Ok(result) => outcomes.push(wire::outcome(&result, &message.id)),
                 Err(outcome @ Outcome::Failed(_)) => outcomes.push(outcome),
                 Err(outcome) => {
                     outcomes.resize(messages.len(), outcome);

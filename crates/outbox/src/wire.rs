@@ -1,8 +1,7 @@
 //! `SendMessageBatch` and `PublishBatch`: their requests, and the outcome of each entry in their responses.
 
-use hikyaku_client::CallError;
-use hikyaku_client::query::{Form, elements, text};
-use serde::Deserialize;
+use hikyaku_client::query::Form;
+use hikyaku_client::{BatchResult, CallError};
 use serde_json::json;
 
 use crate::message::Message;
@@ -27,22 +26,6 @@ const INVALID_MESSAGE: [&str; 12] = [
 /// HTTP's Content Too Large, which a proxy may send without an error code.
 const TOO_LARGE: u16 = 413;
 
-/// The response to either action.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub(crate) struct BatchResult {
-    successful: Vec<Entry>,
-    failed: Vec<Entry>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-struct Entry {
-    id: String,
-    code: String,
-    message: Option<String>,
-}
-
 pub(crate) fn send_message_batch(queue_url: &str, entries: &[Message<'_>]) -> String {
     json!({ "QueueUrl": queue_url, "Entries": entries }).to_string()
 }
@@ -57,7 +40,7 @@ pub(crate) fn publish_batch(topic_arn: &str, entries: &[Message<'_>]) -> Form {
             ("MessageGroupId", message.message_group_id),
             ("MessageDeduplicationId", message.message_deduplication_id),
         ];
-        form = with_members(form, &entry, members);
+        form = form.with_members(&entry, &members);
         for (number, (name, attribute)) in (1..).zip(&message.message_attributes) {
             let members = [
                 ("Name", Some(&**name)),
@@ -66,51 +49,20 @@ pub(crate) fn publish_batch(topic_arn: &str, entries: &[Message<'_>]) -> Form {
                 ("Value.BinaryValue", attribute.binary_value.as_deref()),
             ];
             let prefix = format!("{entry}.MessageAttributes.entry.{number}");
-            form = with_members(form, &prefix, members);
+            form = form.with_members(&prefix, &members);
         }
     }
     form
 }
 
-fn with_members(form: Form, prefix: &str, members: [(&str, Option<&str>); 4]) -> Form {
-    let add = |form: Form, (name, value): (&str, Option<&str>)| match value {
-        Some(value) => form.with(&format!("{prefix}.{name}"), value),
-        None => form,
-    };
-    members.into_iter().fold(form, add)
-}
-
-impl BatchResult {
-    pub(crate) fn from_json(json: &[u8]) -> Result<Self, CallError> {
-        serde_json::from_slice(json).map_err(|error| CallError::NotUnderstood(error.to_string()))
+/// An entry counts as sent only if the response lists it as successful.
+pub(crate) fn outcome(result: &BatchResult, id: &str) -> Outcome {
+    if result.successful().any(|entry| entry.id == id) {
+        return Outcome::Sent;
     }
-
-    pub(crate) fn from_xml(xml: &[u8]) -> Self {
-        let xml = String::from_utf8_lossy(xml);
-        let entries = |list| {
-            let members = elements(&xml, list).flat_map(|list| elements(list, "member"));
-            let entry = |member| Entry {
-                id: text(member, "Id").unwrap_or_default().into_owned(),
-                code: text(member, "Code").unwrap_or_default().into_owned(),
-                message: text(member, "Message").map(String::from),
-            };
-            members.map(entry).collect()
-        };
-        Self {
-            successful: entries("Successful"),
-            failed: entries("Failed"),
-        }
-    }
-
-    /// An entry counts as sent only if the response lists it as successful.
-    pub(crate) fn outcome(&self, id: &str) -> Outcome {
-        if self.successful.iter().any(|entry| entry.id == id) {
-            return Outcome::Sent;
-        }
-        match self.failed.iter().find(|entry| entry.id == id) {
-            Some(entry) => rejected(&entry.code, entry.message.as_deref().unwrap_or_default()),
-            None => Outcome::Retry("the response does not mention the message".to_owned()),
-        }
+    match result.failure(id) {
+        Some(entry) => rejected(&entry.code, entry.message.as_deref().unwrap_or_default()),
+        None => Outcome::Retry("the response does not mention the message".to_owned()),
     }
 }
 
@@ -144,7 +96,7 @@ fn rejected(code: &str, message: &str) -> Outcome {
 mod tests {
     use hikyaku_client::CallError;
 
-    use super::{BatchResult, outcome_of_error};
+    use super::{BatchResult, outcome, outcome_of_error};
     use crate::row::Outcome;
 
     #[test]
@@ -159,12 +111,12 @@ mod tests {
             BatchResult::from_json(json).unwrap(),
             BatchResult::from_xml(xml),
         ] {
-            assert_eq!(result.outcome("0"), Outcome::Sent);
+            assert_eq!(outcome(&result, "0"), Outcome::Sent);
             let invalid = Outcome::Failed("InvalidParameter: a<".to_owned());
-            assert_eq!(result.outcome("1"), invalid);
+            assert_eq!(outcome(&result, "1"), invalid);
             let full = Outcome::Retry("OverLimit: full".to_owned());
-            assert_eq!(result.outcome("2"), full);
-            assert!(matches!(result.outcome("3"), Outcome::Retry(_)));
+            assert_eq!(outcome(&result, "2"), full);
+            assert!(matches!(outcome(&result, "3"), Outcome::Retry(_)));
         }
     }
 

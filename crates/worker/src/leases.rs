@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use hikyaku_client::CallError;
+use hikyaku_client::{BatchResult, CallError};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tracing::warn;
@@ -17,7 +17,7 @@ use tracing::warn;
 use crate::error::WorkerError;
 use crate::message::Message;
 use crate::options::{REQUEST_MESSAGES_MAX, VISIBILITY_SECONDS_MAX};
-use crate::queue::{BatchResult, Queue};
+use crate::queue::Queue;
 use crate::sqs::{RESPONSE_TIMEOUT, is_rejection};
 
 /// The pause between checks for leases that are due, and so between retries of an extension.
@@ -204,7 +204,7 @@ impl<'a> Leases<'a> {
         let result: BatchResult = self.queue.sqs.call(&request).await?;
         let mut leases = self.by_handle.borrow_mut();
         for (index, (handle, seconds)) in changes.iter().enumerate() {
-            match (leases.get_mut(handle), result.failure(index)) {
+            match (leases.get_mut(handle), result.failure(&index.to_string())) {
                 (Some(lease), None) => lease.renew(sent_at, *seconds),
                 (Some(lease), Some(failure)) if failure.sender_fault => lease.expires_at = sent_at,
                 (Some(_), Some(_)) | (None, _) => {}

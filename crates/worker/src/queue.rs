@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use hikyaku_client::CallError;
+use hikyaku_client::{BatchResult, CallError};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -59,33 +59,6 @@ struct Described {
 #[serde(rename_all = "PascalCase")]
 struct Received {
     messages: Option<Vec<Message>>,
-}
-
-/// The response to a batch action.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct BatchResult {
-    failed: Option<Vec<FailedEntry>>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct FailedEntry {
-    id: String,
-    #[serde(default)]
-    pub(crate) code: String,
-    #[serde(default)]
-    pub(crate) sender_fault: bool,
-}
-
-impl BatchResult {
-    /// The failure of the entry at this index of the request.
-    pub(crate) fn failure(&self, index: usize) -> Option<&FailedEntry> {
-        self.failed
-            .iter()
-            .flatten()
-            .find(|it| it.id.parse() == Ok(index))
-    }
 }
 
 impl Settings {
@@ -211,8 +184,9 @@ impl Queue {
                 Err(_) => break,
             };
             let failures = remaining.into_iter().enumerate();
-            let failures =
-                failures.filter_map(|(index, message)| Some((message, result.failure(index)?)));
+            let failures = failures.filter_map(|(index, message)| {
+                Some((message, result.failure(&index.to_string())?))
+            });
             remaining = Vec::new();
             for (message, failure) in failures {
                 if failure.sender_fault {

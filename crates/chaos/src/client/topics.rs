@@ -1,7 +1,8 @@
 //! The SNS actions of the load, in the Query protocol.
 
+use hikyaku_client::BatchResult;
 use hikyaku_client::query::{self, Form};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::types::{Accepted, EntryResult, Outgoing};
 use super::wire::{accepted, batch_results, entry_id};
@@ -80,10 +81,7 @@ impl Connection {
         let form = Form::new("PublishBatch").with("TopicArn", topic_arn);
         let form = messages.iter().enumerate().fold(form, with_entry);
         let response = self.query(form).await?;
-        let lists = json!({
-            "Successful": members(&response, "Successful"),
-            "Failed": members(&response, "Failed"),
-        });
+        let lists = BatchResult::from_xml(response.as_bytes());
         batch_results(&lists, messages.len(), accepted)
     }
 
@@ -122,26 +120,5 @@ fn with_entry(form: Form, (place, message): (usize, &Outgoing)) -> Form {
         ),
     ];
     let entry = format!("PublishBatchRequestEntries.member.{}", place + 1);
-    let present = members
-        .into_iter()
-        .filter_map(|(name, value)| Some((name, value?)));
-    present.fold(form, |form, (name, value)| {
-        form.with(&format!("{entry}.{name}"), value)
-    })
-}
-
-/// The entries of a list in a batch response, as SQS's JSON protocol would write them.
-fn members(response: &str, list: &str) -> Vec<Value> {
-    let members = query::elements(response, list).flat_map(|it| query::elements(it, "member"));
-    let entry = |member| {
-        let is_sender_fault = query::text(member, "SenderFault").is_some_and(|it| it == "true");
-        let mut entry = json!({ "SenderFault": is_sender_fault });
-        for name in ["Id", "MessageId", "SequenceNumber", "Code"] {
-            if let Some(text) = query::text(member, name) {
-                entry[name] = json!(text);
-            }
-        }
-        entry
-    };
-    members.map(entry).collect()
+    form.with_members(&entry, &members)
 }

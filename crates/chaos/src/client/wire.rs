@@ -1,6 +1,6 @@
 //! The JSON of requests and answers.
 
-use hikyaku_client::CallError;
+use hikyaku_client::{BatchEntry, BatchResult, CallError};
 use serde_json::{Map, Value, json};
 
 use super::types::{Accepted, Counts, EntryError, EntryResult, Incoming, Outgoing};
@@ -35,30 +35,24 @@ pub(super) fn send_entry((place, message): (usize, &Outgoing)) -> Value {
 
 /// The outcome of each entry, found by its id.
 pub(super) fn batch_results<T>(
-    answer: &Value,
+    batch: &BatchResult,
     entries: usize,
-    read: impl Fn(&Value) -> Result<T, CallError>,
+    read: impl Fn(&BatchEntry) -> Result<T, CallError>,
 ) -> Result<Vec<EntryResult<T>>, CallError> {
-    let by_id = |member: &'static str, id: &str| {
-        let entries = list(answer, member).iter();
-        let named = entries.filter(|e| e.get("Id").and_then(Value::as_str) == Some(id));
-        named.collect::<Vec<&Value>>()
-    };
     let result = |place| {
         let id = entry_id(place);
-        let (successful, failed) = (by_id("Successful", &id), by_id("Failed", &id));
+        let successful: Vec<_> = batch.successful().filter(|entry| entry.id == id).collect();
+        let failed: Vec<_> = batch.failed().filter(|entry| entry.id == id).collect();
         let mentions = Mentions {
             successful: successful.len() as u32,
             failed: failed.len() as u32,
         };
         match (successful.as_slice(), failed.as_slice()) {
             ([entry], []) => Ok(Ok(read(entry)?)),
+            ([], [entry]) if entry.code.is_empty() => Err(lacks_in(entry, "Code")),
             ([], [entry]) => Ok(Err(EntryError {
-                code: text(entry, "Code")?,
-                sender_fault: entry
-                    .get("SenderFault")
-                    .and_then(Value::as_bool)
-                    .unwrap_or(false),
+                code: entry.code.clone(),
+                sender_fault: entry.sender_fault,
                 mentions,
             })),
             _ => Ok(Err(EntryError {
@@ -71,11 +65,17 @@ pub(super) fn batch_results<T>(
     (0..entries).map(result).collect()
 }
 
-pub(super) fn accepted(entry: &Value) -> Result<Accepted, CallError> {
+pub(super) fn accepted(entry: &BatchEntry) -> Result<Accepted, CallError> {
+    let message_id = entry.message_id.clone();
+    let sequence = entry.sequence_number.as_deref().map(str::parse).transpose();
     Ok(Accepted {
-        message_id: text(entry, "MessageId")?,
-        sequence: sequence(entry)?,
+        message_id: message_id.ok_or_else(|| lacks_in(entry, "MessageId"))?,
+        sequence: sequence.map_err(|_| lacks_in(entry, "SequenceNumber"))?,
     })
+}
+
+fn lacks_in(entry: &BatchEntry, member: &str) -> CallError {
+    CallError::NotUnderstood(format!("no valid {member} in entry {}", entry.id))
 }
 
 pub(super) fn incoming(message: &Value) -> Result<Incoming, CallError> {
