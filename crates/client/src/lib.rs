@@ -8,6 +8,7 @@ mod client;
 mod credentials;
 mod error;
 pub mod query;
+pub mod retry;
 mod signer;
 
 pub use api::{Action, Api};

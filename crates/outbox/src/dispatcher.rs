@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use hikyaku_backoff::Backoff;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until};
@@ -23,8 +24,8 @@ const PAGE_DESTINATIONS: usize = 1_000;
 /// No further destinations are queried while this many have a lane or wait for one.
 const SCHEDULED_MAX: usize = 100_000;
 
-/// The pause after a destination's first failure. It doubles with each further one.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
+/// The pauses after consecutive failures.
+pub(crate) const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), BACKOFF_MAX);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// The state of a destination is dropped this long after its pause has ended.
@@ -153,29 +154,12 @@ impl Dispatcher<'_> {
             0 if ended.progress.found_rows => Duration::ZERO,
             // All its groups are held back. Rereading them must not occupy the database.
             0 => ended.duration.min(BACKOFF_MAX),
-            failures => backoff(failures),
+            failures => BACKOFF.pause_after(failures),
         };
         self.pools[ended.pool_index].lanes -= 1;
         self.scheduled.remove(&ended.destination);
         self.paused
             .insert(ended.destination, (ended.progress, Instant::now() + pause));
         ended.result
-    }
-}
-
-/// The pause after this many consecutive failures, at least one.
-pub(crate) fn backoff(failures: u32) -> Duration {
-    let factor = 2_u32.saturating_pow(failures - 1);
-    BACKOFF_MIN.saturating_mul(factor).min(BACKOFF_MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::backoff;
-
-    #[test]
-    fn the_backoff_doubles_up_to_its_limit() {
-        let pauses = [1, 2, 6, 7, u32::MAX].map(|failures| backoff(failures).as_millis());
-        assert_eq!(pauses, [100, 200, 3_200, 5_000, 5_000]);
     }
 }

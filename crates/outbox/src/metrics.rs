@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use hikyaku_prometheus::{CONTENT_TYPE, write_metrics};
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::server::conn::http1;
@@ -28,8 +29,6 @@ const CONNECTION_LIMIT: Duration = Duration::from_secs(10);
 
 /// The pause after a failed `accept`, for example without free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
@@ -67,31 +66,22 @@ impl Metrics {
     /// Prometheus's text format. The age keeps growing while the database is unreachable.
     fn render(&self, now: Instant) -> String {
         let mut text = String::new();
-        let mut add = |name: &str, help: &str, value: &dyn ToString| {
-            let kind = match name.ends_with("_total") {
-                true => "counter",
-                false => "gauge",
-            };
-            let (name, value) = (format!("hikyaku_outbox_{name}"), value.to_string());
-            text += &format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n");
-        };
         let flag = |flag: &AtomicBool| u8::from(flag.load(Relaxed));
-        let help = "Whether this relay is the active one.";
-        add("active", help, &flag(&self.is_active));
-        let help = "Whether this relay is connected to the database.";
-        add("database_up", help, &flag(&self.is_connected));
-        let help = "Rows that this relay has sent.";
-        add("sent_total", help, &self.sent.load(Relaxed));
-        let help = "Sends of a row that failed and are retried.";
-        add("retries_total", help, &self.retries.load(Relaxed));
+        write_metrics! { &mut text;
+            gauge hikyaku_outbox_active "Whether this relay is the active one." => flag(&self.is_active);
+            gauge hikyaku_outbox_database_up "Whether this relay is connected to the database." => flag(&self.is_connected);
+            counter hikyaku_outbox_sent_total "Rows that this relay has sent." => self.sent.load(Relaxed);
+            counter hikyaku_outbox_retries_total "Sends of a row that failed and are retried." => self.retries.load(Relaxed);
+        }
         let backlog = *self.backlog.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((backlog, measured_at)) = backlog {
             let since = now.saturating_duration_since(measured_at).as_secs_f64();
             let age = backlog.oldest_age_seconds.map_or(0.0, |age| age + since);
-            let help = "The age of the oldest row, or 0 if the table is empty.";
-            add("oldest_row_age_seconds", help, &format!("{age:.3}"));
-            let help = "Rows that cannot be sent until they are corrected.";
-            add("failed_rows", help, &backlog.failed_rows);
+            write_metrics! { &mut text;
+                gauge hikyaku_outbox_oldest_row_age_seconds "The age of the oldest row, or 0 if the table is empty."
+                    => format!("{age:.3}");
+                gauge hikyaku_outbox_failed_rows "Rows that cannot be sent until they are corrected." => backlog.failed_rows;
+            }
         }
         text
     }

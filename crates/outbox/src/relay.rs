@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::database::{DatabaseError, Lease, Lock, Store};
-use crate::dispatcher::{backoff, dispatch};
+use crate::dispatcher::{BACKOFF, dispatch};
 use crate::metrics::{self, Metrics};
 use crate::sender::Sender;
 use crate::session::{Session, Settings, Shared};
@@ -105,7 +105,7 @@ async fn run_sessions(
         };
         warn!(error = error.to_string(), "database error; reconnecting");
         failures = failures.saturating_add(1);
-        if timeout(backoff(failures), until_true(&mut stop))
+        if timeout(BACKOFF.pause_after(failures), until_true(&mut stop))
             .await
             .is_ok()
         {

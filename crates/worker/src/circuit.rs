@@ -14,8 +14,10 @@ use std::collections::VecDeque;
 use std::mem;
 use std::time::{Duration, Instant};
 
-use crate::backoff::Backoff;
-use crate::handler::Fault;
+use hikyaku_backoff::Backoff;
+use hikyaku_client::retry::jittered;
+
+use crate::handler::{BACKOFF, Fault};
 use crate::message::{Message, Rejection, chains};
 
 /// Crashes on this many different messages, with no result in between, open the circuit.
@@ -191,13 +193,13 @@ impl Circuit {
     /// Opens the circuit, or lengthens its pause.
     fn postpone(&mut self, attempt: Attempt, now: Instant) {
         let open = self.open.get_or_insert_with(|| Open {
-            backoff: Backoff::default(),
+            backoff: BACKOFF,
             probe_at: now,
             begun: 0,
             held_probes: 0,
         });
         if attempt.number > open.begun {
-            open.probe_at = now + open.backoff.next_pause();
+            open.probe_at = now + jittered(open.backoff.next_pause());
             open.begun = self.begun;
         }
     }

@@ -1,9 +1,16 @@
 //! What a slot needs from a handler, whether that is a process or an HTTP service.
 
 use std::collections::HashSet;
+use std::time::Duration;
+
+use hikyaku_backoff::Backoff;
 
 use crate::error::WorkerError;
 use crate::message::Message;
+
+/// The pauses between attempts to reach a handler. The longest bounds the time until its recovery is noticed.
+pub(crate) const BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(200), Duration::from_secs(15));
 
 /// Processes one batch at a time. All methods may be cancelled.
 pub(crate) trait Handler {

@@ -7,14 +7,15 @@ use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
+use hikyaku_backoff::Backoff;
+use hikyaku_client::retry::jittered;
 use tokio::process::Command;
 use tokio::time::{sleep, timeout, timeout_at};
 use tracing::warn;
 
-use crate::backoff::Backoff;
 use crate::error::WorkerError;
 use crate::event::Source;
-use crate::handler::{Fault, Handler, Outcome};
+use crate::handler::{BACKOFF, Fault, Handler, Outcome};
 use crate::message::Message;
 use crate::options::Options;
 use crate::process::Process;
@@ -141,7 +142,7 @@ impl<'a> Instance<'a> {
         Self {
             function,
             runtime: None,
-            backoff: Backoff::default(),
+            backoff: BACKOFF,
         }
     }
 }
@@ -172,7 +173,7 @@ impl Handler for Instance<'_> {
             let pause = if has_been_invoked {
                 Duration::ZERO
             } else {
-                self.backoff.next_pause()
+                jittered(self.backoff.next_pause())
             };
             warn!(
                 cause,
@@ -209,7 +210,7 @@ impl Handler for Instance<'_> {
         if !runtime.api.deliver(waiter, invocation) {
             return undelivered();
         }
-        (runtime.has_been_invoked, self.backoff) = (true, Backoff::default());
+        (runtime.has_been_invoked, self.backoff) = (true, BACKOFF);
         let result = timeout_at(deadline.into(), runtime.result()).await;
         let outcome = match result.unwrap_or_else(|_| Err(format!("timed out after {limit:?}"))) {
             Ok(Ok(response)) => self.function.outcome(&response, messages),

@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use hikyaku_client::retry::is_rejection;
 use hikyaku_client::{BatchResult, CallError};
 use tokio::sync::Notify;
 use tokio::time::sleep;
@@ -18,7 +19,7 @@ use crate::error::WorkerError;
 use crate::message::Message;
 use crate::options::{REQUEST_MESSAGES_MAX, VISIBILITY_SECONDS_MAX};
 use crate::queue::Queue;
-use crate::sqs::{RESPONSE_TIMEOUT, is_rejection};
+use crate::sqs::RESPONSE_TIMEOUT;
 
 /// The pause between checks for leases that are due, and so between retries of an extension.
 const TICK: Duration = Duration::from_millis(250);

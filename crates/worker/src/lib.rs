@@ -11,7 +11,6 @@
 //! - Messages are received only for a handler that is free and ready.
 //! - No handler process outlives the worker (`watchdog`).
 
-mod backoff;
 mod circuit;
 mod error;
 mod event;

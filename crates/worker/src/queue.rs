@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
+use hikyaku_client::retry::is_rejection;
 use hikyaku_client::{BatchResult, CallError};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use tracing::warn;
 use crate::error::WorkerError;
 use crate::event::Source;
 use crate::message::Message;
-use crate::sqs::{RESPONSE_TIMEOUT, Request, Sqs, is_rejection};
+use crate::sqs::{RESPONSE_TIMEOUT, Request, Sqs};
 
 /// The shortest lease in seconds, which leaves time to extend it.
 const LEASE_SECONDS_MIN: u64 = 3;

@@ -10,6 +10,7 @@ use std::{env, io};
 
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
+use hikyaku_client::retry::jittered;
 use hikyaku_net::{Endpoint, EndpointError, HttpConnection, Stream};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full};
@@ -18,10 +19,9 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout, timeout_at};
 use tracing::warn;
 
-use crate::backoff::Backoff;
 use crate::error::WorkerError;
 use crate::event::Source;
-use crate::handler::{Fault, Handler, Outcome};
+use crate::handler::{BACKOFF, Fault, Handler, Outcome};
 use crate::message::Message;
 use crate::options::{InvalidOptions, Options};
 
@@ -107,11 +107,11 @@ impl<'a> Caller<'a> {
 impl Handler for Caller<'_> {
     async fn ready(&mut self) -> Result<(), WorkerError> {
         let _turn = self.service.connect_turn.acquire().await;
-        let mut backoff = Backoff::default();
+        let mut backoff = BACKOFF;
         while !self.is_ready() {
             if let Err(cause) = self.service.connect().await {
                 warn!(cause, "waiting for the handler");
-                sleep(backoff.next_pause()).await;
+                sleep(jittered(backoff.next_pause())).await;
             }
         }
         Ok(())

@@ -3,20 +3,20 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
+use hikyaku_backoff::Backoff;
+use hikyaku_client::retry::retry;
 use hikyaku_client::{CallError, HashedBody, SqsClient, SqsConnector};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::{info, warn};
-
-use crate::backoff::Backoff;
 
 /// The time for a response, not counting a long poll. It exceeds that of a leader election.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The longest pause between attempts. It is short, because leases run out meanwhile.
-const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The pauses between attempts. They are short, because leases run out meanwhile.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(2));
 
 /// The least time between two warnings about failed requests.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
@@ -97,14 +97,14 @@ impl Sqs {
         request: &Request,
         mut should_retry: impl FnMut(&CallError) -> bool,
     ) -> Result<T, CallError> {
-        let mut backoff = Backoff::default();
-        loop {
-            match self.call(request).await {
-                Err(error) if should_retry(&error) => self.warn(request.action, &error),
-                result => return result,
-            }
-            sleep(backoff.next_pause().min(PAUSE_MAX)).await;
-        }
+        let mut backoff = BACKOFF;
+        let policy = |error: &CallError, _| {
+            should_retry(error).then(|| {
+                self.warn(request.action, error);
+                backoff.next_pause()
+            })
+        };
+        retry(async || self.call(request).await, policy).await
     }
 
     /// Logs a failed request, unless another one was logged recently.
@@ -135,44 +135,5 @@ impl Sqs {
             idle.clear();
         }
         idle.pop().unwrap_or_else(|| connector.client())
-    }
-}
-
-/// Whether SQS itself rejected the request as wrong, so that a retry is unlikely to help.
-pub(crate) fn is_rejection(error: &CallError) -> bool {
-    let CallError::Refused { status, code, .. } = error else {
-        return false;
-    };
-    // An error without a name comes from a proxy.
-    let is_temporary = code.starts_with('(') || code.contains("Throttl") || code == "OverLimit";
-    (400..500).contains(status) && !matches!(status, 408 | 429) && !is_temporary
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use hikyaku_client::CallError;
-
-    use super::is_rejection;
-
-    #[test]
-    fn outages_and_limits_are_not_rejections() {
-        for (status, code, expected) in [
-            (400, "AWS.SimpleQueueService.NonExistentQueue", true),
-            (403, "AccessDenied", true),
-            (403, "RequestThrottled", false),
-            (403, "OverLimit", false),
-            (404, "(status 404)", false),
-            (503, "ServiceUnavailable", false),
-        ] {
-            let error = CallError::Refused {
-                status,
-                code: code.to_owned(),
-                message: String::new(),
-            };
-            assert_eq!(is_rejection(&error), expected, "{code}");
-        }
-        assert!(!is_rejection(&CallError::TooSlow(Duration::ZERO)));
     }
 }

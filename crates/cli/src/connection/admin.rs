@@ -3,7 +3,6 @@
 use super::channel::{AdminEndpoint, Client};
 use super::context::Context as Chosen;
 use super::failover::{Failover, Failure};
-use super::retry::Transient;
 use super::{ConnectionArgs, DEFAULT_ADDRESS};
 use crate::output::names;
 use anyhow::{Context, Error, anyhow, bail, ensure};
@@ -12,6 +11,7 @@ use hikyaku_admin_api::Declaration;
 use hikyaku_admin_api::RequestKind::{self, Once, Repeatable};
 use hikyaku_admin_api::operations::QueueOperation;
 use hikyaku_admin_api::v1::ApiOperation;
+use hikyaku_client::retry::Transient;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::Value;

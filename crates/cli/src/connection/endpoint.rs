@@ -4,16 +4,17 @@ use super::admin::RefusedAction;
 use super::context::Context as Chosen;
 use super::port::connection_fault;
 use super::profile::credentials;
-use super::retry::{Backoff, Transient};
+use super::retry::RetryPolicy;
 use crate::output::progress::Progress;
 use anyhow::{Error, anyhow, ensure};
 use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
 use hikyaku_admin_api::{Declaration, QueueStats};
+use hikyaku_client::retry::{Transient, retry};
 use hikyaku_client::{CallError, SqsClient};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 /// How long an answer may take: longer than the longest poll, which is 20 seconds.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
@@ -76,18 +77,12 @@ impl EndpointQueues {
             let renewed = Self::open(&self.url, &self.chosen)?;
             (self.client, self.expires_at) = (renewed.client, renewed.expires_at);
         }
-        let mut backoff = Backoff::new(Declaration::of_action(action).kind);
-        loop {
-            let began = Instant::now();
-            let error = match self.client.call(action, input).await {
-                Ok(output) => return Ok(output),
-                Err(error) => error,
-            };
-            match transient(&error) {
-                Some(cause) if backoff.pause(cause, began.elapsed()).await => {}
-                Some(_) | None => return Err(self.explain(error)),
-            }
-        }
+        let mut policy = RetryPolicy::new(Declaration::of_action(action).kind);
+        let output = retry(
+            async || self.client.call(action, input).await,
+            |error, took| policy.next_pause(Transient::of_error(error)?, took),
+        );
+        output.await.map_err(|error| self.explain(error))
     }
 
     /// The URL of a queue, which may be given already.
@@ -165,18 +160,6 @@ impl EndpointQueues {
             }
             error => anyhow!("{url} did not return a valid SQS response: {error}"),
         }
-    }
-}
-
-fn transient(error: &CallError) -> Option<Transient> {
-    match error {
-        CallError::Refused { status, code, .. } => {
-            Transient::of_code(code).or(Transient::of_status(*status))
-        }
-        CallError::Broken(error) => error
-            .is_incomplete_message()
-            .then_some(Transient::NoResponse),
-        CallError::Connect(_) | CallError::TooSlow(_) | CallError::NotUnderstood(_) => None,
     }
 }
 

@@ -7,9 +7,10 @@ use super::channel::{
     AdminEndpoint, Client, SILENCE_LIMIT, connect_any, is_transport_error, probe,
 };
 use super::port::connection_fault;
-use super::retry::{Backoff, Transient};
+use super::retry::RetryPolicy;
 use crate::output::note;
 use hikyaku_admin_api::RequestKind;
+use hikyaku_client::retry::Transient;
 use std::future::pending;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -63,7 +64,7 @@ impl Failover {
     ) -> Result<Response<T>, Failure> {
         let has_others = self.endpoints.len() > 1;
         let is_repeatable = kind == RequestKind::Repeatable;
-        let mut backoff = Backoff::new(kind);
+        let mut policy = RetryPolicy::new(kind);
         let mut probe_limit = if is_repeatable {
             PROBE_LIMIT
         } else {
@@ -97,7 +98,7 @@ impl Failover {
                 }
             };
             let Some(cause) = cause else { return result };
-            if !backoff.pause(cause, began.elapsed()).await {
+            if !policy.pause(cause, began.elapsed()).await {
                 return result;
             }
             if cause == Transient::NoResponse || (cause == Transient::Unavailable && has_others) {
