@@ -13,6 +13,7 @@ use hikyaku_net::{Endpoint, EndpointError, HttpConnection};
 use http::{HeaderValue, Request, header, response};
 use http_body_util::Full;
 use serde_json::Value;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::api::{Action, Api};
@@ -22,6 +23,7 @@ use crate::signer::{HashedBody, Signer};
 
 /// A signing client that makes one call after the other.
 pub struct SqsClient {
+    renewals: watch::Receiver<Settings>,
     endpoint: Arc<Endpoint>,
     signer: Signer,
     timeout: Duration,
@@ -32,7 +34,10 @@ pub struct SqsClient {
 
 /// Makes clients that share an endpoint and credentials.
 #[derive(Clone)]
-pub struct SqsConnector {
+pub struct SqsConnector(watch::Sender<Settings>);
+
+#[derive(Clone)]
+struct Settings {
     endpoint: Arc<Endpoint>,
     credentials: Arc<Credentials>,
     timeout: Duration,
@@ -49,23 +54,23 @@ impl SqsConnector {
         credentials: Credentials,
         timeout: Duration,
     ) -> Result<Self, EndpointError> {
-        Ok(Self {
+        Ok(Self(watch::Sender::new(Settings {
             endpoint: Arc::new(Endpoint::parse(url, ca)?),
             credentials: Arc::new(credentials),
             timeout,
-        })
+        })))
     }
 
     /// A client with a connection of its own.
     #[must_use]
     pub fn client(&self) -> SqsClient {
-        SqsClient {
-            endpoint: Arc::clone(&self.endpoint),
-            signer: Signer::new(Arc::clone(&self.credentials)),
-            timeout: self.timeout,
-            idle: None,
-            last_date: None,
-        }
+        SqsClient::following(self.0.subscribe())
+    }
+
+    /// Takes over the credentials and CA certificates of `renewed`. Existing clients use them from their next call on.
+    pub fn renew(&self, renewed: Self) {
+        let settings = renewed.0.borrow().clone();
+        self.0.send_replace(settings);
     }
 }
 
@@ -88,6 +93,18 @@ impl SqsClient {
         timeout: Duration,
     ) -> Result<Self, EndpointError> {
         Ok(SqsConnector::new(url, ca, credentials, timeout)?.client())
+    }
+
+    fn following(mut renewals: watch::Receiver<Settings>) -> Self {
+        let settings = renewals.borrow_and_update().clone();
+        Self {
+            renewals,
+            endpoint: settings.endpoint,
+            signer: Signer::new(settings.credentials),
+            timeout: settings.timeout,
+            idle: None,
+            last_date: None,
+        }
     }
 
     /// Whether this client knows the action.
@@ -152,6 +169,9 @@ impl SqsClient {
     }
 
     async fn send_hashed(&mut self, api: Api, body: HashedBody) -> Result<Bytes, CallError> {
+        if self.renewals.has_changed().unwrap_or(false) {
+            *self = Self::following(self.renewals.clone());
+        }
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let second = now.expect("the clock is past 1970").as_secs();
         let host = self.endpoint.authority();

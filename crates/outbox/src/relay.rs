@@ -40,13 +40,13 @@ pub enum RelayError {
     Database(#[from] DatabaseError),
 }
 
-/// Relays rows until `shutdown` completes. A new value of `endpoint` replaces the credentials.
+/// Relays rows until `shutdown` completes.
 ///
 /// # Errors
 /// Only at the start. Once the relay has used the table, it retries after any error.
 pub async fn relay(
     settings: Settings,
-    endpoint: watch::Receiver<SqsConnector>,
+    endpoint: SqsConnector,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), RelayError> {
     let listener = match settings.metrics_listen {

@@ -6,7 +6,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hikyaku_client::{BatchResult, CallError, HashedBody, SqsClient, SqsConnector};
 use serde_json::json;
-use tokio::sync::watch;
 
 use crate::destination::Destination;
 use crate::message::Message;
@@ -21,32 +20,23 @@ const QUEUE_URLS_MAX: usize = 10_000;
 
 /// The SQS and SNS client of a relay.
 pub(crate) struct Sender {
+    connector: SqsConnector,
     id_attribute: Option<String>,
     state: Mutex<State>,
 }
 
+#[derive(Default)]
 struct State {
-    connector: watch::Receiver<SqsConnector>,
-    /// Counts the renewals of the credentials, after which older clients are dropped.
-    generation: u64,
     idle: Vec<SqsClient>,
     queue_urls: HashMap<(Option<String>, String), String>,
 }
 
 impl Sender {
-    pub(crate) fn new(
-        connector: watch::Receiver<SqsConnector>,
-        id_attribute: Option<String>,
-    ) -> Self {
-        let state = Mutex::new(State {
-            connector,
-            generation: 0,
-            idle: Vec::new(),
-            queue_urls: HashMap::new(),
-        });
+    pub(crate) fn new(connector: SqsConnector, id_attribute: Option<String>) -> Self {
         Self {
+            connector,
             id_attribute,
-            state,
+            state: Mutex::default(),
         }
     }
 
@@ -62,12 +52,13 @@ impl Sender {
             }
         }
         if !messages.is_empty() {
-            let (generation, mut client) = self.take_client();
+            let idle = self.state().idle.pop();
+            let mut client = idle.unwrap_or_else(|| self.connector.client());
             let sent = self.send_messages(&mut client, destination, &messages);
             for (message, outcome) in messages.iter().zip(sent.await) {
                 outcomes.push((message.position, message.explain(outcome, id_attribute)));
             }
-            self.return_client(generation, client);
+            self.return_client(client);
         }
         outcomes.sort_by_key(|(position, _)| *position);
         outcomes.into_iter().map(|(_, outcome)| outcome).collect()
@@ -152,20 +143,9 @@ impl Sender {
         Ok(url.to_owned())
     }
 
-    fn take_client(&self) -> (u64, SqsClient) {
+    fn return_client(&self, client: SqsClient) {
         let mut state = self.state();
-        if state.connector.borrow_and_update().has_changed() {
-            state.generation += 1;
-            state.idle.clear();
-        }
-        let idle = state.idle.pop();
-        let client = idle.unwrap_or_else(|| state.connector.borrow().client());
-        (state.generation, client)
-    }
-
-    fn return_client(&self, generation: u64, client: SqsClient) {
-        let mut state = self.state();
-        if generation == state.generation && state.idle.len() < IDLE_CLIENTS_MAX {
+        if state.idle.len() < IDLE_CLIENTS_MAX {
             state.idle.push(client);
         }
     }

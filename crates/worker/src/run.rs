@@ -8,7 +8,6 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_client::SqsConnector;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -38,14 +37,13 @@ const FILES_RESERVED: u64 = 128;
 
 /// Runs a worker until SIGTERM or SIGINT.
 ///
-/// `connector` may change when credentials are renewed. `watchdog` is a command that runs
-/// [`watchdog::run`](crate::watchdog::run) on its standard input.
+/// `watchdog` is a command that runs [`watchdog::run`](crate::watchdog::run) on its standard input.
 ///
 /// # Errors
 /// When the flags, the command or the queue are wrong, or the shutdown was forced. An outage is not an error.
 pub async fn run(
     options: &Options,
-    connector: watch::Receiver<SqsConnector>,
+    connector: SqsConnector,
     watchdog: Command,
 ) -> Result<(), WorkerError> {
     options.check()?;

@@ -8,7 +8,6 @@ use hikyaku_client::retry::retry;
 use hikyaku_client::{CallError, HashedBody, SqsClient, SqsConnector};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
@@ -23,11 +22,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A client for concurrent requests. It has as many connections as it had concurrent requests.
 pub(crate) struct Sqs {
-    /// Changes when the credentials are renewed.
-    connector: RefCell<watch::Receiver<SqsConnector>>,
+    connector: SqsConnector,
     idle: RefCell<Vec<SqsClient>>,
-    /// Counts the changes of the connector.
-    generation: Cell<u64>,
     /// When a failure was last logged.
     warned_at: Cell<Option<Instant>>,
     /// Whether no request has succeeded since then.
@@ -53,11 +49,10 @@ impl Request {
 }
 
 impl Sqs {
-    pub(crate) fn new(connector: watch::Receiver<SqsConnector>) -> Self {
+    pub(crate) fn new(connector: SqsConnector) -> Self {
         Self {
-            connector: RefCell::new(connector),
+            connector,
             idle: RefCell::default(),
-            generation: Cell::default(),
             warned_at: Cell::default(),
             is_failing: Cell::default(),
         }
@@ -68,18 +63,16 @@ impl Sqs {
         &self,
         request: &Request,
     ) -> Result<T, CallError> {
-        let mut client = self.take_client();
-        let generation = self.generation.get();
+        let idle = self.idle.borrow_mut().pop();
+        let mut client = idle.unwrap_or_else(|| self.connector.client());
         let call = client.post(request.action, HashedBody::new(request.input.to_string()));
         let response = timeout(request.timeout, call).await;
         let response = response.unwrap_or(Err(CallError::TooSlow(request.timeout)));
         match &response {
-            Ok(_) | Err(CallError::Refused { .. }) if generation == self.generation.get() => {
-                self.idle.borrow_mut().push(client);
-            }
+            Ok(_) | Err(CallError::Refused { .. }) => self.idle.borrow_mut().push(client),
             // The other connections probably lead to the same lost node.
             Err(CallError::TooSlow(_) | CallError::Broken(_)) => self.idle.borrow_mut().clear(),
-            Ok(_) | Err(_) => {}
+            Err(CallError::Connect(_) | CallError::NotUnderstood(_)) => {}
         }
         let output = serde_json::from_slice(&response?);
         // The parser's message may quote a message body.
@@ -116,7 +109,7 @@ impl Sqs {
         {
             self.warned_at.set(Some(Instant::now()));
             self.is_failing.set(true);
-            let client = self.connector.borrow().borrow().client();
+            let client = self.connector.client();
             warn!(
                 endpoint = client.authority(),
                 action,
@@ -124,16 +117,5 @@ impl Sqs {
                 "SQS request failed; retrying"
             );
         }
-    }
-
-    fn take_client(&self) -> SqsClient {
-        let mut connector = self.connector.borrow_mut();
-        let connector = connector.borrow_and_update();
-        let mut idle = self.idle.borrow_mut();
-        if connector.has_changed() {
-            self.generation.set(self.generation.get() + 1);
-            idle.clear();
-        }
-        idle.pop().unwrap_or_else(|| connector.client())
     }
 }

@@ -10,7 +10,6 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use hikyaku_client::SqsConnector;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
-use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::warn;
@@ -51,19 +50,18 @@ pub struct ConnectorArgs {
 }
 
 impl ConnectorArgs {
-    /// Runs a command with a connector, which changes whenever its credentials are renewed.
+    /// Runs a command with a connector, and renews its credentials meanwhile.
     pub async fn with_connector<T>(
         &self,
-        command: impl AsyncFnOnce(watch::Receiver<SqsConnector>) -> T,
+        command: impl AsyncFnOnce(SqsConnector) -> T,
     ) -> anyhow::Result<T> {
         let chosen = self.chosen()?;
         let (connector, mut expires_at) = connect(&chosen)?;
-        let (sender, receiver) = watch::channel(connector);
         let renewal = async {
             loop {
                 sleep(RENEWAL_INTERVAL).await;
                 if expires_at.is_some_and(|at| at < SystemTime::now() + RENEWAL_MARGIN) {
-                    match renew(chosen.clone(), &sender).await {
+                    match renew(chosen.clone(), &connector).await {
                         Ok(next) => expires_at = next,
                         Err(error) => warn!(
                             error = format!("{error:#}"),
@@ -74,7 +72,7 @@ impl ConnectorArgs {
             }
         };
         tokio::select! {
-            output = command(receiver) => Ok(output),
+            output = command(connector.clone()) => Ok(output),
             never = renewal => never,
         }
     }
@@ -102,14 +100,11 @@ fn connect(chosen: &Chosen) -> anyhow::Result<(SqsConnector, Option<SystemTime>)
     Ok((connector, expires_at))
 }
 
-/// Publishes a new connector, and returns when its credentials expire.
-async fn renew(
-    chosen: Chosen,
-    sender: &watch::Sender<SqsConnector>,
-) -> anyhow::Result<Option<SystemTime>> {
-    let (connector, expires_at) = spawn_blocking(move || connect(&chosen)).await??;
+/// Loads new credentials, and returns when they expire.
+async fn renew(chosen: Chosen, connector: &SqsConnector) -> anyhow::Result<Option<SystemTime>> {
+    let (renewed, expires_at) = spawn_blocking(move || connect(&chosen)).await??;
     // On loopback, a failed `credential_process` yields a placeholder key, which must not replace a real one.
     let expires_at = expires_at.context("the new credentials have no expiry")?;
-    sender.send_replace(connector);
+    connector.renew(renewed);
     Ok(Some(expires_at))
 }

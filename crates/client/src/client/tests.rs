@@ -80,6 +80,30 @@ async fn calls_are_signed_and_share_a_connection() {
 }
 
 #[tokio::test]
+async fn existing_clients_sign_with_renewed_credentials() {
+    let (listener, url) = listen().await;
+    let connector = |id: &str| {
+        let key = Credentials::new(id.to_owned(), Zeroizing::default(), None, "r".to_owned());
+        SqsConnector::new(&url, None, key.unwrap(), LONG).unwrap()
+    };
+    let server = async {
+        for credential in ["Credential=old/", "Credential=new/"] {
+            let mut stream = accept(&listener).await;
+            assert!(request(&mut stream).await.contains(credential));
+            answer(&mut stream, "200 OK", "").await;
+        }
+    };
+    let client = async {
+        let shared = connector("old");
+        let mut client = shared.client();
+        call(&mut client).await.unwrap();
+        shared.renew(connector("new"));
+        call(&mut client).await.unwrap();
+    };
+    tokio::join!(server, client);
+}
+
+#[tokio::test]
 async fn a_connection_that_was_closed_while_idle_is_replaced() {
     let (listener, url) = listen().await;
     let server = async {
