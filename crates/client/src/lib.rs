@@ -5,8 +5,10 @@
 mod api;
 mod batch;
 mod client;
+mod credential_process;
 mod credentials;
 mod error;
+pub mod profile;
 pub mod query;
 pub mod retry;
 mod signer;

@@ -18,7 +18,6 @@ mod shutdown;
 mod startup;
 mod storage_metrics;
 mod telemetry;
-mod text_file;
 mod traces;
 mod volume;
 
@@ -34,5 +33,4 @@ pub use hikyaku_metadata::TenantId;
 pub use serve::{OnHangup, ServeError, is_hangup_ignored, serve, serve_with};
 pub use startup::{LocalTenant, Setup, StartupHook};
 pub use telemetry::start as start_logging;
-pub use text_file::{read_pem, read_text, read_text_from};
 pub use volume::move_to_new_cluster;

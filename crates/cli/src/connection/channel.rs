@@ -11,7 +11,7 @@ use hikyaku_net::GrpcConnector;
 use hikyaku_net::tls::system_roots;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_client::AdminClient;
-use hikyaku_server::{read_pem, read_text};
+use hikyaku_text::{read_pem, read_text};
 use std::error::Error;
 use std::path::Path;
 use std::time::Duration;

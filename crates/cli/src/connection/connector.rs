@@ -2,8 +2,7 @@
 
 use super::context::{self, Context as Chosen};
 use super::defaults::{ADMIN_CA_FILE, CONTEXT};
-use super::endpoint::is_loopback;
-use super::profile::credentials;
+use super::endpoint::credentials;
 use anyhow::{Context, ensure};
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
@@ -95,7 +94,7 @@ impl ConnectorArgs {
 /// A connector, and when its credentials expire.
 fn connect(chosen: &Chosen) -> anyhow::Result<(SqsConnector, Option<SystemTime>)> {
     let url = chosen.endpoint_url.as_deref().unwrap_or(DEFAULT_ENDPOINT);
-    let (credentials, expires_at) = credentials(chosen, is_loopback(url))?;
+    let (credentials, expires_at) = credentials(chosen, url)?;
     let connector = SqsConnector::new(url, chosen.ca_file.as_deref(), credentials, RESPONSE_LIMIT)?;
     Ok((connector, expires_at))
 }

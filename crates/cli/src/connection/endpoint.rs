@@ -3,14 +3,15 @@
 use super::admin::RefusedAction;
 use super::context::Context as Chosen;
 use super::port::connection_fault;
-use super::profile::credentials;
 use super::retry::RetryPolicy;
+use crate::output::note;
 use crate::output::progress::Progress;
 use anyhow::{Error, anyhow, ensure};
 use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
 use hikyaku_admin_api::{Declaration, QueueStats};
+use hikyaku_client::profile::{self, Fallback};
 use hikyaku_client::retry::{Transient, retry};
-use hikyaku_client::{CallError, SqsClient};
+use hikyaku_client::{CallError, Credentials, SqsClient};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -48,7 +49,7 @@ pub struct EndpointQueues {
 impl EndpointQueues {
     /// Uses the keys of the environment, or of a profile. Connects with the first action.
     pub fn open(url: &str, chosen: &Chosen) -> anyhow::Result<Self> {
-        let (credentials, expires_at) = credentials(chosen, is_loopback(url))?;
+        let (credentials, expires_at) = credentials(chosen, url)?;
         let client = SqsClient::new(url, chosen.ca_file.as_deref(), credentials, ANSWER_LIMIT);
         Ok(Self {
             client: client?,
@@ -163,6 +164,18 @@ impl EndpointQueues {
     }
 }
 
+/// The credentials for an endpoint, and when they expire. A local server needs none.
+pub fn credentials(
+    chosen: &Chosen,
+    url: &str,
+) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+    let fallback = match is_loopback(url) {
+        true => Fallback::Placeholder(note),
+        false => Fallback::Fail,
+    };
+    profile::credentials(chosen.profile.clone(), chosen.region.clone(), fallback)
+}
+
 /// What to say of a URL that answers something else.
 pub fn no_endpoint(url: &str) -> String {
     format!("{url} is not an SQS endpoint: use a node's SQS port (listen)")
@@ -207,7 +220,7 @@ pub fn authority(url: &str) -> &str {
 }
 
 /// Whether a URL leads to this machine, by its text alone.
-pub fn is_loopback(url: &str) -> bool {
+fn is_loopback(url: &str) -> bool {
     let authority = authority(url);
     let host = match authority.rsplit_once(':') {
         Some((host, port)) if port.bytes().all(|it| it.is_ascii_digit()) => host,

@@ -5,13 +5,11 @@ pub mod admin;
 pub mod channel;
 pub mod connector;
 pub mod context;
-mod credential_process;
 mod defaults;
 pub mod endpoint;
 mod failover;
 pub mod pages;
 pub mod port;
-pub mod profile;
 pub mod retry;
 pub mod sqs;
 

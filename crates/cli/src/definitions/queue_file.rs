@@ -12,13 +12,13 @@ use super::topic_file::{
 };
 use crate::output::escape;
 use anyhow::{Context, anyhow, bail, ensure};
-use hikyaku_server::{read_text, read_text_from};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
 use hikyaku_sqs::queue_attributes::redrive::MAX_RECEIVE_COUNT as RECEIVES_MAX;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::tags::Tags;
+use hikyaku_text::{read_text, read_text_from};
 use std::collections::BTreeMap;
 use std::io::stdin;
 use std::path::Path;

@@ -10,7 +10,7 @@ use super::resources::{Resources, memory_budgets, min_free_bytes, segment_cap_by
 use super::rules::{Counterpart, Disagreement};
 use super::service_links::is_service_link;
 use super::users::user_list;
-use crate::text_file::read_text;
+use hikyaku_text::read_text;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};

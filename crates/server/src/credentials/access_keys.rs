@@ -8,11 +8,11 @@ use hikyaku_aws::sigv4::key::{AccessKey, InvalidAccessKeyId};
 use hikyaku_cluster::Clock;
 use hikyaku_gateway::{Access, Gateway};
 use hikyaku_metadata::SealingKeys;
+use hikyaku_text::read_text;
 use zeroize::Zeroizing;
 
 use crate::config::{Config, ConfiguredUser, Secret, check_secret};
 use crate::credentials::reload::Reload;
-use crate::text_file::read_text;
 
 /// Why an access key cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! The token that operators have to present, read from its file.
 
-use crate::text_file::read_text;
 use hikyaku_admin::{InvalidToken, Token};
+use hikyaku_text::read_text;
 use std::io;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;

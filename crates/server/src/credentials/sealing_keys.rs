@@ -7,8 +7,8 @@
 //! restarted or gets SIGHUP, since other nodes may not have the new key yet.
 
 use crate::credentials::reload::Reload;
-use crate::text_file::read_text;
 use hikyaku_metadata::{SEALING_KEY_BYTES, SealingKey, SealingKeys};
+use hikyaku_text::read_text;
 use std::io;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;

@@ -13,6 +13,7 @@ use futures_util::future::BoxFuture;
 use hikyaku_cluster::{KeyBytes, KeyError, KeyService};
 use hikyaku_metadata::TenantId;
 use hikyaku_net::tls::{client_config, system_roots};
+use hikyaku_text::{read_pem, read_text};
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode};
@@ -24,7 +25,6 @@ use zeroize::Zeroizing;
 
 use crate::blocking::blocking;
 use crate::config::TransitConfig;
-use crate::text_file::{read_pem, read_text};
 
 /// The timeout of one request. A client's request may be waiting for it.
 const TIMEOUT: Duration = Duration::from_secs(5);

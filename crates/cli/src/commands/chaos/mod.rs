@@ -4,8 +4,7 @@ mod flags;
 mod verdict;
 
 use crate::connection::context::Context as Chosen;
-use crate::connection::endpoint::is_loopback;
-use crate::connection::profile;
+use crate::connection::endpoint::credentials;
 use crate::output::progress::Progress;
 use crate::output::{confirm, escape, note, write};
 use anyhow::{Context, Error, ensure};
@@ -14,7 +13,7 @@ pub use flags::InvalidFlags;
 use flags::{Flags, Format, names};
 use hikyaku_chaos::report::{Verdict, page};
 use hikyaku_chaos::{Event, Fault, Injection, Plan, REQUEST_TIMEOUT, Release, Report, Target};
-use hikyaku_client::SqsConnector;
+use hikyaku_client::{SqsConnector, profile};
 use std::cell::RefCell;
 use std::fs::{self, OpenOptions};
 use std::io::{IsTerminal, stderr};
@@ -141,7 +140,7 @@ async fn target(flags: &Flags, plan: &Plan) -> anyhow::Result<Target> {
 }
 
 fn tenants(flags: &Flags, url: &str, plan: &Plan) -> anyhow::Result<Vec<SqsConnector>> {
-    let first = profile::credentials(&Chosen::default(), is_loopback(url))?;
+    let first = credentials(&Chosen::default(), url)?;
     let second = flags
         .second_profile
         .as_deref()

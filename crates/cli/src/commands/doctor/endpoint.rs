@@ -3,9 +3,8 @@
 use super::port::is_open;
 use super::report::{Report, check_clock};
 use crate::connection::context::Context;
-use crate::connection::endpoint::{authority, is_loopback, no_endpoint};
+use crate::connection::endpoint::{authority, credentials, no_endpoint};
 use crate::connection::port::{Protocol, connection_fault, protocol};
-use crate::connection::profile::credentials;
 use hikyaku_client::{CallError, SqsClient};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -14,7 +13,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 
 /// Checks an endpoint with the keys of the environment or the profile, and the URL of a queue there.
 pub async fn check(url: &str, queue_url: Option<&str>, chosen: &Context, report: &mut Report) {
-    let Some((keys, _)) = report.take("access key", credentials(chosen, is_loopback(url))) else {
+    let Some((keys, _)) = report.take("access key", credentials(chosen, url)) else {
         return;
     };
     let client = SqsClient::new(url, chosen.ca_file.as_deref(), keys, ANSWER_LIMIT);

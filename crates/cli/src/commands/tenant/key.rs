@@ -13,7 +13,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use hikyaku_admin_api::v1::{self, CONSUME_ACTIONS, SEND_ACTIONS};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::AccessKeyChange;
-use hikyaku_server::{read_text, read_text_from};
+use hikyaku_text::{read_text, read_text_from};
 use serde_json::{Map, Value, json};
 use std::io::stdin;
 use std::path::{Path, PathBuf};

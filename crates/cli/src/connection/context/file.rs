@@ -1,7 +1,7 @@
 //! The file of saved connections, which people may edit: `contexts.toml` in the user's folder of configuration.
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use hikyaku_server::read_text;
+use hikyaku_text::read_text;
 use std::env;
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};

@@ -17,9 +17,9 @@ pub(crate) use peers::PeerCredentials;
 pub use peers::PeerFiles;
 
 use crate::credentials::reload::Reload;
-use crate::text_file::read_pem;
 use hikyaku_cluster::Clock;
 use hikyaku_raft::CredentialsError;
+use hikyaku_text::read_pem;
 use rustls::InconsistentKeys;
 use rustls::ServerConfig;
 use rustls::crypto::{CryptoProvider, ring};

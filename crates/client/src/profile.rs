@@ -1,11 +1,9 @@
 //! Access keys for an SQS endpoint, from where AWS's tools have them: the environment, or a profile in the user's files.
 
-use super::context::Context as Chosen;
-use super::credential_process::{self, AccessKey};
-use crate::output::note;
+use crate::credential_process::{self, AccessKey};
+use crate::credentials::Credentials;
 use anyhow::{Context, bail};
-use hikyaku_client::Credentials;
-use hikyaku_server::read_text;
+use hikyaku_text::read_text;
 use std::collections::BTreeMap;
 use std::env;
 use std::io::ErrorKind;
@@ -18,33 +16,40 @@ const DEFAULT_REGION: &str = "us-east-1";
 /// The key that signs on loopback when none is given: `hikyaku dev` and emulators take any.
 const ANY_KEY: &str = "any";
 
+/// What happens if no profile is named and no key is found.
+#[derive(Clone, Copy, Debug)]
+pub enum Fallback {
+    /// It is an error.
+    Fail,
+    /// A placeholder key signs. The function shows a warning about an unusable default profile.
+    Placeholder(fn(&str)),
+}
+
 /// The credentials for an endpoint, and when they expire. Those of the environment win over the profile.
 pub fn credentials(
-    chosen: &Chosen,
-    is_loopback: bool,
+    profile: Option<String>,
+    region: Option<String>,
+    fallback: Fallback,
 ) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
-    let named = chosen.profile.clone().or_else(|| variable("AWS_PROFILE"));
+    let named = profile.or_else(|| variable("AWS_PROFILE"));
     let profile = Profile::read(named.as_deref())?;
     let key = match (
         variable("AWS_ACCESS_KEY_ID"),
         variable("AWS_SECRET_ACCESS_KEY"),
     ) {
         (Some(id), Some(secret)) => AccessKey::new(id, secret, variable("AWS_SESSION_TOKEN")),
-        (None, None) => key_of_profile(&profile, named.as_deref(), is_loopback)?,
+        (None, None) => key_of_profile(&profile, named.as_deref(), fallback)?,
         (Some(_), None) => bail!("AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY"),
         (None, Some(_)) => bail!("AWS_SECRET_ACCESS_KEY is set without AWS_ACCESS_KEY_ID"),
     };
-    in_region(
-        key,
-        chosen.region.clone().or_else(|| profile.text("region")),
-    )
+    in_region(key, region.or_else(|| profile.text("region")))
 }
 
 /// The credentials of a profile, whatever keys the environment has.
 pub fn credentials_of(name: &str) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
     let profile = Profile::read(Some(name))?;
     in_region(
-        key_of_profile(&profile, Some(name), false)?,
+        key_of_profile(&profile, Some(name), Fallback::Fail)?,
         profile.text("region"),
     )
 }
@@ -65,27 +70,27 @@ fn in_region(
 fn key_of_profile(
     profile: &Profile,
     named: Option<&str>,
-    is_loopback: bool,
+    fallback: Fallback,
 ) -> anyhow::Result<AccessKey> {
     let key = profile
         .key()
         .with_context(|| format!("profile {}", named.unwrap_or("default")));
     let placeholder = || AccessKey::new(ANY_KEY.to_owned(), ANY_KEY.to_owned(), None);
-    match (key, named) {
-        (Ok(Some(key)), _) => Ok(key),
-        (Ok(None), None) if is_loopback => Ok(placeholder()),
+    match (key, named, fallback) {
+        (Ok(Some(key)), ..) => Ok(key),
+        (Ok(None), None, Fallback::Placeholder(_)) => Ok(placeholder()),
         // A default profile that is meant for AWS must not block the use of a local server.
-        (Err(error), None) if is_loopback => {
-            note(&format!(
+        (Err(error), None, Fallback::Placeholder(warn)) => {
+            warn(&format!(
                 "warning: {error:#}; signing with a placeholder key"
             ));
             Ok(placeholder())
         }
-        (Err(error), _) => Err(error),
-        (Ok(None), Some(name)) => bail!(
+        (Err(error), ..) => Err(error),
+        (Ok(None), Some(name), _) => bail!(
             "profile {name} has no credentials: set aws_access_key_id and aws_secret_access_key, or credential_process"
         ),
-        (Ok(None), None) => bail!(
+        (Ok(None), None, Fallback::Fail) => bail!(
             "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
         ),
     }
