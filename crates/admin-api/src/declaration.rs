@@ -73,7 +73,16 @@ pub enum RequestKind {
     Once,
 }
 
-impl Declaration<'_> {
+impl<'a> Declaration<'a> {
+    /// A declaration from the columns of a row.
+    pub const fn new(name: &'a str, permission: Permission, kind: RequestKind) -> Self {
+        Self {
+            name,
+            permission,
+            kind,
+        }
+    }
+
     /// Whether each call is logged as an audit event: every change, and every read of messages.
     pub fn is_audited(&self) -> bool {
         self.permission == Permission::ReadMessages || !self.permission.is_read()
@@ -83,10 +92,13 @@ impl Declaration<'_> {
 impl Permission {
     /// Whether its operations change nothing.
     fn is_read(self) -> bool {
-        !matches!(
-            self,
-            Self::ManageQueues | Self::ManageKeys | Self::ManageTenants | Self::ManageCluster
-        )
+        match self {
+            Self::ReadMetrics | Self::ReadUsage | Self::ReadAudit | Self::ReadMessages => true,
+            Self::View | Self::ViewTenants | Self::ViewPlans | Self::ViewCluster => true,
+            Self::ManageQueues | Self::ManageKeys | Self::ManageTenants | Self::ManageCluster => {
+                false
+            }
+        }
     }
 }
 

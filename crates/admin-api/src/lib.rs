@@ -1,18 +1,19 @@
 //! The admin API as the server and the CLI share it.
 //!
-//! Every admin operation has a [`Declaration`]: its name, the [`Permission`] that it requires, and whether it may be
-//! retried. Operations on a tenant's queues are declared in [`operations`] with their JSON types. Those of the
-//! HTTP API are in [`v1`]. Operations on nodes have protobuf types and are declared in `hikyaku-admin`.
+//! Every admin operation is a row of [`admin_operations`], which gives it a [`Declaration`]: its name, the [`Permission`]
+//! that it requires, and whether it may be retried. The JSON types of operations on a tenant's queues are in
+//! [`operations`], and those of the HTTP API in [`v1`]. Operations on nodes have protobuf types.
 //!
 //! The crate is pure: no clock, randomness or I/O.
 
-mod actions;
 mod declaration;
 mod message;
 pub mod operations;
 mod queue_stats;
+mod registry;
 pub mod replays;
 mod selection;
+mod table;
 mod text_search;
 pub mod topics;
 pub mod v1;
@@ -20,4 +21,5 @@ pub mod v1;
 pub use declaration::{Declaration, Permission, RequestKind, Role};
 pub use message::{Consumer, Message, MessageAttribute, WaitsFor};
 pub use queue_stats::QueueStats;
+pub use registry::{API_OPERATIONS, OPERATION_NAMES, QueueRequest};
 pub use selection::{ScanProgress, Selection, SkippedMessage};

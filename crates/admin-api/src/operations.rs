@@ -1,8 +1,8 @@
 //! The operations on a tenant's queues and topics that the admin port offers in addition to the SQS actions.
 //!
-//! Each is one row of the table and a request type of the same name. Requests and responses are JSON in the style of SQS,
-//! and a `QueueUrl` may be a queue name. Released servers reject unknown request fields, so a field that is added later
-//! must be omitted at its default.
+//! Each is one row of [`crate::admin_operations`] and a request type of the same name. Requests and responses are JSON
+//! in the style of SQS, and a `QueueUrl` may be a queue name. Released servers reject unknown request fields, so a field
+//! that is added later must be omitted at its default.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -10,15 +10,10 @@ use std::num::NonZeroUsize;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::declaration::{Declaration, Permission, RequestKind};
+use crate::declaration::Declaration;
 use crate::message::{Consumer, Message};
 use crate::queue_stats::QueueStats;
-use crate::replays::{CancelReplay, DescribeReplay, ReplayDescription, StartReplay};
 use crate::selection::{ScanProgress, Selection, SkippedMessage};
-use crate::topics::{
-    CreateTopic, DeleteTopic, DescribeTopic, ListTopics, Publish, Published, ResourceArn,
-    Subscribe, TopicDescription, TopicPage, Unsubscribe, UpdateSubscription, UpdateTopic,
-};
 
 /// The request of an operation on a tenant's queues.
 pub trait QueueOperation: Serialize + DeserializeOwned {
@@ -27,62 +22,6 @@ pub trait QueueOperation: Serialize + DeserializeOwned {
 
     /// Its response; `()` is sent as an empty body.
     type Response: Serialize + DeserializeOwned;
-}
-
-/// Implements [`QueueOperation`] for each row, and declares [`QueueRequest`].
-macro_rules! operations {
-    ($($name:ident -> $response:ty, $permission:ident, $kind:ident;)+) => {
-        $(impl QueueOperation for $name {
-            const DECLARATION: Declaration<'static> = Declaration {
-                name: stringify!($name),
-                permission: Permission::$permission,
-                kind: RequestKind::$kind,
-            };
-            type Response = $response;
-        })+
-
-        /// A parsed request of any of these operations.
-        #[derive(Debug)]
-        pub enum QueueRequest {
-            $(#[doc = concat!("See [`", stringify!($name), "`].")] $name($name),)+
-        }
-
-        impl QueueRequest {
-            /// The declarations of all operations.
-            pub const DECLARATIONS: &[Declaration<'static>] = &[$($name::DECLARATION),+];
-
-            /// Parses the request of the operation `name`; `None` if there is no such operation.
-            pub fn parse(name: &str, json: &[u8]) -> Option<serde_json::Result<Self>> {
-                match name {
-                    $(stringify!($name) => Some(serde_json::from_slice(json).map(Self::$name)),)+
-                    _ => None,
-                }
-            }
-        }
-    };
-}
-
-operations! {
-    ListQueueNumbers -> QueuePage, View, Repeatable;
-    PauseQueue -> (), ManageQueues, Change;
-    ResumeQueue -> (), ManageQueues, Change;
-    PeekMessages -> PeekedMessages, ReadMessages, Repeatable;
-    RemoveMessages -> RemovedMessages, ManageQueues, Change;
-    MoveMessages -> MovedMessages, ManageQueues, Change;
-    ReleaseMessages -> ReleasedMessages, ManageQueues, Change;
-    ListBlockedGroups -> BlockedGroups, ReadMessages, Repeatable;
-    StartReplay -> ReplayDescription, ManageQueues, Change;
-    CancelReplay -> ReplayDescription, ManageQueues, Change;
-    DescribeReplay -> ReplayDescription, View, Repeatable;
-    ListTopics -> TopicPage, View, Repeatable;
-    DescribeTopic -> TopicDescription, View, Repeatable;
-    CreateTopic -> ResourceArn, ManageQueues, Change;
-    UpdateTopic -> (), ManageQueues, Change;
-    DeleteTopic -> (), ManageQueues, Change;
-    Subscribe -> ResourceArn, ManageQueues, Change;
-    UpdateSubscription -> (), ManageQueues, Change;
-    Unsubscribe -> (), ManageQueues, Change;
-    Publish -> Published, ManageQueues, Change;
 }
 
 /// Lists a tenant's queues with their statistics.
@@ -292,6 +231,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::QueueRequest;
 
     fn parse(name: &str, request: &Value) -> serde_json::Result<QueueRequest> {
         QueueRequest::parse(name, request.to_string().as_bytes()).unwrap()

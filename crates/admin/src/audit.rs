@@ -28,6 +28,18 @@ struct Event {
     trail: Option<(Arc<Node>, AuditTrail)>,
 }
 
+/// The details that identify the target of a request. `tenant` is an id or a name, as the caller gave it.
+#[derive(Default)]
+pub(crate) struct AuditTarget(pub(crate) Vec<(&'static str, String)>);
+
+impl AuditTarget {
+    /// Adds a detail, unless its value is `None`.
+    pub(crate) fn with(mut self, name: &'static str, value: impl Into<Option<String>>) -> Self {
+        self.0.extend(value.into().map(|value| (name, value)));
+        self
+    }
+}
+
 impl AuditEvent {
     pub(crate) fn new(
         declaration: Declaration<'_>,

@@ -1,10 +1,11 @@
 //! What an admin operation is, and the path that every one takes: authorise, run, audit.
 
+use futures_util::future::BoxFuture;
 use hikyaku_admin_api::Declaration;
 use hikyaku_metadata::TenantId;
 use tonic::{Code, Status};
 
-use crate::audit::AuditEvent;
+use crate::audit::{AuditEvent, AuditTarget};
 use crate::caller::Caller;
 use crate::service::{AdminService, Call};
 
@@ -19,16 +20,11 @@ pub trait Operation {
 
 /// The implementation of an operation.
 pub(crate) trait Handler: Operation {
-    fn handle(
-        self,
-        call: &mut Call<'_>,
-    ) -> impl Future<Output = Result<Self::Response, Status>> + Send;
+    /// Runs it. Boxed, so that a handler is compiled once and not into each transport that calls it.
+    fn handle<'a>(self, call: &'a mut Call<'_>) -> BoxFuture<'a, Result<Self::Response, Status>>;
 
-    /// The tenant that the request names, by id or name, and the other parameters that identify its target. They are
-    /// audited when the caller's role is denied, and the handler therefore does not run.
-    fn target(&self) -> Vec<(&'static str, String)> {
-        Vec::new()
-    }
+    /// What to audit when the caller's role is denied, and the handler therefore does not run.
+    fn audit_target(&self) -> AuditTarget;
 }
 
 impl AdminService {
@@ -47,7 +43,7 @@ impl AdminService {
         let result = match self.authorise(&call.caller, declaration) {
             Ok(()) => request.handle(&mut call).await,
             Err(denied) => {
-                record_denied(&mut call, request.target());
+                record_denied(&mut call, request.audit_target());
                 Err(denied)
             }
         };
@@ -57,8 +53,8 @@ impl AdminService {
     }
 }
 
-fn record_denied(call: &mut Call<'_>, target: Vec<(&'static str, String)>) {
-    for (name, value) in target {
+fn record_denied(call: &mut Call<'_>, target: AuditTarget) {
+    for (name, value) in target.0 {
         if name != "tenant" {
             call.audit.record(name, value);
             continue;

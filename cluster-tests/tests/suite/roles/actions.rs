@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::ensure;
-use hikyaku_admin_api::operations::QueueRequest;
+use hikyaku_admin_api::QueueRequest;
 use hikyaku_chaos::client::Connection;
 use hikyaku_cluster_tests::process::TIMEOUT;
 use hikyaku_sqs::action::Action;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, bail, ensure};
-use hikyaku_admin_api::v1::DECLARATIONS;
+use hikyaku_admin_api::API_OPERATIONS;
 use hikyaku_proto::admin as wire;
 use serde_json::{Value, json};
 
@@ -89,7 +89,7 @@ fn http_request(
 
 /// The operations of `/v1`, over HTTP and through the `Call` RPC.
 pub async fn check_api(fixture: &Fixture) -> anyhow::Result<()> {
-    let declared: BTreeSet<_> = DECLARATIONS.iter().map(|it| it.name).collect();
+    let declared: BTreeSet<_> = API_OPERATIONS.iter().map(|it| it.name).collect();
     assert_eq!(declared, table("", "", "").iter().map(|it| it.0).collect());
     let document = fixture
         .http("", "GET /v1/openapi.json", &Value::Null)

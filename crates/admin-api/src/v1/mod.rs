@@ -1,4 +1,4 @@
-//! The operations of the HTTP admin API, each declared once.
+//! The requests and responses of the HTTP admin API.
 //!
 //! The admin port serves them as routes under `/v1`, and to the CLI through the `Call` RPC. A request type has the
 //! parameters of the path together with those of the query or the body. Times are RFC 3339 strings in UTC.
@@ -21,7 +21,7 @@ mod usage_csv;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::declaration::{Declaration, Permission, RequestKind};
+use crate::declaration::Declaration;
 
 pub use audit::{AuditActor, AuditRecord, ListAudit};
 pub use cluster::{Cluster, ClusterNode, GetCluster};
@@ -54,52 +54,4 @@ pub trait ApiOperation: Serialize + DeserializeOwned {
 
     /// Its response.
     type Response: Serialize + DeserializeOwned;
-}
-
-/// Implements [`ApiOperation`] for each row.
-macro_rules! operations {
-    ($($name:ident -> $response:ty, $permission:ident, $kind:ident;)+) => {
-        $(impl ApiOperation for $name {
-            const DECLARATION: Declaration<'static> = Declaration {
-                name: stringify!($name),
-                permission: Permission::$permission,
-                kind: RequestKind::$kind,
-            };
-            type Response = $response;
-        })+
-
-        /// The declarations of all operations.
-        pub const DECLARATIONS: &[Declaration<'static>] = &[$($name::DECLARATION),+];
-    };
-}
-
-operations! {
-    CreateTenant -> CreatedTenant, ManageTenants, Change;
-    GetTenant -> Tenant, ViewTenants, Repeatable;
-    ListTenants -> Page<Tenant>, ViewTenants, Repeatable;
-    UpdateTenant -> Tenant, ManageTenants, Change;
-    DeleteTenant -> Tenant, ManageTenants, Change;
-    GetLimits -> TenantLimits, ViewTenants, Repeatable;
-    UpdateLimits -> TenantLimits, ManageTenants, Change;
-    CreateKey -> CreatedKey, ManageKeys, Change;
-    GetKey -> AccessKey, View, Repeatable;
-    ListKeys -> Page<AccessKey>, View, Repeatable;
-    UpdateKey -> AccessKey, ManageKeys, Change;
-    DeleteKey -> (), ManageKeys, Change;
-    PutPlan -> Plan, ManageTenants, Change;
-    GetPlan -> Plan, ViewPlans, Repeatable;
-    ListPlans -> Page<Plan>, ViewPlans, Repeatable;
-    DeletePlan -> (), ManageTenants, Change;
-    CreateToken -> CreatedToken, ManageCluster, Change;
-    ListTokens -> Page<Token>, ViewCluster, Repeatable;
-    DeleteToken -> (), ManageCluster, Change;
-    GetIdentity -> Identity, ViewTenants, Repeatable;
-    GetCluster -> Cluster, ViewCluster, Repeatable;
-    GetEncryption -> Encryption, ViewCluster, Repeatable;
-    EnableEncryption -> Encryption, ManageCluster, Change;
-    Reseal -> Resealed, ManageCluster, Change;
-    RotateDataKey -> DataKey, ManageCluster, Change;
-    ListQueues -> Page<Queue>, View, Repeatable;
-    ListUsage -> Page<UsageRecord>, ReadUsage, Repeatable;
-    ListAudit -> Page<AuditRecord>, ReadAudit, Repeatable;
 }

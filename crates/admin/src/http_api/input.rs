@@ -7,8 +7,7 @@ use tonic::Status;
 use utoipa::{IntoParams, ToSchema};
 
 use super::output::Schemas;
-use crate::operations::request::{invalid, not_parsed};
-use crate::operations::v1::parse_json;
+use crate::operations::request::{invalid, not_parsed, parse_json};
 
 /// The decoded parameters of a query string.
 pub(super) type Parameters = Vec<(String, String)>;

@@ -1,8 +1,8 @@
-//! The operations of the admin service, each declared once.
+//! Connects each row of [`admin_operations`] to its handler.
 //!
-//! A row of the table has the name in audit events, the RPC of `admin.proto`, its permission, its retry rule and its handler. The gRPC service is
-//! generated from the table, and the console calls the same operations, so both go through [`AdminService::run`].
+//! The gRPC service is generated from that table. It, the HTTP API and the console all go through [`AdminService::run`].
 
+mod action_audit;
 mod backup;
 mod cluster;
 pub(crate) mod request;
@@ -11,44 +11,55 @@ mod sqs;
 mod tenants;
 #[cfg(test)]
 mod tests;
-pub(crate) mod v1;
+mod v1;
 
-use hikyaku_admin_api::{Declaration, Permission, RequestKind};
+use futures_util::future::BoxFuture;
+use hikyaku_admin_api::v1::{self as api, ApiOperation};
+use hikyaku_admin_api::{Declaration, Permission, RequestKind, admin_operations};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_server::Admin;
 use tonic::{Request, Response, Status};
 
+use crate::audit::AuditTarget;
 use crate::caller::Caller;
 use crate::operation::{Handler, Operation};
 use crate::service::{AdminService, Call};
 
-/// Implements [`Operation`] and [`Handler`] for each row, and the gRPC service for all of them.
-macro_rules! operations {
-    ($($name:ident: $rpc:ident($request:ident) -> $response:ident, $permission:ident, $kind:ident, $handler:path;)+) => {
-        $(
-            impl Operation for wire::$request {
-                type Response = wire::$response;
+/// Implements [`Operation`] and [`Handler`] for one request type.
+macro_rules! operation {
+    ($request:ty, $response:ty, $declaration:expr, [$($field:ident),*], $handler:path) => {
+        impl Operation for $request {
+            type Response = $response;
 
-                fn declaration(&self) -> Declaration<'_> {
-                    Declaration {
-                        name: stringify!($name),
-                        permission: Permission::$permission,
-                        kind: RequestKind::$kind,
-                    }
-                }
+            fn declaration(&self) -> Declaration<'_> {
+                $declaration
             }
-
-            impl Handler for wire::$request {
-                async fn handle(self, call: &mut Call<'_>) -> Result<wire::$response, Status> {
-                    $handler(call, self).await
-                }
-            }
-        )+
-
-        #[test]
-        fn the_audit_log_can_be_filtered_by_every_operation() {
-            $(assert!(v1::audit::is_action(stringify!($name)), stringify!($name));)+
         }
+
+        impl Handler for $request {
+            fn handle<'a>(self, call: &'a mut Call<'_>) -> BoxFuture<'a, Result<$response, Status>> {
+                Box::pin($handler(call, self))
+            }
+
+            fn audit_target(&self) -> AuditTarget {
+                AuditTarget::default()$(.with(stringify!($field), self.$field.clone()))*
+            }
+        }
+    };
+}
+
+/// Generates the gRPC service, and the operations that have a handler in this crate.
+macro_rules! service {
+    (
+        rpc { $($name:ident: $rpc:ident($request:ident) -> $response:ident, $permission:ident, $kind:ident, $target:tt, $handler:path;)+ }
+        api { $($api:ident -> $api_response:ty, $api_permission:ident, $api_kind:ident, $api_target:tt, $api_handler:path;)+ }
+        queue $queue:tt sqs $sqs:tt
+    ) => {
+        $(operation!(
+            wire::$request, wire::$response,
+            Declaration::new(stringify!($name), Permission::$permission, RequestKind::$kind), $target, $handler
+        );)+
+        $(operation!(api::$api, <Self as ApiOperation>::Response, Self::DECLARATION, $api_target, $api_handler);)+
 
         #[tonic::async_trait]
         impl Admin for AdminService {
@@ -72,34 +83,21 @@ macro_rules! operations {
                 request: Request<wire::CallRequest>,
             ) -> Result<Response<wire::CallResponse>, Status> {
                 let (caller, request) = (caller(&request)?, request.into_inner());
-                let output = v1::call(self, caller, &request.operation, &request.input).await?;
+                let output = match request.operation.as_str() {
+                    $(stringify!($api) => {
+                        let operation: api::$api = request::parse_json(&request.input)?;
+                        serde_json::to_vec(&self.run(caller, operation).await?)
+                    })+
+                    name => return Err(Status::unimplemented(format!("unknown operation {name:?}"))),
+                };
+                let output = output.map_err(|error| Status::internal(error.to_string()))?;
                 Ok(Response::new(wire::CallResponse { output: output.into() }))
             }
         }
     };
 }
 
-operations! {
-    ClusterStatus: survey(SurveyRequest) -> Survey, ViewCluster, Repeatable, cluster::status;
-    SetNodeState: set_node_state(SetNodeStateRequest) -> SetNodeStateResponse, ManageCluster, Change, cluster::set_node_state;
-    SetReplication: set_replication(SetReplicationRequest) -> SetReplicationResponse, ManageCluster, Change, cluster::set_replication;
-    Finalize: finalize(FinalizeRequest) -> FinalizeResponse, ManageCluster, Once, cluster::finalize;
-    Bootstrap: found(FoundRequest) -> FoundResponse, ManageCluster, Once, cluster::bootstrap;
-    Recover: recover(RecoverRequest) -> RecoverResponse, ManageCluster, Once, cluster::recover;
-    Stop: stop(StopRequest) -> StopReport, ManageCluster, Once, cluster::stop;
-    ReadSnapshot: read_snapshot(ReadSnapshotRequest) -> SnapshotPage, ManageCluster, Repeatable, backup::read_snapshot;
-    ReadBodies: read_bodies(ReadBodiesRequest) -> StoredBodies, ManageCluster, Repeatable, backup::read_bodies;
-    RecordBackup: record_backup(RecordBackupRequest) -> RecordBackupResponse, ManageCluster, Repeatable, backup::record;
-    RestoreRecords: restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse, ManageCluster, Repeatable, restore::records::restore;
-    RestoreMessages: restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse, ManageCluster, Repeatable, restore::messages::restore;
-    FinishRestore: finish_restore(FinishRestoreRequest) -> FinishRestoreResponse, ManageCluster, Repeatable, restore::records::finish;
-    CreateTenant: create_tenant(CreateTenantRequest) -> CreateTenantResponse, ManageTenants, Change, tenants::create;
-    ListTenants: list_tenants(ListTenantsRequest) -> ListTenantsResponse, ViewTenants, Repeatable, tenants::list;
-    SetTenantState: set_tenant_state(SetTenantStateRequest) -> SetTenantStateResponse, ManageTenants, Change, tenants::set_state;
-    CreateAccessKey: create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse, ManageKeys, Change, tenants::create_key;
-    ListAccessKeys: list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse, View, Repeatable, tenants::list_keys;
-    ChangeAccessKey: change_access_key(ChangeAccessKeyRequest) -> ChangeAccessKeyResponse, ManageKeys, Change, tenants::change_key;
-}
+admin_operations!(service);
 
 /// The caller that the authenticator attached to a gRPC request.
 fn caller<T>(request: &Request<T>) -> Result<Caller, Status> {

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use hikyaku_admin_api::v1::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page, time};
 use hikyaku_cluster::{ControlUnavailable, Node};
 use hikyaku_metadata::TenantId;
+use serde::de::DeserializeOwned;
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
@@ -112,4 +113,13 @@ pub(crate) fn page<T>(
 
 pub(crate) fn invalid_cursor() -> Status {
     invalid("cursor", "must be the next_cursor of a page of this list")
+}
+
+/// Parses JSON. An error names the field.
+pub(crate) fn parse_json<T: DeserializeOwned>(input: &[u8]) -> Result<T, Status> {
+    let mut deserializer = serde_json::Deserializer::from_slice(input);
+    let parsed = serde_path_to_error::deserialize(&mut deserializer);
+    let parsed = parsed.map_err(|error| not_parsed("body", &error))?;
+    deserializer.end().map_err(|error| invalid("body", error))?;
+    Ok(parsed)
 }

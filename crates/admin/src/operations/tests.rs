@@ -4,8 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
-use hikyaku_admin_api::Role;
-use hikyaku_admin_api::operations::QueueRequest;
+use hikyaku_admin_api::{QueueRequest, Role};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_server::Admin;
 use tokio::sync::{mpsc, watch};
@@ -52,18 +51,14 @@ async fn operations_are_authorised_and_audited() {
     let _guard = tracing::subscriber::set_default(subscriber);
     let logged = || String::from_utf8(std::mem::take(&mut log.0.lock().unwrap())).unwrap();
     let (service, mut orders) = service();
+    let admin = || Caller::configured(Role::Admin);
+    let metrics = || Caller::configured(Role::Metrics);
 
     let names = QueueRequest::DECLARATIONS.iter().map(|it| it.name);
     for name in names.chain(["ListQueues", "DeleteQueue"]) {
-        let denied = service
-            .run(Caller::configured(Role::Metrics), action(name))
-            .await
-            .unwrap_err();
+        let denied = service.run(metrics(), action(name)).await.unwrap_err();
         assert_eq!(denied.code(), Code::PermissionDenied, "{name}");
-        let allowed = service
-            .run(Caller::configured(Role::Admin), action(name))
-            .await
-            .unwrap_err();
+        let allowed = service.run(admin(), action(name)).await.unwrap_err();
         assert_eq!(allowed.code(), Code::Unavailable, "{name}");
     }
     let events = logged();
@@ -76,30 +71,15 @@ async fn operations_are_authorised_and_audited() {
         input: input.into(),
         ..action("RemoveMessages")
     };
-    assert!(
-        service
-            .run(Caller::configured(Role::Admin), remove)
-            .await
-            .is_err()
-    );
+    assert!(service.run(admin(), remove).await.is_err());
     assert!(logged().contains("details=\"queue=jobs messages=2\""));
 
     let stop = wire::StopRequest::default();
-    assert!(
-        service
-            .run(Caller::configured(Role::Metrics), stop)
-            .await
-            .is_err()
-    );
+    assert!(service.run(metrics(), stop).await.is_err());
     assert!(orders.try_recv().is_err());
     assert!(logged().contains("outcome=\"PermissionDenied\""));
 
-    assert!(
-        service
-            .run(Caller::configured(Role::Admin), stop)
-            .now_or_never()
-            .is_none()
-    );
+    assert!(service.run(admin(), stop).now_or_never().is_none());
     assert!(orders.try_recv().is_ok());
     let event = logged();
     assert!(event.contains("operation=\"Stop\""), "{event}");
@@ -110,13 +90,15 @@ async fn operations_are_authorised_and_audited() {
         name: "a\nb".to_owned(),
         tenant: String::new(),
     };
-    assert!(
-        service
-            .run(Caller::configured(Role::Admin), create)
-            .await
-            .is_err()
-    );
+    assert!(service.run(admin(), create).await.is_err());
     assert_eq!(logged().lines().count(), 1);
+
+    let suspend = wire::SetTenantStateRequest {
+        tenant: "acme".to_owned(),
+        state: wire::TenantState::Suspended.into(),
+    };
+    assert!(service.run(metrics(), suspend).await.is_err());
+    assert!(logged().contains("details=\"requested_tenant=acme\""));
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Mutex;
 
-use hikyaku_admin_api::operations::QueueRequest;
+use hikyaku_admin_api::QueueRequest;
 use hikyaku_aws::protocol::{Input, Protocol};
 use hikyaku_metadata::TenantId;
 use hikyaku_sqs::action::Action;

@@ -16,7 +16,8 @@ mod replays;
 mod selection;
 mod topics;
 
-use hikyaku_admin_api::operations::{QueueOperation, QueueRequest};
+use hikyaku_admin_api::QueueRequest;
+use hikyaku_admin_api::operations::QueueOperation;
 use hikyaku_cluster::{ControlError, OperateError};
 use hikyaku_metadata::PauseQueueError;
 use hikyaku_sns::error::SnsError;

@@ -1,10 +1,9 @@
 //! Lists the audit log.
 
-use hikyaku_admin_api::operations::QueueRequest;
+use hikyaku_admin_api::OPERATION_NAMES;
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
 use hikyaku_sns::action::Action as SnsAction;
-use hikyaku_sqs::action::Action;
 use tonic::Status;
 
 use crate::operations::request::{invalid, invalid_cursor, page_size, time_ms};
@@ -13,37 +12,12 @@ use crate::service::Call;
 /// The length of a range without a start.
 const DEFAULT_RANGE_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// The operations that have an RPC of their own and no declaration in `hikyaku-admin-api`.
-const RPC_OPERATIONS: [&str; 17] = [
-    "ClusterStatus",
-    "SetNodeState",
-    "SetReplication",
-    "Finalize",
-    "Bootstrap",
-    "Recover",
-    "Stop",
-    "ReadSnapshot",
-    "ReadBodies",
-    "RecordBackup",
-    "RestoreRecords",
-    "RestoreMessages",
-    "FinishRestore",
-    "SetTenantState",
-    "CreateAccessKey",
-    "ListAccessKeys",
-    "ChangeAccessKey",
-];
-
 /// Whether an admin operation, SQS action or SNS action has this name.
-pub(crate) fn is_action(name: &str) -> bool {
-    let mut declared = v1::DECLARATIONS.iter().chain(QueueRequest::DECLARATIONS);
-    declared.any(|it| it.name == name)
-        || RPC_OPERATIONS.contains(&name)
-        || Action::ALL.iter().any(|it| it.name() == name)
-        || SnsAction::ALL.iter().any(|it| it.name() == name)
+fn is_action(name: &str) -> bool {
+    OPERATION_NAMES.contains(&name) || SnsAction::from_name(name).is_some()
 }
 
-pub(super) async fn list(
+pub(crate) async fn list(
     call: &mut Call<'_>,
     request: v1::ListAudit,
 ) -> Result<v1::Page<v1::AuditRecord>, Status> {

@@ -8,7 +8,7 @@ use crate::operations::cluster;
 use crate::service::Call;
 use crate::status::{self, names};
 
-pub(super) async fn get(call: &Call<'_>, _: v1::GetCluster) -> Result<v1::Cluster, Status> {
+pub(crate) async fn get(call: &Call<'_>, _: v1::GetCluster) -> Result<v1::Cluster, Status> {
     let survey = cluster::status(call, wire::SurveyRequest {}).await?;
     let problems = status::problems(&survey);
     let members = survey.nodes.iter().filter(|it| status::is_member(it));

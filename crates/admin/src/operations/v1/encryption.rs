@@ -16,13 +16,13 @@ use crate::service::Call;
 const RESEAL_TENANTS_MAX: usize = 100;
 const RESEAL_TIME: Duration = Duration::from_secs(2);
 
-pub(super) async fn get(call: &Call<'_>, _: v1::GetEncryption) -> Result<v1::Encryption, Status> {
+pub(crate) async fn get(call: &Call<'_>, _: v1::GetEncryption) -> Result<v1::Encryption, Status> {
     let node = &call.service.node()?;
     node.read_barrier().await.map_err(unavailable)?;
     Ok(state(node))
 }
 
-pub(super) async fn enable(
+pub(crate) async fn enable(
     call: &mut Call<'_>,
     _: v1::EnableEncryption,
 ) -> Result<v1::Encryption, Status> {
@@ -32,7 +32,7 @@ pub(super) async fn enable(
     Ok(state(node))
 }
 
-pub(super) async fn rotate(
+pub(crate) async fn rotate(
     call: &mut Call<'_>,
     request: v1::RotateDataKey,
 ) -> Result<v1::DataKey, Status> {
@@ -62,7 +62,7 @@ pub(super) async fn rotate(
     })
 }
 
-pub(super) async fn reseal(
+pub(crate) async fn reseal(
     call: &mut Call<'_>,
     request: v1::Reseal,
 ) -> Result<v1::Resealed, Status> {

@@ -90,7 +90,7 @@ pub(crate) async fn create(
     })
 }
 
-pub(super) async fn get(call: &mut Call<'_>, request: v1::GetKey) -> Result<v1::AccessKey, Status> {
+pub(crate) async fn get(call: &mut Call<'_>, request: v1::GetKey) -> Result<v1::AccessKey, Status> {
     let node = &call.service.node()?;
     let owner = owner(call, node, &request.key).await?;
     Ok(to_json(
@@ -101,7 +101,7 @@ pub(super) async fn get(call: &mut Call<'_>, request: v1::GetKey) -> Result<v1::
     ))
 }
 
-pub(super) async fn list(
+pub(crate) async fn list(
     call: &mut Call<'_>,
     request: v1::ListKeys,
 ) -> Result<v1::Page<v1::AccessKey>, Status> {
@@ -143,7 +143,7 @@ pub(super) async fn list(
     }))
 }
 
-pub(super) async fn update(
+pub(crate) async fn update(
     call: &mut Call<'_>,
     request: v1::UpdateKey,
 ) -> Result<v1::AccessKey, Status> {
@@ -196,7 +196,7 @@ pub(super) async fn update(
     Ok(to_json(node, owner.tenant, &key, &owner.keys[&key]))
 }
 
-pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeleteKey) -> Result<(), Status> {
+pub(crate) async fn delete(call: &mut Call<'_>, request: v1::DeleteKey) -> Result<(), Status> {
     let node = &call.service.node()?;
     owner(call, node, &request.key).await?;
     call.audit.begin(AuditRule::Always).await?;

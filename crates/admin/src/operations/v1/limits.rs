@@ -9,7 +9,7 @@ use tonic::Status;
 use crate::operations::request::{invalid, no_such_tenant, unavailable};
 use crate::service::Call;
 
-pub(super) async fn get(
+pub(crate) async fn get(
     call: &mut Call<'_>,
     request: v1::GetLimits,
 ) -> Result<v1::TenantLimits, Status> {

@@ -9,7 +9,7 @@ use super::limits;
 use crate::operations::request::{invalid, page, page_size, unavailable};
 use crate::service::Call;
 
-pub(super) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1::Plan, Status> {
+pub(crate) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1::Plan, Status> {
     let (name, limits) = (request.name, limits::from_json(request.plan.limits)?);
     call.audit.record("plan", &name);
     for (limit, value) in limits.iter() {
@@ -28,7 +28,7 @@ pub(super) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1:
     })
 }
 
-pub(super) async fn get(call: &Call<'_>, request: v1::GetPlan) -> Result<v1::Plan, Status> {
+pub(crate) async fn get(call: &Call<'_>, request: v1::GetPlan) -> Result<v1::Plan, Status> {
     let node = call.service.node()?;
     node.read_barrier().await.map_err(unavailable)?;
     let plan = node.catalogue().plan(&request.name);
@@ -37,7 +37,7 @@ pub(super) async fn get(call: &Call<'_>, request: v1::GetPlan) -> Result<v1::Pla
         .ok_or_else(|| no_such_plan(&request.name))
 }
 
-pub(super) async fn list(
+pub(crate) async fn list(
     call: &Call<'_>,
     request: v1::ListPlans,
 ) -> Result<v1::Page<v1::Plan>, Status> {
@@ -49,7 +49,7 @@ pub(super) async fn list(
     Ok(page(plans, size, |plan: &v1::Plan| plan.name.clone()))
 }
 
-pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeletePlan) -> Result<(), Status> {
+pub(crate) async fn delete(call: &mut Call<'_>, request: v1::DeletePlan) -> Result<(), Status> {
     call.audit.record("plan", &request.name);
     call.audit.begin(AuditRule::Buffered).await?;
     let set = SetPlan {

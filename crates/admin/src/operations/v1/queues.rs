@@ -7,7 +7,7 @@ use tonic::Status;
 use crate::operations::request::{invalid_cursor, page, page_size, unavailable};
 use crate::service::Call;
 
-pub(super) async fn list(
+pub(crate) async fn list(
     call: &mut Call<'_>,
     request: v1::ListQueues,
 ) -> Result<v1::Page<v1::Queue>, Status> {

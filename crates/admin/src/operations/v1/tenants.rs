@@ -73,14 +73,14 @@ pub(crate) async fn create(
     })
 }
 
-pub(super) async fn get(call: &mut Call<'_>, request: v1::GetTenant) -> Result<v1::Tenant, Status> {
+pub(crate) async fn get(call: &mut Call<'_>, request: v1::GetTenant) -> Result<v1::Tenant, Status> {
     let node = &call.service.node()?;
     let tenant = call.tenant(node, &request.tenant).await?;
     node.read_barrier().await.map_err(unavailable)?;
     current(node, tenant, &request.tenant)
 }
 
-pub(super) async fn list(
+pub(crate) async fn list(
     call: &Call<'_>,
     request: v1::ListTenants,
 ) -> Result<v1::Page<v1::Tenant>, Status> {
@@ -110,7 +110,7 @@ pub(super) async fn list(
     Ok(page(tenants, size, |tenant: &v1::Tenant| tenant.id.clone()))
 }
 
-pub(super) async fn update(
+pub(crate) async fn update(
     call: &mut Call<'_>,
     request: v1::UpdateTenant,
 ) -> Result<v1::Tenant, Status> {
@@ -152,7 +152,7 @@ pub(super) async fn update(
     current(node, tenant, &request.tenant)
 }
 
-pub(super) async fn delete(
+pub(crate) async fn delete(
     call: &mut Call<'_>,
     request: v1::DeleteTenant,
 ) -> Result<v1::Tenant, Status> {

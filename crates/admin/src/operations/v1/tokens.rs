@@ -11,7 +11,7 @@ use crate::named_token;
 use crate::operations::request::{expiry, invalid, page, page_size, unavailable};
 use crate::service::Call;
 
-pub(super) async fn create(
+pub(crate) async fn create(
     call: &mut Call<'_>,
     request: v1::CreateToken,
 ) -> Result<v1::CreatedToken, Status> {
@@ -54,7 +54,7 @@ pub(super) async fn create(
     })
 }
 
-pub(super) async fn list(
+pub(crate) async fn list(
     call: &Call<'_>,
     request: v1::ListTokens,
 ) -> Result<v1::Page<v1::Token>, Status> {
@@ -66,7 +66,7 @@ pub(super) async fn list(
     Ok(page(tokens, size, |token: &v1::Token| token.name.clone()))
 }
 
-pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeleteToken) -> Result<(), Status> {
+pub(crate) async fn delete(call: &mut Call<'_>, request: v1::DeleteToken) -> Result<(), Status> {
     let name = request.name;
     call.audit.record("token", &name);
     call.audit.begin(AuditRule::Always).await?;
@@ -75,7 +75,7 @@ pub(super) async fn delete(call: &mut Call<'_>, request: v1::DeleteToken) -> Res
     deleted.map_err(|error| rejected(&name, error))
 }
 
-pub(super) async fn identity(call: &Call<'_>, _: v1::GetIdentity) -> Result<v1::Identity, Status> {
+pub(crate) async fn identity(call: &Call<'_>, _: v1::GetIdentity) -> Result<v1::Identity, Status> {
     Ok(v1::Identity {
         token: match &call.caller.credential {
             Credential::Named(name) => Some(name.clone()),

@@ -6,7 +6,7 @@ use tonic::Status;
 use super::{limits, tenants};
 use crate::service::Call;
 
-pub(super) async fn update(
+pub(crate) async fn update(
     call: &mut Call<'_>,
     request: v1::UpdateLimits,
 ) -> Result<v1::TenantLimits, Status> {

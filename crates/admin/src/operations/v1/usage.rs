@@ -21,7 +21,7 @@ struct Cursor {
     last: (u64, UsageKey),
 }
 
-pub(super) async fn list(
+pub(crate) async fn list(
     call: &mut Call<'_>,
     request: v1::ListUsage,
 ) -> Result<v1::Page<v1::UsageRecord>, Status> {

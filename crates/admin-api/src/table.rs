@@ -1,0 +1,115 @@
+//! The table of admin operations. Declarations, dispatch, audit targets and the audit log's filter are generated from it.
+//!
+//! Every row has a name, a [`Permission`](crate::Permission) and a [`RequestKind`](crate::RequestKind), and in brackets
+//! the fields of the request that identify its target in the audit log. No column has a default. Only `hikyaku-admin`
+//! expands the protobuf types, the audit columns and the handlers, whose paths start at its `operations` module.
+
+/// Passes the table to the macro `$generate`.
+#[macro_export]
+macro_rules! admin_operations {
+    ($generate:ident) => { $generate! {
+        // Operations with an RPC of their own in `admin.proto`.
+        rpc {
+            ClusterStatus: survey(SurveyRequest) -> Survey, ViewCluster, Repeatable, [], cluster::status;
+            SetNodeState: set_node_state(SetNodeStateRequest) -> SetNodeStateResponse, ManageCluster, Change, [], cluster::set_node_state;
+            SetReplication: set_replication(SetReplicationRequest) -> SetReplicationResponse, ManageCluster, Change, [], cluster::set_replication;
+            Finalize: finalize(FinalizeRequest) -> FinalizeResponse, ManageCluster, Once, [], cluster::finalize;
+            Bootstrap: found(FoundRequest) -> FoundResponse, ManageCluster, Once, [], cluster::bootstrap;
+            Recover: recover(RecoverRequest) -> RecoverResponse, ManageCluster, Once, [], cluster::recover;
+            Stop: stop(StopRequest) -> StopReport, ManageCluster, Once, [], cluster::stop;
+            ReadSnapshot: read_snapshot(ReadSnapshotRequest) -> SnapshotPage, ManageCluster, Repeatable, [], backup::read_snapshot;
+            ReadBodies: read_bodies(ReadBodiesRequest) -> StoredBodies, ManageCluster, Repeatable, [], backup::read_bodies;
+            RecordBackup: record_backup(RecordBackupRequest) -> RecordBackupResponse, ManageCluster, Repeatable, [], backup::record;
+            RestoreRecords: restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse, ManageCluster, Repeatable, [], restore::records::restore;
+            RestoreMessages: restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse, ManageCluster, Repeatable, [], restore::messages::restore;
+            FinishRestore: finish_restore(FinishRestoreRequest) -> FinishRestoreResponse, ManageCluster, Repeatable, [], restore::records::finish;
+            CreateTenant: create_tenant(CreateTenantRequest) -> CreateTenantResponse, ManageTenants, Change, [name], tenants::create;
+            ListTenants: list_tenants(ListTenantsRequest) -> ListTenantsResponse, ViewTenants, Repeatable, [], tenants::list;
+            SetTenantState: set_tenant_state(SetTenantStateRequest) -> SetTenantStateResponse, ManageTenants, Change, [tenant], tenants::set_state;
+            CreateAccessKey: create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyResponse, ManageKeys, Change, [tenant], tenants::create_key;
+            ListAccessKeys: list_access_keys(ListAccessKeysRequest) -> ListAccessKeysResponse, View, Repeatable, [], tenants::list_keys;
+            ChangeAccessKey: change_access_key(ChangeAccessKeyRequest) -> ChangeAccessKeyResponse, ManageKeys, Change, [key], tenants::change_key;
+        }
+        // Operations of the HTTP API, which the `Call` RPC carries too.
+        api {
+            CreateTenant -> v1::CreatedTenant, ManageTenants, Change, [name], v1::tenants::create;
+            GetTenant -> v1::Tenant, ViewTenants, Repeatable, [], v1::tenants::get;
+            ListTenants -> Page<v1::Tenant>, ViewTenants, Repeatable, [], v1::tenants::list;
+            UpdateTenant -> v1::Tenant, ManageTenants, Change, [tenant], v1::tenants::update;
+            DeleteTenant -> v1::Tenant, ManageTenants, Change, [tenant], v1::tenants::delete;
+            GetLimits -> v1::TenantLimits, ViewTenants, Repeatable, [], v1::limits::get;
+            UpdateLimits -> v1::TenantLimits, ManageTenants, Change, [tenant], v1::update_limits::update;
+            CreateKey -> v1::CreatedKey, ManageKeys, Change, [tenant], v1::keys::create;
+            GetKey -> v1::AccessKey, View, Repeatable, [], v1::keys::get;
+            ListKeys -> Page<v1::AccessKey>, View, Repeatable, [], v1::keys::list;
+            UpdateKey -> v1::AccessKey, ManageKeys, Change, [key], v1::keys::update;
+            DeleteKey -> (), ManageKeys, Change, [key], v1::keys::delete;
+            PutPlan -> v1::Plan, ManageTenants, Change, [name], v1::plans::put;
+            GetPlan -> v1::Plan, ViewPlans, Repeatable, [], v1::plans::get;
+            ListPlans -> Page<v1::Plan>, ViewPlans, Repeatable, [], v1::plans::list;
+            DeletePlan -> (), ManageTenants, Change, [name], v1::plans::delete;
+            CreateToken -> v1::CreatedToken, ManageCluster, Change, [tenant, name], v1::tokens::create;
+            ListTokens -> Page<v1::Token>, ViewCluster, Repeatable, [], v1::tokens::list;
+            DeleteToken -> (), ManageCluster, Change, [name], v1::tokens::delete;
+            GetIdentity -> v1::Identity, ViewTenants, Repeatable, [], v1::tokens::identity;
+            GetCluster -> v1::Cluster, ViewCluster, Repeatable, [], v1::cluster::get;
+            GetEncryption -> v1::Encryption, ViewCluster, Repeatable, [], v1::encryption::get;
+            EnableEncryption -> v1::Encryption, ManageCluster, Change, [], v1::encryption::enable;
+            Reseal -> v1::Resealed, ManageCluster, Change, [], v1::encryption::reseal;
+            RotateDataKey -> v1::DataKey, ManageCluster, Change, [tenant], v1::encryption::rotate;
+            ListQueues -> Page<v1::Queue>, View, Repeatable, [], v1::queues::list;
+            ListUsage -> Page<v1::UsageRecord>, ReadUsage, Repeatable, [], v1::usage::list;
+            ListAudit -> Page<v1::AuditRecord>, ReadAudit, Repeatable, [], v1::audit::list;
+        }
+        // Operations on a tenant's queues and topics. The gateway runs them, so a row has an `AuditRule` and no handler.
+        queue {
+            ListQueueNumbers -> QueuePage, View, Repeatable, Buffered, [];
+            PauseQueue -> (), ManageQueues, Change, Always, [QueueUrl, MessageGroupId];
+            ResumeQueue -> (), ManageQueues, Change, Buffered, [QueueUrl, MessageGroupId];
+            PeekMessages -> PeekedMessages, ReadMessages, Repeatable, Buffered, [QueueUrl, MessageIds, MessageGroupId];
+            RemoveMessages -> RemovedMessages, ManageQueues, Change, Always, [QueueUrl, MessageIds, MessageGroupId];
+            MoveMessages -> MovedMessages, ManageQueues, Change, Buffered, [QueueUrl, DestinationQueueUrl, MessageIds, MessageGroupId];
+            ReleaseMessages -> ReleasedMessages, ManageQueues, Change, Buffered, [QueueUrl, MessageIds, MessageGroupId];
+            ListBlockedGroups -> BlockedGroups, ReadMessages, Repeatable, Buffered, [QueueUrl];
+            StartReplay -> ReplayDescription, ManageQueues, Change, Buffered, [QueueUrl, DestinationQueueUrl, FromMs, UntilMs];
+            CancelReplay -> ReplayDescription, ManageQueues, Change, Always, [QueueUrl];
+            DescribeReplay -> ReplayDescription, View, Repeatable, Buffered, [];
+            ListTopics -> TopicPage, View, Repeatable, Buffered, [];
+            DescribeTopic -> TopicDescription, View, Repeatable, Buffered, [];
+            CreateTopic -> ResourceArn, ManageQueues, Change, Buffered, [TopicName, Attributes, Tags];
+            UpdateTopic -> (), ManageQueues, Change, Buffered, [TopicName, Attributes, Tags, RemoveTags];
+            DeleteTopic -> (), ManageQueues, Change, Always, [TopicName];
+            Subscribe -> ResourceArn, ManageQueues, Change, Buffered, [Topic, Endpoint, Attributes];
+            UpdateSubscription -> (), ManageQueues, Change, Buffered, [SubscriptionArn, Attributes];
+            Unsubscribe -> (), ManageQueues, Change, Always, [SubscriptionArn];
+            Publish -> Published, ManageQueues, Change, Buffered, [Topic, MessageGroupId];
+        }
+        // The SQS actions, likewise. Receives and deletes are repeatable: the messages of a lost receive become visible
+        // again, and a receipt handle deletes only its own message.
+        sqs {
+            AddPermission, ManageQueues, Change, Buffered, [QueueUrl, Label, AccountIds, Actions];
+            CancelMessageMoveTask, ManageQueues, Change, Always, [];
+            ChangeMessageVisibility, ManageQueues, Change, Buffered, [QueueUrl];
+            ChangeMessageVisibilityBatch, ManageQueues, Change, Buffered, [QueueUrl];
+            CreateQueue, ManageQueues, Change, Buffered, [QueueName, Attributes, InitialTags];
+            DeleteMessage, ManageQueues, Repeatable, Buffered, [QueueUrl];
+            DeleteMessageBatch, ManageQueues, Repeatable, Buffered, [QueueUrl];
+            DeleteQueue, ManageQueues, Change, Always, [QueueUrl];
+            GetQueueAttributes, View, Repeatable, Buffered, [];
+            GetQueueUrl, View, Repeatable, Buffered, [];
+            ListDeadLetterSourceQueues, View, Repeatable, Buffered, [];
+            ListMessageMoveTasks, View, Repeatable, Buffered, [];
+            ListQueueTags, View, Repeatable, Buffered, [];
+            ListQueues, View, Repeatable, Buffered, [];
+            PurgeQueue, ManageQueues, Change, Always, [QueueUrl];
+            ReceiveMessage, ManageQueues, Repeatable, Buffered, [QueueUrl];
+            RemovePermission, ManageQueues, Change, Always, [QueueUrl, Label];
+            SendMessage, ManageQueues, Change, Buffered, [QueueUrl, MessageGroupId];
+            SendMessageBatch, ManageQueues, Change, Buffered, [QueueUrl];
+            SetQueueAttributes, ManageQueues, Change, Buffered, [QueueUrl, Attributes];
+            StartMessageMoveTask, ManageQueues, Change, Buffered, [SourceArn, DestinationArn];
+            TagQueue, ManageQueues, Change, Buffered, [QueueUrl, Tags];
+            UntagQueue, ManageQueues, Change, Buffered, [QueueUrl, TagKeys];
+        }
+    } };
+}

@@ -1,0 +1,185 @@
+//! How the actions that the gateway runs for a tenant are audited.
+//!
+//! Only the fields in an action's row are recorded. They are read from JSON, so that an invalid request has a target too.
+
+use hikyaku_admin_api::admin_operations;
+use hikyaku_cluster::AuditRule;
+use hikyaku_sqs::action::Action;
+use serde_json::Value;
+
+use crate::audit::AuditTarget;
+
+/// The audit columns of an action's row.
+pub(super) struct ActionAudit {
+    pub(super) rule: AuditRule,
+    fields: &'static [Field],
+}
+
+/// A field of a request that may be audited.
+enum Field {
+    QueueUrl,
+    QueueName,
+    SourceArn,
+    DestinationQueueUrl,
+    DestinationArn,
+    TopicName,
+    Topic,
+    MessageIds,
+    MessageGroupId,
+    FromMs,
+    UntilMs,
+    Label,
+    AccountIds,
+    Actions,
+    Tags,
+    InitialTags,
+    TagKeys,
+    RemoveTags,
+    Endpoint,
+    SubscriptionArn,
+    Attributes,
+}
+
+macro_rules! action_audit {
+    (
+        rpc $rpc:tt api $api:tt
+        queue { $($name:ident -> $response:ty, $permission:ident, $kind:ident, $rule:ident, [$($field:ident),*];)+ }
+        sqs { $($sqs:ident, $sqs_permission:ident, $sqs_kind:ident, $sqs_rule:ident, [$($sqs_field:ident),*];)+ }
+    ) => {
+        /// Finds an action's row. The match is exhaustive, so that every SQS action must have one.
+        pub(super) fn of(action: &str) -> Self {
+            match (Action::from_name(action), action) {
+                $((Some(Action::$sqs), _) => Self { rule: AuditRule::$sqs_rule, fields: &[$(Field::$sqs_field),*] },)+
+                $((None, stringify!($name)) => Self { rule: AuditRule::$rule, fields: &[$(Field::$field),*] },)+
+                (None, _) => Self { rule: AuditRule::Buffered, fields: &[] },
+            }
+        }
+    };
+}
+
+impl ActionAudit {
+    admin_operations!(action_audit);
+
+    /// The target of a request. Invalid JSON is left for the action to reject.
+    pub(super) fn target(&self, input: &[u8]) -> AuditTarget {
+        let input: Value = serde_json::from_slice(input).unwrap_or_default();
+        let text = |field: &str| input[field].as_str().map(str::to_owned);
+        let number = |field: &str| Some(input[field].as_u64()?.to_string());
+        let queue = |field: &str| Some(text(field)?.rsplit(['/', ':']).next()?.to_owned());
+        let count = |field: &str| {
+            let items = input[field].as_array()?;
+            (!items.is_empty()).then(|| items.len().to_string())
+        };
+        let names = |field: &str| {
+            let names: Vec<_> = match &input[field] {
+                Value::Object(map) => map.keys().map(String::as_str).collect(),
+                list => list.as_array()?.iter().filter_map(Value::as_str).collect(),
+            };
+            Some(names.join(",")).filter(|joined| !joined.is_empty())
+        };
+        let arn_part = |index: usize| Some(text("Arn")?.split(':').nth(index)?.to_owned());
+        let policy = input["Attributes"]["Policy"].as_str();
+        let add = |target: AuditTarget, field: &Field| match field {
+            Field::QueueUrl => target.with("queue", queue("QueueUrl")),
+            Field::QueueName => target.with("queue", queue("QueueName")),
+            Field::SourceArn => target.with("queue", queue("SourceArn")),
+            Field::DestinationQueueUrl => target.with("destination", queue("DestinationQueueUrl")),
+            Field::DestinationArn => target.with("destination", queue("DestinationArn")),
+            Field::TopicName => target.with("topic", text("Name")),
+            Field::Topic => target.with("topic", text("Topic")),
+            Field::MessageIds => target.with("messages", count("MessageIds")),
+            Field::MessageGroupId => target.with("message_group", text("MessageGroupId")),
+            Field::FromMs => target.with("from_ms", number("FromMs")),
+            Field::UntilMs => target.with("until_ms", number("UntilMs")),
+            Field::Label => target.with("label", text("Label")),
+            Field::AccountIds => target.with("accounts", names("AWSAccountIds")),
+            Field::Actions => target.with("actions", names("Actions")),
+            Field::Tags => target.with("tags", names("Tags")),
+            Field::InitialTags => target.with("tags", names("tags")),
+            Field::TagKeys => target.with("tags", names("TagKeys")),
+            Field::RemoveTags => target.with("removed_tags", names("RemoveTags")),
+            Field::Endpoint => {
+                target.with("endpoint", input["Endpoint"].as_str().and_then(endpoint))
+            }
+            Field::SubscriptionArn => target
+                .with("topic", arn_part(5))
+                .with("subscription", arn_part(6)),
+            Field::Attributes => target
+                .with("attributes", names("Attributes"))
+                .with("policy", policy.map(str::to_owned)),
+        };
+        self.fields.iter().fold(AuditTarget::default(), add)
+    }
+}
+
+/// A subscription's queue, or the scheme and host of its URL, whose other parts may be secret.
+fn endpoint(text: &str) -> Option<String> {
+    let Some((scheme, rest)) = text.split_once("://") else {
+        return (!text.contains(['@', '/', '?'])).then(|| text.to_owned());
+    };
+    let authority = rest.split(['/', '?', '#']).next()?;
+    let host = authority.rsplit('@').next()?;
+    // What looks like a port may be the start of a password with an unescaped slash.
+    let host = match host.rsplit_once(':') {
+        Some((name, _)) if !host.ends_with(']') => name,
+        Some(_) | None => host,
+    };
+    Some(format!("{scheme}://{host}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::{ActionAudit, endpoint};
+
+    #[test]
+    fn a_field_that_the_action_ignores_does_not_replace_its_target() {
+        let input = br#"{"QueueUrl":"orders","QueueName":"other"}"#;
+        let audited = ActionAudit::of("DeleteQueue").target(input).0;
+        assert_eq!(audited, [("queue", "orders".to_owned())]);
+    }
+
+    #[test]
+    fn a_topic_is_audited_by_name_and_without_its_messages() {
+        let publish = json!({
+            "Topic": "events", "Message": "private", "Subject": "private",
+            "MessageAttributes": { "private": { "DataType": "String", "StringValue": "private" } },
+        });
+        let arn = "arn:aws:sns:us-east-1:000000000000:events:0a-1b";
+        for (action, input, expected) in [
+            ("Publish", publish, "topic=events"),
+            (
+                "UpdateTopic",
+                json!({ "Name": "events", "Tags": { "a": "private" }, "RemoveTags": ["b"] }),
+                "topic=events tags=a removed_tags=b",
+            ),
+            (
+                "UpdateSubscription",
+                json!({ "Arn": arn, "Attributes": { "FilterPolicy": "private" } }),
+                "topic=events subscription=0a-1b attributes=FilterPolicy",
+            ),
+        ] {
+            let input = input.to_string();
+            let audited = ActionAudit::of(action).target(input.as_bytes()).0;
+            let audited: Vec<_> = audited.iter().map(|(a, b)| format!("{a}={b}")).collect();
+            assert_eq!(audited.join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn only_the_scheme_and_host_of_a_url_are_audited() {
+        for (given, audited) in [
+            ("orders", Some("orders")),
+            (
+                "https://me:private@a.example:8/private?private",
+                Some("https://a.example"),
+            ),
+            ("http://[::1]/private", Some("http://[::1]")),
+            ("https://me:pri/vate@a.example", Some("https://me")),
+            ("me:private@a.example", None),
+        ] {
+            assert_eq!(endpoint(given).as_deref(), audited);
+        }
+    }
+}
