@@ -34,7 +34,7 @@ mod state;
 
 pub use catalogue::record::{Record, RecordKey, Update};
 pub use catalogue::table::Table;
-pub use catalogue::{EncodedChange, RecordChange, RecordKind, Records};
+pub use catalogue::{EncodedChange, RecordChange, RecordKind, Records, RestorePolicy};
 pub use codec::DecodeError;
 pub use command::cluster::change_settings::{ChangeSettings, ChangeSettingsError};
 pub use command::cluster::found::{Found, FoundError};

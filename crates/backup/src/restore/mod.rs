@@ -137,8 +137,7 @@ pub async fn restore(
     }
 
     pace.step("records", 0, 0);
-    records.write_tenants(&plan, &sides).await?;
-    let mut targets = records.write_queues(&plan).await?;
+    let mut targets = records.write_all(&plan, &sides).await?;
     let journals = saved
         .queues
         .values()

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    DEFAULT_PLAN_NAME, QueueRole, RecordChange, TenantRecord, TokenRole, Update,
+    DEFAULT_PLAN_NAME, QueueRole, RecordChange, RecordKind, TenantRecord, TokenRecord, TokenRole,
+    Update,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
@@ -54,11 +55,8 @@ impl<C: Cluster> RecordWriter<'_, C> {
     }
 
     /// Restores records, each given with its description. Returns the ids of queues.
-    async fn write(
-        &mut self,
-        records: impl Iterator<Item = (String, RecordChange)>,
-    ) -> Result<Vec<u64>> {
-        let (names, records): (Vec<_>, Vec<_>) = records.unzip();
+    async fn write(&mut self, records: Vec<(String, RecordChange)>) -> Result<Vec<u64>> {
+        let (names, records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
         let results = self.send(records.into_iter(), false).await?;
         let failed = names
             .iter()
@@ -117,99 +115,20 @@ impl<C: Cluster> RecordWriter<'_, C> {
         Ok(())
     }
 
-    /// Restores plans, tenants, tokens and signing certificates.
-    pub async fn write_tenants(&mut self, plan: &Plan, sides: &Sides<'_>) -> Result<()> {
-        let used: BTreeSet<_> = plan
-            .tenants
-            .iter()
-            .filter_map(|it| it.settings.plan.as_deref())
-            .collect();
-        // A plan named `default` would change the limits of the cluster's other tenants.
-        let plans = sides.saved.plans.by_key().iter();
-        let plans = plans.filter(|(name, _)| {
-            plan.is_whole || (used.contains(name.as_str()) && *name != DEFAULT_PLAN_NAME)
-        });
-        self.write(plans.map(|(name, it)| (format!("plan {name}"), RecordChange::Plan(put(it)))))
-            .await?;
-        self.write(
-            plan.tenants
-                .iter()
-                .map(|it| (format!("tenant {}", it.name), tenant(it))),
-        )
-        .await?;
-
-        let is_new = |it: &&TenantRecord| {
-            sides
-                .target
-                .tenants
-                .get(&it.tenant)
-                .is_none_or(|it| it.state.is_gone())
-        };
-        // Tokens precede queues and journals. Where an earlier restore got that far, a missing token was deleted since.
-        let queues = || sides.target.queues.values();
-        let is_repeated = sides.is_repeated();
-        let earlier: BTreeSet<_> = queues()
-            .filter(|it| it.restore_origin().is_some())
-            .map(|it| it.tenant)
-            .collect();
-        // A single tenant may have neither, but its tokens follow its record at once.
-        let is_repeated_alone = |saved: &TenantRecord| {
-            let existing = sides.target.tenants.get(&saved.tenant);
-            !plan.is_whole && existing.is_some_and(|it| sides.has_restored(saved, it))
-        };
-        let is_first = |it: &TenantRecord| {
-            !is_repeated && !earlier.contains(&it.tenant) && !is_repeated_alone(it)
-        };
-        let owners = plan.tenants.iter().filter(|it| !it.state.is_gone());
-        let owners = owners.filter(|it| is_new(it) || (plan.merges && is_first(it)));
-        let owners: BTreeSet<_> = owners.map(|it| it.tenant).collect();
-        let tokens = sides
-            .saved
-            .tokens
-            .by_key()
-            .iter()
-            .filter(|(_, it)| match it.role {
-                TokenRole::Tenant(owner) if sides.saved.tenants.get(&owner).is_some() => {
-                    owners.contains(&owner)
-                }
-                _ => plan.is_whole && !is_repeated,
-            });
-        self.write(
-            tokens.map(|(name, it)| (format!("token {name}"), RecordChange::Token(put(it)))),
-        )
-        .await?;
-
-        let certificates = sides.saved.certificates.by_key().iter();
-        let certificates =
-            certificates.filter(|(id, _)| sides.target.certificates.get(id).is_none());
-        let named = |(id, it)| {
-            (
-                format!("certificate {id}"),
-                RecordChange::Certificate(put(it)),
-            )
-        };
-        self.write(certificates.map(named)).await.map(drop)
-    }
-
-    /// Creates the queues, topics and subscriptions. Returns the target of each queue of the backup.
-    pub async fn write_queues(&mut self, plan: &Plan) -> Result<BTreeMap<u64, Target>> {
-        let queues = plan.queues.iter().map(|it| {
-            (
-                describe(it),
-                RecordChange::Queue(put(&Arc::new(it.clone()))),
-            )
-        });
-        let old_ids = plan.queues.iter().map(|it| it.descriptor.id);
-        let ids: BTreeMap<_, _> = old_ids.zip(self.write(queues).await?).collect();
-        let subscriptions = plan.subscriptions.iter().map(|saved| {
-            let mut record = saved.clone();
-            record.key.topic = QueueId(ids[&saved.key.topic]);
-            (
-                format!("subscription {}", record.key.id),
-                RecordChange::Subscription(put(&Arc::new(record))),
-            )
-        });
-        self.write(subscriptions).await?;
+    /// Restores the records of every kind. Returns the target of each queue of the backup.
+    pub async fn write_all(
+        &mut self,
+        plan: &Plan,
+        sides: &Sides<'_>,
+    ) -> Result<BTreeMap<u64, Target>> {
+        let mut ids = BTreeMap::new();
+        for kind in restore_order() {
+            let written = self.write(select(kind, plan, sides, &ids)).await?;
+            if kind == RecordKind::Queue {
+                let old_ids = plan.queues.iter().map(|queue| queue.descriptor.id);
+                ids = old_ids.zip(written).collect();
+            }
+        }
 
         let mut marks = BTreeMap::new();
         let resumed: Vec<_> = plan
@@ -270,10 +189,120 @@ impl<C: Cluster> RecordWriter<'_, C> {
     }
 }
 
-fn put<R: hikyaku_metadata::Record>(record: &Arc<R>) -> Update<R> {
-    Update::Put(Arc::clone(record))
+fn restore_order() -> Vec<RecordKind> {
+    let mut kinds = RecordKind::ALL.to_vec();
+    kinds.sort_by_key(|kind| kind.restore_policy());
+    kinds
+}
+
+/// The records of one kind to restore, each with its description. `ids` has the new id of each restored queue.
+///
+/// The match has no wildcard, so that a new kind of record does not compile until it is handled.
+fn select(
+    kind: RecordKind,
+    plan: &Plan,
+    sides: &Sides<'_>,
+    ids: &BTreeMap<QueueId, u64>,
+) -> Vec<(String, RecordChange)> {
+    let mut selected = Vec::new();
+    let mut add = |description, record| selected.push((description, record));
+    match kind {
+        RecordKind::Cluster | RecordKind::Replicas => {}
+        RecordKind::Plan => {
+            let tenants = plan.tenants.iter();
+            let used: BTreeSet<_> = tenants.flat_map(|tenant| &tenant.settings.plan).collect();
+            for (name, saved) in sides.saved.plans.by_key() {
+                // A plan named `default` would change the limits of the cluster's other tenants.
+                if plan.is_whole || (used.contains(name) && name != DEFAULT_PLAN_NAME) {
+                    add(format!("plan {name}"), RecordChange::Plan(put(saved)));
+                }
+            }
+        }
+        RecordKind::Tenant => {
+            for saved in &plan.tenants {
+                add(format!("tenant {}", saved.name), tenant(saved));
+            }
+        }
+        RecordKind::Token => {
+            for saved in tokens(plan, sides) {
+                let name = &saved.name;
+                add(format!("token {name}"), RecordChange::Token(put(saved)));
+            }
+        }
+        RecordKind::Certificate => {
+            for (id, saved) in sides.saved.certificates.by_key() {
+                if sides.target.certificates.get(id).is_none() {
+                    let record = RecordChange::Certificate(put(saved));
+                    add(format!("certificate {id}"), record);
+                }
+            }
+        }
+        RecordKind::Queue => {
+            for saved in &plan.queues {
+                add(describe(saved), RecordChange::Queue(put(saved)));
+            }
+        }
+        RecordKind::Subscription => {
+            for mut saved in plan.subscriptions.iter().cloned() {
+                saved.key.topic = QueueId(ids[&saved.key.topic]);
+                let record = RecordChange::Subscription(put(&saved));
+                add(format!("subscription {}", saved.key.id), record);
+            }
+        }
+    }
+    selected
+}
+
+/// The tokens to restore.
+fn tokens<'a>(plan: &Plan, sides: &Sides<'a>) -> Vec<&'a TokenRecord> {
+    let is_new = |it: &&TenantRecord| {
+        sides
+            .target
+            .tenants
+            .get(&it.tenant)
+            .is_none_or(|it| it.state.is_gone())
+    };
+    // Tokens precede queues and journals. Where an earlier restore got that far, a missing token was deleted since.
+    let queues = || sides.target.queues.values();
+    let is_repeated = sides.is_repeated();
+    let earlier: BTreeSet<_> = queues()
+        .filter(|it| it.restore_origin().is_some())
+        .map(|it| it.tenant)
+        .collect();
+    // A single tenant may have neither, but its tokens follow its record at once.
+    let is_repeated_alone = |saved: &TenantRecord| {
+        let existing = sides.target.tenants.get(&saved.tenant);
+        !plan.is_whole && existing.is_some_and(|it| sides.has_restored(saved, it))
+    };
+    let is_first =
+        |it: &TenantRecord| !is_repeated && !earlier.contains(&it.tenant) && !is_repeated_alone(it);
+    let owners = plan.tenants.iter().filter(|it| !it.state.is_gone());
+    let owners = owners.filter(|it| is_new(it) || (plan.merges && is_first(it)));
+    let owners: BTreeSet<_> = owners.map(|it| it.tenant).collect();
+    let is_wanted = |token: &&TokenRecord| match token.role {
+        TokenRole::Tenant(owner) if sides.saved.tenants.get(&owner).is_some() => {
+            owners.contains(&owner)
+        }
+        _ => plan.is_whole && !is_repeated,
+    };
+    sides.saved.tokens.values().filter(is_wanted).collect()
+}
+
+fn put<R: hikyaku_metadata::Record>(record: &R) -> Update<R> {
+    Update::Put(Arc::new(record.clone()))
 }
 
 fn tenant(record: &TenantRecord) -> RecordChange {
-    RecordChange::Tenant(Update::Put(Arc::new(record.clone())))
+    RecordChange::Tenant(put(record))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::RecordKind::{Certificate, Plan, Queue, Subscription, Tenant, Token};
+
+    #[test]
+    fn a_record_is_restored_after_those_that_it_refers_to() {
+        let expected = [Plan, Tenant, Token, Certificate, Queue, Subscription];
+        assert!(super::restore_order().ends_with(&expected));
+    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_metadata::{
-    Attributes, CreateQueue, EncodedChange, Feature, RecordChange, TagQueue, TenantId,
+    Attributes, CreateQueue, EncodedChange, Feature, RestorePolicy, TagQueue, TenantId,
 };
 use hikyaku_proto::node as wire;
 use hikyaku_queue::PartitionId;
@@ -50,11 +50,9 @@ impl Node {
         let (revision, records) = self.catalogue().records();
         let mut encoded = Vec::new();
         for record in records {
-            if !matches!(
-                record,
-                RecordChange::Cluster(_) | RecordChange::Replicas(..)
-            ) {
-                encoded.push(record.encode());
+            let record = record.encode();
+            if record.kind.restore_policy() != RestorePolicy::Never {
+                encoded.push(record);
             }
             tokio::task::consume_budget().await;
         }

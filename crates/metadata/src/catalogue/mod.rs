@@ -31,11 +31,12 @@ use record::{Kind, RecordKey, Update};
 use table::{AnyTable, Table};
 
 /// Declares the kinds. A row is the kind's byte, which is never reused, its name and type, its field of [`Records`],
-/// and the format level that introduced it. Rows are checkpointed in this order, so a new one goes last.
+/// the format level that introduced it, and its [`RestorePolicy`]. Rows are checkpointed in this order, so a new one
+/// goes last.
 ///
 /// The cluster and the replicas of its groups have no rows: they are few, never removed, and share revisions.
 macro_rules! kinds {
-    ($($(#[$only:meta])? $byte:literal $kind:ident($record:ty) in $table:ident since $level:expr,)+) => {
+    ($($(#[$only:meta])? $byte:literal $kind:ident($record:ty) in $table:ident since $level:expr, restored $policy:ident,)+) => {
         /// A kind of record. The value is its byte.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         #[repr(u8)]
@@ -67,13 +68,25 @@ macro_rules! kinds {
             $($(#[$only])? #[doc = concat!("Every [`", stringify!($record), "`].")] pub $table: Table<$record>,)+
         }
 
+        impl RecordKind {
+            /// Every kind, in the order of the rows.
+            pub const ALL: &[Self] = &[Self::Cluster, Self::Replicas, $($(#[$only])? Self::$kind),+];
+
+            /// Whether backups contain this kind, and when a restore writes it.
+            pub fn restore_policy(self) -> RestorePolicy {
+                match self {
+                    Self::Cluster | Self::Replicas => RestorePolicy::Never,
+                    $($(#[$only])? Self::$kind => RestorePolicy::$policy,)+
+                }
+            }
+        }
+
         impl TryFrom<u32> for RecordKind {
             type Error = DecodeError;
 
             fn try_from(byte: u32) -> Result<Self, DecodeError> {
-                let mut kinds = [Self::Cluster, Self::Replicas, $($(#[$only])? Self::$kind),+].into_iter();
                 let unknown = DecodeError::Unknown { what: "record kind", value: byte.into() };
-                kinds.find(|kind| *kind as u32 == byte).ok_or(unknown)
+                Self::ALL.iter().copied().find(|kind| *kind as u32 == byte).ok_or(unknown)
             }
         }
 
@@ -143,14 +156,27 @@ macro_rules! kinds {
 }
 
 kinds! {
-    b't' Tenant(TenantRecord) in tenants since FormatLevel::FIRST,
-    b'q' Queue(QueueRecord) in queues since FormatLevel::FIRST,
-    b'l' Plan(PlanRecord) in plans since Feature::TenantLimits.level(),
-    b'k' Token(TokenRecord) in tokens since Feature::AdminTokens.level(),
-    b's' Subscription(SubscriptionRecord) in subscriptions since Feature::Topics.level(),
-    b'x' Certificate(CertificateRecord) in certificates since Feature::Topics.level(),
+    b't' Tenant(TenantRecord) in tenants since FormatLevel::FIRST, restored WithTenants,
+    b'q' Queue(QueueRecord) in queues since FormatLevel::FIRST, restored WithQueues,
+    b'l' Plan(PlanRecord) in plans since Feature::TenantLimits.level(), restored BeforeTenants,
+    b'k' Token(TokenRecord) in tokens since Feature::AdminTokens.level(), restored WithTenants,
+    b's' Subscription(SubscriptionRecord) in subscriptions since Feature::Topics.level(), restored WithQueues,
+    b'x' Certificate(CertificateRecord) in certificates since Feature::Topics.level(), restored WithTenants,
     #[cfg(test)]
-    b'~' Note(note::Note) in notes since FormatLevel::LATEST,
+    b'~' Note(note::Note) in notes since FormatLevel::LATEST, restored Never,
+}
+
+/// When a restore writes a kind of record: in the order of these variants, and then in that of [`RecordKind::ALL`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RestorePolicy {
+    /// The records describe the cluster itself, so backups omit them.
+    Never,
+    /// Tenants refer to the records.
+    BeforeTenants,
+    /// The records may refer to tenants, but not to queues.
+    WithTenants,
+    /// The records may refer to queues, which a restore gives new ids.
+    WithQueues,
 }
 
 /// A change of one record, as it is sent and cached.

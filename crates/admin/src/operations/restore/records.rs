@@ -80,7 +80,7 @@ async fn check_keys(node: &Node, tenant: &TenantRecord) -> Result<wire::Restored
             .map(drop)
             .map_err(|error| format!("access key {id}: {error}"))
     });
-    Ok(outcome(opened.map(|()| 0)))
+    Ok(outcome(opened))
 }
 
 fn decode(record: &wire::SavedRecord) -> Result<RecordChange, Status> {
@@ -89,6 +89,7 @@ fn decode(record: &wire::SavedRecord) -> Result<RecordChange, Status> {
     decoded.map_err(|error| Status::invalid_argument(format!("cannot decode a record: {error}")))
 }
 
+/// The match has no wildcard, so that a new kind of record does not compile until it is handled.
 async fn restore_one(
     node: &Node,
     record: RecordChange,
@@ -100,7 +101,7 @@ async fn restore_one(
             let (name, limits) = (plan.name.clone(), Some(plan.limits));
             match node.catalogue().plan(&name) {
                 Some(_) => wire::RestoredRecord::default(),
-                None => outcome(control.execute(SetPlan { name, limits }).await?.map(|_| 0)),
+                None => outcome(control.execute(SetPlan { name, limits }).await?.map(drop)),
             }
         }
         RecordChange::Tenant(Update::Put(tenant)) => {
@@ -109,7 +110,7 @@ async fn restore_one(
                 merges: request.merges,
                 revives: request.revives,
             };
-            outcome(control.execute(restore).await?.map(|()| 0))
+            outcome(control.execute(restore).await?)
         }
         RecordChange::Token(Update::Put(token)) => {
             let create = CreateToken {
@@ -120,41 +121,41 @@ async fn restore_one(
             };
             match control.execute(create).await? {
                 Err(TokenError::NameTaken) => wire::RestoredRecord::default(),
-                created => outcome(created.map(|()| 0)),
+                created => outcome(created),
             }
         }
         RecordChange::Certificate(Update::Put(certificate)) => {
             let record = Arc::unwrap_or_clone(certificate);
-            outcome(
-                control
-                    .execute(AddCertificate { record })
-                    .await?
-                    .map(|()| 0),
-            )
+            outcome(control.execute(AddCertificate { record }).await?)
         }
         RecordChange::Queue(Update::Put(queue)) if queue.tenant != TenantId::SYSTEM => {
             let restore = RestoreQueue::new(&queue, request.backup.clone());
-            outcome(control.execute(restore).await?.map(|it| it.0))
+            let restored = control.execute(restore).await?;
+            wire::RestoredRecord {
+                queue: restored.as_ref().map_or(0, |id| id.0),
+                ..outcome(restored.map(drop))
+            }
         }
         RecordChange::Subscription(Update::Put(subscription)) => {
             let record = Arc::unwrap_or_clone(subscription);
-            outcome(
-                control
-                    .execute(RestoreSubscription { record })
-                    .await?
-                    .map(|()| 0),
-            )
+            outcome(control.execute(RestoreSubscription { record }).await?)
         }
-        _ => outcome(Err("this kind of record cannot be restored")),
+        RecordChange::Cluster(_)
+        | RecordChange::Replicas(..)
+        | RecordChange::Queue(_)
+        | RecordChange::Plan(Update::Remove(_))
+        | RecordChange::Tenant(Update::Remove(_))
+        | RecordChange::Token(Update::Remove(_))
+        | RecordChange::Certificate(Update::Remove(_))
+        | RecordChange::Subscription(Update::Remove(_)) => {
+            outcome(Err("this kind of record cannot be restored"))
+        }
     })
 }
 
-fn outcome(result: Result<u64, impl Display>) -> wire::RestoredRecord {
-    let (queue, error) = match result {
-        Ok(queue) => (queue, String::new()),
-        Err(error) => (0, error.to_string()),
-    };
-    wire::RestoredRecord { queue, error }
+fn outcome(result: Result<(), impl Display>) -> wire::RestoredRecord {
+    let error = result.map_or_else(|error| error.to_string(), |()| String::new());
+    wire::RestoredRecord { queue: 0, error }
 }
 
 pub(crate) async fn finish(
