@@ -1,12 +1,10 @@
 //! Reads the JSON body of an HTTP request, up to a limit.
 
-use std::future::poll_fn;
-use std::pin::pin;
-
+use axum::body::Body;
 use axum::http::StatusCode;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::request::Parts;
-use tonic::codegen::{Body, Bytes, StdError};
+use futures_util::StreamExt;
 
 use crate::http_error::HttpError;
 use crate::status::names;
@@ -18,11 +16,7 @@ pub(crate) const MERGE_PATCH: &str = "application/merge-patch+json";
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Reads a body whose content type is JSON, which a browser does not send across origins without a preflight request.
-pub(crate) async fn read<B>(head: &Parts, body: B, bytes_max: usize) -> Result<Vec<u8>, HttpError>
-where
-    B: Body<Data = Bytes>,
-    B::Error: Into<StdError>,
-{
+pub(crate) async fn read(head: &Parts, body: Body, bytes_max: usize) -> Result<Vec<u8>, HttpError> {
     let header = |name| head.headers.get(name).and_then(|it| it.to_str().ok());
     let content_type = header(CONTENT_TYPE).unwrap_or_default();
     let content_type = content_type.split(';').next().unwrap_or_default().trim();
@@ -41,19 +35,17 @@ where
     if length.is_some_and(|length| length > bytes_max) {
         return Err(too_large());
     }
-    let mut body = pin!(body);
+    let mut chunks = body.into_data_stream();
     let mut read = Vec::new();
-    while let Some(frame) = poll_fn(|context| body.as_mut().poll_frame(context)).await {
-        let frame = frame.map_err(|error| {
-            let text = format!("failed to read the request body: {}", error.into());
+    while let Some(chunk) = chunks.next().await {
+        let chunk = chunk.map_err(|error| {
+            let text = format!("failed to read the request body: {error}");
             HttpError::new(StatusCode::BAD_REQUEST, "Incomplete", text).in_field("body")
         })?;
-        if let Ok(data) = frame.into_data() {
-            if read.len() + data.len() > bytes_max {
-                return Err(too_large());
-            }
-            read.extend_from_slice(&data);
+        if read.len() + chunk.len() > bytes_max {
+            return Err(too_large());
         }
+        read.extend_from_slice(&chunk);
     }
     if read.starts_with(BYTE_ORDER_MARK) {
         read.drain(..BYTE_ORDER_MARK.len());

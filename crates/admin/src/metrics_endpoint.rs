@@ -1,19 +1,15 @@
 //! The HTTP endpoint of the operators' port: `/metrics`, `/metrics/queues` and `/metrics/tenants`.
 
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
-use futures_util::future::BoxFuture;
+use axum::Router;
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use axum::routing::any;
 use hikyaku_admin_api::Permission;
 use hikyaku_cluster::Node;
 use tokio::sync::watch;
-use tonic::body::Body;
-use tonic::codegen::Service;
-use tonic::codegen::http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
-use tonic::codegen::http::request::Parts;
-use tonic::codegen::http::{Method, Request, Response, StatusCode};
-use tonic::service::Routes;
 
 use crate::authentication::{AuthenticationError, Authenticator};
 use crate::console::guards::check_host;
@@ -34,12 +30,17 @@ pub(crate) struct MetricsEndpoint {
 
 impl MetricsEndpoint {
     /// Adds the paths of this endpoint.
-    pub(crate) fn route(self, mut routes: Routes) -> Routes {
-        let router = std::mem::take(routes.axum_router_mut());
-        *routes.axum_router_mut() = router
-            .route_service("/metrics", self.clone())
-            .route_service("/metrics/{*page}", self);
-        routes
+    pub(crate) fn route(self, router: Router) -> Router {
+        let handler = any(|head: Parts| async move {
+            let (status, text) = self.answer(&head).await;
+            let is_unauthorized = status == StatusCode::UNAUTHORIZED;
+            let challenge = is_unauthorized.then_some([(WWW_AUTHENTICATE, "Bearer")]);
+            let media_type = [(CONTENT_TYPE, hikyaku_prometheus::CONTENT_TYPE)];
+            (status, media_type, challenge, text)
+        });
+        router
+            .route("/metrics", handler.clone())
+            .route("/metrics/{*page}", handler)
     }
 
     async fn answer(&self, head: &Parts) -> (StatusCode, String) {
@@ -93,34 +94,10 @@ impl MetricsEndpoint {
     }
 }
 
-impl<B> Service<Request<B>> for MetricsEndpoint {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        let (endpoint, head) = (self.clone(), request.into_parts().0);
-        Box::pin(async move {
-            let (status, text) = endpoint.answer(&head).await;
-            let mut response = Response::new(Body::new(text));
-            *response.status_mut() = status;
-            let headers = response.headers_mut();
-            let media_type = HeaderValue::from_static(hikyaku_prometheus::CONTENT_TYPE);
-            headers.insert(CONTENT_TYPE, media_type);
-            if status == StatusCode::UNAUTHORIZED {
-                headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-            }
-            Ok(response)
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use axum::http::Request;
+
     use super::*;
 
     /// A web page whose host name was made to lead to 127.0.0.1 must not read the names of queues.

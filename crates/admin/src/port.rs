@@ -117,6 +117,7 @@ async fn serve_until(port: AdminPort, service: AdminService, stop: BoxFuture<'st
     };
     let service = AdminServer::from_arc(service).max_decoding_message_size(REQUEST_BYTES_MAX);
     let service = tonic::service::interceptor::InterceptedService::new(service, authenticator);
+    let grpc = Routes::new(service).into_axum_router();
     let serving = Server::builder()
         .timeout(REQUEST_LIMIT)
         .concurrency_limit_per_connection(REQUESTS_PER_CONNECTION)
@@ -124,7 +125,7 @@ async fn serve_until(port: AdminPort, service: AdminService, stop: BoxFuture<'st
         .accept_http1(true)
         .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
         .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
-        .add_routes(api.route(console.route(web.route(Routes::new(service)))))
+        .add_routes(api.route(console.route(web.route(grpc))).into())
         .serve_with_incoming_shutdown(connections(port.listener, port.tls), stop);
     let out_of_time = async {
         // An error means that the port was closed by itself.

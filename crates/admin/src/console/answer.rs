@@ -26,20 +26,16 @@ impl Answer {
             text,
         }
     }
-
-    /// An error as the page reads it.
-    pub(super) fn error(status: StatusCode, code: &str, message: &str) -> Self {
-        let error = serde_json::json!({ "code": code, "message": message });
-        Self {
-            status,
-            content_type: JSON,
-            text: format!("{error}\n"),
-        }
-    }
 }
 
+/// An error as the page reads it.
 impl From<HttpError> for Answer {
     fn from(error: HttpError) -> Self {
-        Self::error(error.status, &error.code, &error.message)
+        let body = serde_json::json!({ "code": error.code, "message": error.message });
+        Self {
+            status: error.status,
+            content_type: JSON,
+            text: format!("{body}\n"),
+        }
     }
 }

@@ -1,12 +1,12 @@
 //! The JSON API of the console. It runs the same operations as the gRPC service.
 
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::{Value, json};
 use tonic::Status;
-use tonic::codegen::http::request::Parts;
-use tonic::codegen::http::{Method, StatusCode};
-use tonic::codegen::{Body as HttpBody, Bytes, StdError};
 
 use super::answer::Answer;
 use crate::caller::Caller;
@@ -17,52 +17,40 @@ use crate::status;
 use crate::tenant_actions::REQUEST_BYTES_MAX;
 
 /// Answers a request whose sender was checked. `path` is what follows `/console/api/`.
-pub(super) async fn answer<B>(
+pub(super) async fn answer(
     service: &AdminService,
     caller: Caller,
     path: &str,
     head: &Parts,
-    body: B,
-) -> Answer
-where
-    B: HttpBody<Data = Bytes>,
-    B::Error: Into<StdError>,
-{
+    body: Body,
+) -> Result<Answer, HttpError> {
     let parts: Vec<&str> = path.split('/').collect();
-    let result = match (&*parts, &head.method) {
-        (["cluster"], &Method::GET) => cluster(service, caller).await,
-        (["tenants"], &Method::GET) => tenants(service, caller).await,
+    let text = match (&*parts, &head.method) {
+        (["cluster"], &Method::GET) => cluster(service, caller).await?.to_string(),
+        (["tenants"], &Method::GET) => tenants(service, caller).await?.to_string(),
         (["sqs", tenant, action], &Method::POST) => {
-            match json_body::read(head, body, REQUEST_BYTES_MAX).await {
-                Ok(input) => return sqs(service, caller, tenant, action, input).await,
-                Err(refused) => return refused.into(),
-            }
+            let request = wire::SqsRequest {
+                tenant: (*tenant).to_owned(),
+                action: (*action).to_owned(),
+                input: json_body::read(head, body, REQUEST_BYTES_MAX).await?.into(),
+            };
+            action_output(service.run(caller, request).await?)?
         }
         (["cluster" | "tenants"] | ["sqs", _, _], _) => {
             let text = "use GET for cluster and tenants, and POST for actions";
-            return Answer::error(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", text);
+            let status = StatusCode::METHOD_NOT_ALLOWED;
+            return Err(HttpError::new(status, "MethodNotAllowed", text));
         }
         _ => {
             let text = "unknown path; expected cluster, tenants or sqs/TENANT/ACTION";
-            return Answer::error(StatusCode::NOT_FOUND, "NotFound", text);
+            return Err(HttpError::new(StatusCode::NOT_FOUND, "NotFound", text));
         }
     };
-    match result {
-        Ok(value) => found(value.to_string()),
-        Err(status) => failed(status),
-    }
-}
-
-fn found(json: String) -> Answer {
-    Answer {
+    Ok(Answer {
         status: StatusCode::OK,
         content_type: JSON,
-        text: json,
-    }
-}
-
-fn failed(status: Status) -> Answer {
-    HttpError::from(status).into()
+        text,
+    })
 }
 
 /// The cluster in short with its problems, its nodes, and its groups.
@@ -103,30 +91,13 @@ async fn tenants(service: &AdminService, caller: Caller) -> Result<Value, Status
     Ok(json!({ "tenants": tenants.collect::<Vec<_>>() }))
 }
 
-async fn sqs(
-    service: &AdminService,
-    caller: Caller,
-    tenant: &str,
-    action: &str,
-    input: Vec<u8>,
-) -> Answer {
-    let request = wire::SqsRequest {
-        tenant: tenant.to_owned(),
-        action: action.to_owned(),
-        input: input.into(),
-    };
-    let result = match service.run(caller, request).await {
-        Ok(response) => response.result,
-        Err(status) => return failed(status),
-    };
-    match result {
-        Some(SqsResult::Output(output)) if output.is_empty() => found("{}".to_owned()),
-        Some(SqsResult::Output(output)) => {
-            found(String::from_utf8(output.into()).expect("JSON is text"))
+fn action_output(response: wire::SqsResponse) -> Result<String, HttpError> {
+    match response.result {
+        Some(SqsResult::Output(json)) if json.is_empty() => Ok("{}".to_owned()),
+        Some(SqsResult::Output(json)) => Ok(String::from_utf8(json.into()).expect("JSON is text")),
+        Some(SqsResult::Error(wire::SqsError { code, message })) => {
+            Err(HttpError::new(StatusCode::BAD_REQUEST, &code, message))
         }
-        Some(SqsResult::Error(error)) => {
-            Answer::error(StatusCode::BAD_REQUEST, &error.code, &error.message)
-        }
-        None => failed(Status::internal("the action has no result")),
+        None => Err(Status::internal("the action has no result").into()),
     }
 }

@@ -20,18 +20,16 @@ pub(crate) mod guards;
 #[cfg(test)]
 mod tests;
 
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
-use tonic::body::Body;
-use tonic::codegen::http::header::{
+use axum::Router;
+use axum::body::Body;
+use axum::http::header::{
     ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION,
     REFERRER_POLICY, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
-use tonic::codegen::http::{Method, Request, Response, StatusCode};
-use tonic::codegen::{Body as HttpBody, BoxFuture, Bytes, Service, StdError};
-use tonic::service::Routes;
+use axum::http::{Method, Request, Response, StatusCode};
+use axum::routing::any;
 
 use crate::authentication::Authenticator;
 use crate::http_error::HttpError;
@@ -83,21 +81,13 @@ impl Console {
     }
 
     /// Adds the routes of the console to those of the port.
-    pub(crate) fn route(self, mut routes: Routes) -> Routes {
-        let router = std::mem::take(routes.axum_router_mut());
-        *routes.axum_router_mut() = router
-            .route_service("/", self.clone())
-            .route_service("/console", self.clone())
-            .route_service(PAGE, self.clone())
-            .route_service("/console/{*file}", self);
-        routes
+    pub(crate) fn route(self, router: Router) -> Router {
+        let handler = any(|request| async move { Response::from(self.answer(request).await) });
+        let paths = ["/", "/console", PAGE, "/console/{*file}"].into_iter();
+        paths.fold(router, |router, path| router.route(path, handler.clone()))
     }
 
-    async fn answer<B>(&self, request: Request<B>) -> Answer
-    where
-        B: HttpBody<Data = Bytes>,
-        B::Error: Into<StdError>,
-    {
+    async fn answer(&self, request: Request<Body>) -> Answer {
         let (head, body) = request.into_parts();
         if let Err(refused) = guards::check_host(&head, self.authenticator.has_token()) {
             return HttpError::from(refused).into();
@@ -107,7 +97,8 @@ impl Console {
                 Ok(caller) => caller,
                 Err(refused) => return HttpError::from(refused).into(),
             };
-            return api::answer(&self.service, caller, path, &head, body).await;
+            let answer = api::answer(&self.service, caller, path, &head, body).await;
+            return answer.unwrap_or_else(Answer::from);
         }
         if !matches!(head.method, Method::GET | Method::HEAD) {
             let text = "the console's files support only GET and HEAD";
@@ -163,24 +154,5 @@ impl From<Answer> for Response<Body> {
             _ => {}
         }
         response
-    }
-}
-
-impl<B> Service<Request<B>> for Console
-where
-    B: HttpBody<Data = Bytes> + Send + 'static,
-    B::Error: Into<StdError>,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Self::Response, Infallible>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        let console = self.clone();
-        Box::pin(async move { Ok(console.answer(request).await.into()) })
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use axum::body::Body;
 use tokio::sync::{mpsc, watch};
-use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode};
 use zeroize::Zeroizing;
 
@@ -34,7 +34,7 @@ async fn ask(console: &Console, line: &str, body: String) -> (u16, HeaderMap, St
 }
 
 async fn send(console: &Console, request: Request<String>) -> (u16, HeaderMap, String) {
-    let answer = console.answer(request).await;
+    let answer = console.answer(request.map(Body::from)).await;
     let text = answer.text.clone();
     let (head, _) = Response::<Body>::from(answer).into_parts();
     (head.status.as_u16(), head.headers, text)

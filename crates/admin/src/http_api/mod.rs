@@ -23,7 +23,6 @@ use axum::http::header::{
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use tonic::service::Routes;
 
 use crate::authentication::Authenticator;
 use crate::console::guards;
@@ -47,14 +46,13 @@ pub(crate) struct HttpApi {
 
 impl HttpApi {
     /// Adds the routes of the API to those of the port.
-    pub(crate) fn route(self, mut port: Routes) -> Routes {
+    pub(crate) fn route(self, mut router: Router) -> Router {
         let mut by_path = BTreeMap::<&str, Vec<Route>>::new();
         for route in routes::all() {
             by_path.entry(route.path).or_default().push(route);
         }
         // Otherwise the gRPC router would respond to an unknown path with 200.
         by_path.extend(["/v1", "/v1/", "/v1/{*unknown}"].map(|path| (path, Vec::new())));
-        let mut router: Router = std::mem::take(port.axum_router_mut());
         for (path, routes) in by_path {
             let (api, routes) = (self.clone(), Arc::new(routes));
             let handler = move |request: Request| async move {
@@ -63,8 +61,7 @@ impl HttpApi {
             };
             router = router.route(path, any(handler));
         }
-        *port.axum_router_mut() = router;
-        port
+        router
     }
 
     /// Responds to a request, given the routes of its path.

@@ -40,7 +40,7 @@ async fn send(
     for (name, value) in defaults.iter().chain(headers) {
         request.headers_mut().insert(*name, value.parse().unwrap());
     }
-    let mut router = api.route(Routes::default()).into_axum_router();
+    let mut router = api.route(Routes::default().into_axum_router());
     let (head, body) = router.call(request).await.unwrap().into_parts();
     assert_eq!(head.headers["cache-control"], "no-store", "{line}");
     let body = to_bytes(body, usize::MAX).await.unwrap();
