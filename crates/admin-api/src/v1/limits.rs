@@ -84,34 +84,23 @@ pub struct LimitsPatch {
     pub weight: Option<Option<i64>>,
 }
 
-impl Limits {
-    /// Every field with its name.
-    pub fn fields(&mut self) -> [(&'static str, &mut Option<i64>); 8] {
-        [
-            ("requests_per_second", &mut self.requests_per_second),
-            ("request_burst", &mut self.request_burst),
-            ("bytes_per_second", &mut self.bytes_per_second),
-            ("byte_burst", &mut self.byte_burst),
-            ("stored_bytes", &mut self.stored_bytes),
-            ("queues", &mut self.queues),
-            ("connections", &mut self.connections),
-            ("weight", &mut self.weight),
-        ]
-    }
+/// Lists the limits once for both types.
+macro_rules! fields {
+    ($($field:ident),+) => {
+        impl Limits {
+            /// Every field with its name.
+            pub fn fields(&mut self) -> [(&'static str, &mut Option<i64>); 8] {
+                [$((stringify!($field), &mut self.$field)),+]
+            }
+        }
+
+        impl LimitsPatch {
+            /// Every field with its name.
+            pub fn fields(&mut self) -> [(&'static str, &mut Option<Option<i64>>); 8] {
+                [$((stringify!($field), &mut self.$field)),+]
+            }
+        }
+    };
 }
 
-impl LimitsPatch {
-    /// Every field with its name.
-    pub fn fields(&mut self) -> [(&'static str, &mut Option<Option<i64>>); 8] {
-        [
-            ("requests_per_second", &mut self.requests_per_second),
-            ("request_burst", &mut self.request_burst),
-            ("bytes_per_second", &mut self.bytes_per_second),
-            ("byte_burst", &mut self.byte_burst),
-            ("stored_bytes", &mut self.stored_bytes),
-            ("queues", &mut self.queues),
-            ("connections", &mut self.connections),
-            ("weight", &mut self.weight),
-        ]
-    }
-}
+fields! { requests_per_second, request_burst, bytes_per_second, byte_burst, stored_bytes, queues, connections, weight }

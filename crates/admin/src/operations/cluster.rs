@@ -1,8 +1,6 @@
 //! Operations on the cluster and its nodes.
 
-use hikyaku_cluster::{
-    AUDIT_OK, AuditRule, ControlUnavailable, FinalizeError, RecoveryError, RecoveryOrder,
-};
+use hikyaku_cluster::{AUDIT_OK, AuditRule, FinalizeError, RecoveryError, RecoveryOrder};
 use hikyaku_metadata::{
     SetNodeState, SetNodeStateError, SetReplication, SetReplicationError, TypedCommand,
 };
@@ -10,6 +8,7 @@ use hikyaku_proto::admin as wire;
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::request::unavailable;
 use crate::responses;
 use crate::service::{Call, StartupState};
 use crate::stop::StopOrder;
@@ -148,7 +147,7 @@ pub(super) async fn stop(
 async fn execute<C: TypedCommand>(call: &Call<'_>, command: C) -> Result<C::Reply, Status> {
     let reply = call.service.node()?.control().execute(command).await;
     // The command may have taken effect. All of these commands are idempotent.
-    reply.map_err(|error: ControlUnavailable| Status::unavailable(error.to_string()))
+    reply.map_err(unavailable)
 }
 
 fn recovery_failed(error: &RecoveryError) -> Status {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use hikyaku_admin_api::v1::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page, time};
-use hikyaku_cluster::{ControlUnavailable, Node};
+use hikyaku_cluster::{ControlError, ControlUnavailable, Node};
 use hikyaku_metadata::TenantId;
 use serde::de::DeserializeOwned;
 use tonic::Status;
@@ -47,6 +47,17 @@ pub(crate) fn no_such_tenant(meant: &str) -> Status {
 
 pub(crate) fn unavailable(error: ControlUnavailable) -> Status {
     Status::unavailable(error.to_string())
+}
+
+/// Separates an outage, which every handler reports alike, from the reply to a command.
+pub(crate) fn reply<T, E: std::error::Error>(
+    result: Result<T, ControlError<E>>,
+) -> Result<Result<T, E>, Status> {
+    match result {
+        Ok(value) => Ok(Ok(value)),
+        Err(ControlError::Refused(error)) => Ok(Err(error)),
+        Err(ControlError::Unavailable(error)) => Err(unavailable(error)),
+    }
 }
 
 /// The error for an invalid field, such as `limits.weight`.
@@ -109,6 +120,12 @@ pub(crate) fn page<T>(
     items.truncate(size);
     let next_cursor = items.last().filter(|_| has_more).map(cursor);
     Page { items, next_cursor }
+}
+
+/// Reads the cursor `TENANT-NAME` of a list that spans tenants.
+pub(crate) fn parse_cursor(cursor: &str) -> Result<(TenantId, &str), Status> {
+    let (tenant, name) = cursor.split_once('-').ok_or_else(invalid_cursor)?;
+    Ok((TenantId::parse(tenant).map_err(|_| invalid_cursor())?, name))
 }
 
 pub(crate) fn invalid_cursor() -> Status {

@@ -180,13 +180,14 @@ impl Plan {
         excluded
     }
 
+    /// The names of the plans that the tenants have.
+    pub fn used_plans(&self) -> BTreeSet<String> {
+        let settings = self.tenants.iter().map(|tenant| &tenant.settings);
+        settings.filter_map(|own| own.plan.clone()).collect()
+    }
+
     fn note_other_plans(&mut self, sides: &Sides<'_>) {
-        let used: BTreeSet<_> = self
-            .tenants
-            .iter()
-            .filter_map(|it| it.settings.plan.as_ref())
-            .collect();
-        for name in used {
+        for name in &self.used_plans() {
             let limits = |records: &Records| records.plans.get(name).map(|it| it.limits);
             if limits(sides.target).is_some_and(|it| Some(it) != limits(sides.saved)) {
                 self.warnings.push(format!(

@@ -209,8 +209,7 @@ fn select(
     match kind {
         RecordKind::Cluster | RecordKind::Replicas => {}
         RecordKind::Plan => {
-            let tenants = plan.tenants.iter();
-            let used: BTreeSet<_> = tenants.flat_map(|tenant| &tenant.settings.plan).collect();
+            let used = plan.used_plans();
             for (name, saved) in sides.saved.plans.by_key() {
                 // A plan named `default` would change the limits of the cluster's other tenants.
                 if plan.is_whole || (used.contains(name) && name != DEFAULT_PLAN_NAME) {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use futures_util::future::try_join_all;
-use hikyaku_cluster::{AuditRule, ControlError, ControlUnavailable, KeyError, Node};
+use hikyaku_cluster::{AuditRule, ControlUnavailable, KeyError, Node};
 use hikyaku_metadata::{
     AddCertificate, CreateToken, FinishRestore, RecordChange, RecordKind, RestoreQueue,
     RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord, TokenError, Update,
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use tonic::Status;
 
 use super::target::finalized_node;
-use crate::operations::request::unavailable;
+use crate::operations::request::{reply, unavailable};
 use crate::service::Call;
 
 /// The most records or queues in one request.
@@ -174,10 +174,9 @@ pub(crate) async fn finish(
             is_paused: request.paused.contains(queue),
         })
     }));
-    match finished.await {
+    match reply(finished.await)? {
         Ok(_) => Ok(wire::FinishRestoreResponse {}),
-        Err(ControlError::Unavailable(error)) => Err(unavailable(error)),
-        Err(ControlError::Refused(error)) => Err(Status::failed_precondition(format!(
+        Err(error) => Err(Status::failed_precondition(format!(
             "cannot open a restored queue: {error}"
         ))),
     }

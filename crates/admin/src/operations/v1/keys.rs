@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{AuditRule, ControlError, Node};
+use hikyaku_cluster::{AuditRule, Node};
 use hikyaku_metadata::{
     AccessKeyRecord, AccessKeyState, ChangeAccessKey, CreateAccessKey, CreateAccessKeyError,
     CreateRestrictedKey, KeyRestrictions, RestrictAccessKey, RestrictAccessKeyError, SealingKeys,
@@ -12,7 +12,9 @@ use hikyaku_metadata::{
 use tonic::Status;
 
 use super::key_policy;
-use crate::operations::request::{expiry, invalid, invalid_cursor, page, page_size, unavailable};
+use crate::operations::request::{
+    expiry, invalid, page, page_size, parse_cursor, reply, unavailable,
+};
 use crate::secrets::{derive_key_id, generate_key_id, generate_secret};
 use crate::service::Call;
 
@@ -65,15 +67,10 @@ pub(crate) async fn create(
         },
         restrictions: restrictions.clone(),
     };
-    let existed = match node.create_restricted_key(create).await {
+    let existed = match reply(node.create_restricted_key(create).await)? {
         Ok(()) => false,
-        Err(ControlError::Refused(CreateAccessKeyError::IdTaken))
-            if new.idempotency_key.is_some() =>
-        {
-            true
-        }
-        Err(ControlError::Refused(error)) => return Err(not_created(error)),
-        Err(ControlError::Unavailable(error)) => return Err(unavailable(error)),
+        Err(CreateAccessKeyError::IdTaken) if new.idempotency_key.is_some() => true,
+        Err(error) => return Err(not_created(error)),
     };
     let owner = node.catalogue().tenant(tenant);
     let record = owner.as_ref().and_then(|owner| owner.keys.get(&id));
@@ -106,11 +103,7 @@ pub(crate) async fn list(
     request: v1::ListKeys,
 ) -> Result<v1::Page<v1::AccessKey>, Status> {
     let size = page_size(request.limit)?;
-    let after = request.cursor.as_deref().map(|cursor| {
-        let (tenant, id) = cursor.split_once('-').ok_or_else(invalid_cursor)?;
-        Ok::<_, Status>((TenantId::parse(tenant).map_err(|_| invalid_cursor())?, id))
-    });
-    let after = after.transpose()?;
+    let after = request.cursor.as_deref().map(parse_cursor).transpose()?;
     let node = &call.service.node()?;
     let only = call.tenant_filter(node, request.tenant.as_deref()).await?;
     node.read_barrier().await.map_err(unavailable)?;
@@ -182,9 +175,7 @@ pub(crate) async fn update(
         change(node, &key, state).await?;
     }
     if restrict.policy.is_some() || restrict.expires_at_ms.is_some() {
-        node.restrict_access_key(restrict)
-            .await
-            .map_err(not_restricted)?;
+        reply(node.restrict_access_key(restrict).await)?.map_err(not_restricted)?;
     }
     if state == Some(AccessKeyState::Active) {
         change(node, &key, state).await?;
@@ -226,11 +217,8 @@ pub(crate) async fn change(
     state: Option<AccessKeyState>,
 ) -> Result<(), Status> {
     let key = key.to_owned();
-    let changed = node.change_access_key(ChangeAccessKey { key, state }).await;
-    changed.map_err(|error| match error {
-        ControlError::Refused(_) => no_such_key(),
-        ControlError::Unavailable(error) => unavailable(error),
-    })
+    let changed = reply(node.change_access_key(ChangeAccessKey { key, state }).await)?;
+    changed.map_err(|_| no_such_key())
 }
 
 /// The rule for an update that sets this state, if any. Only disabling a key is certain to grant nothing.
@@ -313,15 +301,10 @@ fn not_created(error: CreateAccessKeyError) -> Status {
     }
 }
 
-fn not_restricted(error: ControlError<RestrictAccessKeyError>) -> Status {
+fn not_restricted(error: RestrictAccessKeyError) -> Status {
     match error {
-        ControlError::Unavailable(error) => unavailable(error),
-        ControlError::Refused(RestrictAccessKeyError::NoSuchKey) => no_such_key(),
-        ControlError::Refused(error @ RestrictAccessKeyError::PolicyTooLong) => {
-            invalid("policy", error)
-        }
-        ControlError::Refused(error @ RestrictAccessKeyError::NotFinalized) => {
-            Status::failed_precondition(error.to_string())
-        }
+        RestrictAccessKeyError::NoSuchKey => no_such_key(),
+        RestrictAccessKeyError::PolicyTooLong => invalid("policy", error),
+        RestrictAccessKeyError::NotFinalized => Status::failed_precondition(error.to_string()),
     }
 }

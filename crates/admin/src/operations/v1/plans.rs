@@ -1,12 +1,12 @@
 //! Operations on plans.
 
 use hikyaku_admin_api::v1;
-use hikyaku_cluster::{AuditRule, ControlError};
+use hikyaku_cluster::AuditRule;
 use hikyaku_metadata::{PlanRecord, SetPlan, SetPlanError};
 use tonic::Status;
 
 use super::limits;
-use crate::operations::request::{invalid, page, page_size, unavailable};
+use crate::operations::request::{invalid, page, page_size, reply, unavailable};
 use crate::service::Call;
 
 pub(crate) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1::Plan, Status> {
@@ -20,7 +20,7 @@ pub(crate) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1:
         name: name.clone(),
         limits: Some(limits),
     };
-    let result = call.service.node()?.set_plan(set).await;
+    let result = reply(call.service.node()?.set_plan(set).await)?;
     result.map_err(|error| rejected(&name, error))?;
     Ok(v1::Plan {
         name,
@@ -56,7 +56,7 @@ pub(crate) async fn delete(call: &mut Call<'_>, request: v1::DeletePlan) -> Resu
         name: request.name.clone(),
         limits: None,
     };
-    let result = call.service.node()?.set_plan(set).await;
+    let result = reply(call.service.node()?.set_plan(set).await)?;
     result
         .map(drop)
         .map_err(|error| rejected(&request.name, error))
@@ -73,11 +73,7 @@ fn no_such_plan(name: &str) -> Status {
     Status::not_found(format!("plan {name:?} does not exist"))
 }
 
-fn rejected(name: &str, error: ControlError<SetPlanError>) -> Status {
-    let error = match error {
-        ControlError::Refused(error) => error,
-        ControlError::Unavailable(error) => return unavailable(error),
-    };
+fn rejected(name: &str, error: SetPlanError) -> Status {
     match error {
         SetPlanError::InvalidName => invalid("name", error),
         SetPlanError::InvalidLimit(_) => invalid("limits", error),

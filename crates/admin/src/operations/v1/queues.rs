@@ -1,10 +1,9 @@
 //! Lists queues across tenants.
 
 use hikyaku_admin_api::v1;
-use hikyaku_metadata::TenantId;
 use tonic::Status;
 
-use crate::operations::request::{invalid_cursor, page, page_size, unavailable};
+use crate::operations::request::{page, page_size, parse_cursor, unavailable};
 use crate::service::Call;
 
 pub(crate) async fn list(
@@ -47,11 +46,6 @@ pub(crate) async fn list(
     Ok(page(queues.collect(), size, |queue: &v1::Queue| {
         format!("{}-{}", queue.tenant, queue.name)
     }))
-}
-
-fn parse_cursor(cursor: &str) -> Result<(TenantId, &str), Status> {
-    let (tenant, name) = cursor.split_once('-').ok_or_else(invalid_cursor)?;
-    Ok((TenantId::parse(tenant).map_err(|_| invalid_cursor())?, name))
 }
 
 /// Rounds to one decimal place: a rate is an average of a few seconds.

@@ -1,7 +1,7 @@
 //! Operations on tenants.
 
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{AuditRule, ControlError, Node};
+use hikyaku_cluster::{AuditRule, Node};
 use hikyaku_metadata::{
     CreateTenant, CreateTenantError, ProvisionTenant, SetTenantState, SetTenantStateError,
     SettingsPatch, TenantId, TenantRecord, TenantSettings, TenantState, UpdateTenant,
@@ -11,7 +11,7 @@ use tonic::Status;
 
 use super::{erasure, limits};
 use crate::operations::request::{
-    invalid, invalid_cursor, no_such_tenant, page, page_size, unavailable,
+    invalid, invalid_cursor, no_such_tenant, page, page_size, reply, unavailable,
 };
 use crate::service::Call;
 
@@ -46,10 +46,8 @@ pub(crate) async fn create(
         },
         patch: patch.clone(),
     };
-    let existed = match node.provision_tenant(provision).await {
-        Err(ControlError::Refused(UpdateTenantError::Create(CreateTenantError::NameTaken(
-            owner,
-        )))) if given.is_none() => {
+    let existed = match reply(node.provision_tenant(provision).await)? {
+        Err(UpdateTenantError::Create(CreateTenantError::NameTaken(owner))) if given.is_none() => {
             tenant = owner;
             true
         }
@@ -142,7 +140,7 @@ pub(crate) async fn update(
         }
         let rule = state.map_or(AuditRule::Buffered, rule_of_state);
         call.audit.begin(rule).await?;
-        let updated = node.update_tenant(UpdateTenant { tenant, patch }).await;
+        let updated = reply(node.update_tenant(UpdateTenant { tenant, patch }).await)?;
         updated.map_err(rejected)?;
     }
     match state {
@@ -170,16 +168,13 @@ pub(crate) async fn set_state(
 ) -> Result<(), Status> {
     call.audit.record("state", state);
     call.audit.begin(rule_of_state(state)).await?;
-    match node
-        .set_tenant_state(SetTenantState { tenant, state })
-        .await
-    {
+    let command = SetTenantState { tenant, state };
+    match reply(node.set_tenant_state(command).await)? {
         Ok(_) => Ok(()),
-        Err(ControlError::Unavailable(error)) => Err(unavailable(error)),
-        Err(ControlError::Refused(error @ SetTenantStateError::NoSuchTenant(_))) => {
+        Err(error @ SetTenantStateError::NoSuchTenant(_)) => {
             Err(Status::not_found(error.to_string()))
         }
-        Err(ControlError::Refused(error)) => Err(Status::failed_precondition(error.to_string())),
+        Err(error) => Err(Status::failed_precondition(error.to_string())),
     }
 }
 
@@ -261,11 +256,7 @@ fn first_difference(patch: &SettingsPatch, settings: &TenantSettings) -> Option<
         .find_map(|(field, differs)| differs.then_some(field))
 }
 
-fn rejected(error: ControlError<UpdateTenantError>) -> Status {
-    let error = match error {
-        ControlError::Refused(error) => error,
-        ControlError::Unavailable(error) => return unavailable(error),
-    };
+fn rejected(error: UpdateTenantError) -> Status {
     match error {
         UpdateTenantError::NoSuchTenant(_) => Status::not_found(error.to_string()),
         UpdateTenantError::NoSuchPlan => invalid("plan", error),

@@ -2,13 +2,13 @@
 
 use hikyaku_admin_api::Role;
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{AuditRule, ControlError};
+use hikyaku_cluster::AuditRule;
 use hikyaku_metadata::{CreateToken, DeleteToken, TokenError, TokenRecord, TokenRole};
 use tonic::Status;
 
 use crate::caller::Credential;
 use crate::named_token;
-use crate::operations::request::{expiry, invalid, page, page_size, unavailable};
+use crate::operations::request::{expiry, invalid, page, page_size, reply, unavailable};
 use crate::service::Call;
 
 pub(crate) async fn create(
@@ -44,7 +44,7 @@ pub(crate) async fn create(
         digest: named_token::digest(&secret),
         expires_at_ms,
     };
-    let created = node.create_token(create).await;
+    let created = reply(node.create_token(create).await)?;
     created.map_err(|error| rejected(&name, error))?;
     let record = node.catalogue().token(&name);
     let record = record.ok_or_else(|| Status::aborted("the new token has already been deleted"))?;
@@ -71,7 +71,7 @@ pub(crate) async fn delete(call: &mut Call<'_>, request: v1::DeleteToken) -> Res
     call.audit.record("token", &name);
     call.audit.begin(AuditRule::Always).await?;
     let delete = DeleteToken { name: name.clone() };
-    let deleted = call.service.node()?.delete_token(delete).await;
+    let deleted = reply(call.service.node()?.delete_token(delete).await)?;
     deleted.map_err(|error| rejected(&name, error))
 }
 
@@ -97,11 +97,7 @@ fn to_json(record: &TokenRecord) -> v1::Token {
     }
 }
 
-fn rejected(name: &str, error: ControlError<TokenError>) -> Status {
-    let error = match error {
-        ControlError::Refused(error) => error,
-        ControlError::Unavailable(error) => return unavailable(error),
-    };
+fn rejected(name: &str, error: TokenError) -> Status {
     match error {
         TokenError::InvalidName => invalid("name", error),
         TokenError::NameTaken => Status::already_exists(format!("token {name:?} already exists")),
