@@ -41,6 +41,7 @@ REFUSED = {
     "nodes.storage.whenDeleted=Keep": "whenDeleted",
     "nodes.storage.size=20GB": "size",
     r"config.limits\.tenant_queus=3": "tenant_queus",
+    r"config.limits\.stop_timeout_ms=60s": "without a unit",
     "service.port=93240": "port",
     "service.type=Nodeport": "type",
     "image.tag=0.2.0": "needs Hikyaku 0.3.0 or later",

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
+use hikyaku_units::{bytes, seconds};
 use zeroize::Zeroizing;
 
 /// The flags of `hikyaku bench`.
@@ -63,7 +64,7 @@ pub struct Options {
     #[arg(long, default_value_t = 10)]
     pub(crate) batch: u32,
     /// The size of each message body, in bytes.
-    #[arg(long, default_value_t = 1_000)]
+    #[arg(long, default_value_t = 1_000, value_parser = bytes::<u32>)]
     pub(crate) body_bytes: u32,
     /// The number of connections that send messages.
     #[arg(long, default_value_t = 8)]
@@ -72,10 +73,10 @@ pub struct Options {
     #[arg(long, default_value_t = 16)]
     pub(crate) consumers: u32,
     /// The duration of the measurement, in seconds.
-    #[arg(long, default_value_t = 30)]
+    #[arg(long, default_value_t = 30, value_parser = seconds::<u64>)]
     pub(crate) seconds: u64,
     /// The duration of the warm-up before the measurement, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 3)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = seconds::<u64>)]
     pub(crate) warm_up: u64,
     /// Send this many messages per second on a fixed schedule (open loop). By default, producers send as fast as
     /// possible.
@@ -88,10 +89,10 @@ pub struct Options {
     #[arg(long)]
     pub(crate) keep_depth: bool,
     /// The queues' visibility timeout, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = seconds::<u64>)]
     pub(crate) visibility_timeout: u64,
     /// The request timeout, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 30)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = seconds::<u64>)]
     pub(crate) timeout: u64,
     /// Keep the queues after the run instead of deleting them.
     #[arg(long)]

@@ -234,7 +234,7 @@ fn exit_code(error: &Error) -> ExitCode {
 #[cfg(test)]
 mod tests {
     use super::{Cli, command, error_chain};
-    use clap::FromArgMatches;
+    use clap::{Arg, Command, FromArgMatches};
 
     #[test]
     fn a_cause_is_in_the_line_once() {
@@ -248,13 +248,53 @@ mod tests {
         );
     }
 
+    fn parse(line: &str) -> String {
+        let words = ["hikyaku"].into_iter().chain(line.split(' '));
+        let matches = command().try_get_matches_from(words).unwrap();
+        format!("{:?}", Cli::from_arg_matches(&matches).unwrap())
+    }
+
+    #[test]
+    fn a_bare_number_is_in_the_unit_of_its_flag() {
+        for (flag, bare, with_unit) in [
+            ("top --interval", "120", "2m"),
+            ("bench --body-bytes", "2048", "2KiB"),
+            ("backup create b --rate", "0.5", "512KiB"),
+            ("outbox --database-url u --poll-interval-ms", "2000", "2s"),
+            ("queue set q VisibilityTimeout", "120", "2m"),
+            ("queue set q MaximumMessageSize", "2048", "2KiB"),
+        ] {
+            let parse_value = |value| parse(&format!("{flag}={value}"));
+            assert_eq!(parse_value(bare), parse_value(with_unit));
+        }
+    }
+
+    #[test]
+    fn every_numeric_flag_accepts_units_or_is_a_count() {
+        const COUNTS: &str = "BATCH CONSUMERS COUNT GROUPS MAX MESSAGES NODES NUMBER PARTITION PRIORITY PRODUCERS \
+                              QUEUES REPLICAS REQUESTS SEED";
+        let mut commands = vec![command()];
+        while let Some(command) = commands.pop() {
+            commands.extend(command.get_subcommands().cloned());
+            for flag in command.get_arguments() {
+                let accepts = |text: &str| {
+                    let value = Arg::new("value").value_parser(flag.get_value_parser().clone());
+                    let probe = Command::new("probe").arg(value);
+                    probe.try_get_matches_from(["probe", text]).is_ok()
+                };
+                if accepts("x") || !["1", "60", "4096"].into_iter().any(accepts) {
+                    continue;
+                }
+                let name = flag.get_value_names().unwrap()[0].as_str();
+                let is_count = COUNTS.split(' ').any(|count| count == name);
+                let has_units = ["1s", "60s", "1MiB"].into_iter().any(accepts);
+                assert_ne!(is_count, has_units, "{command}: {}", flag.get_id());
+            }
+        }
+    }
+
     #[test]
     fn released_names_are_aliases_of_the_standard_ones() {
-        let parse = |line: &str| {
-            let words = ["hikyaku"].into_iter().chain(line.split(' '));
-            let matches = command().try_get_matches_from(words).unwrap();
-            format!("{:?}", Cli::from_arg_matches(&matches).unwrap())
-        };
         for (released, standard) in [
             ("cluster found --force", "cluster bootstrap --force"),
             ("cluster recover --plan", "cluster recover --dry-run"),

@@ -2,16 +2,8 @@
 
 use chrono::{Months, NaiveDate};
 use hikyaku_admin_api::v1::time;
+use hikyaku_units::{UnitError, duration, seconds};
 use std::time::{SystemTime, UNIX_EPOCH};
-
-/// The units of a duration, in seconds.
-const UNITS: [(char, u64); 5] = [
-    ('s', 1),
-    ('m', 60),
-    ('h', 3_600),
-    ('d', 86_400),
-    ('w', 604_800),
-];
 
 /// The longest duration: 100 years.
 const DURATION_SECONDS_MAX: u64 = 36_525 * 86_400;
@@ -38,18 +30,18 @@ impl Time {
         if let Ok(at_ms) = time::parse(text).or_else(|_| time::parse(&midnight(text))) {
             return Ok(Self::Absolute(at_ms));
         }
-        let duration = UNITS.into_iter().find_map(|(unit, seconds)| {
-            let count: u64 = text.strip_suffix(unit)?.parse().ok()?;
-            Some(count.saturating_mul(seconds))
-        });
-        match duration {
-            Some(seconds @ ..=DURATION_SECONDS_MAX) => Ok(Self::Relative(seconds)),
-            Some(_) => Err("a duration must not exceed 100 years".to_owned()),
-            None => Err(
+        // A bare number could be a year, a timestamp or a count of days.
+        match duration(text).and_then(|_| seconds(text)) {
+            Ok(seconds @ ..=DURATION_SECONDS_MAX) => Ok(Self::Relative(seconds)),
+            Ok(_) | Err(UnitError::TooLarge) => {
+                Err("a duration must not exceed 100 years".to_owned())
+            }
+            Err(UnitError::InvalidDuration) => Err(
                 "expected a time (2027-01-31T09:00:00Z), a date (2027-01-31) \
                          or a duration (90s, 15m, 12h, 30d, 2w)"
                     .to_owned(),
             ),
+            Err(error) => Err(error.to_string()),
         }
     }
 
@@ -104,15 +96,6 @@ pub fn ms_to_second(at_ms: u64) -> String {
     time::format(at_ms - at_ms % 1_000)
 }
 
-/// Parses a number of seconds, or a duration with a unit.
-pub fn seconds(text: &str) -> Result<u32, &'static str> {
-    let seconds = match Time::parse(text) {
-        Ok(Time::Relative(seconds)) => u32::try_from(seconds).ok(),
-        Ok(Time::Absolute(_)) | Err(_) => text.parse().ok(),
-    };
-    seconds.ok_or("expected seconds, or a duration (90s, 15m, 12h, 30d, 2w)")
-}
-
 /// The same, or `never`.
 pub fn or_never(at: Option<&str>) -> String {
     at.map_or_else(|| "never".to_owned(), to_second)
@@ -138,6 +121,7 @@ mod tests {
             ("1970-01-02", Time::Absolute(86_400_000)),
             ("90s", Time::Relative(90)),
             ("15m", Time::Relative(900)),
+            ("1.5h", Time::Relative(5_400)),
             ("2w", Time::Relative(1_209_600)),
         ] {
             assert_eq!(Time::parse(text), Ok(time));
@@ -147,7 +131,7 @@ mod tests {
             "d",
             "30",
             "-1d",
-            "1.5h",
+            "1.5s",
             "1M",
             "2027-02-30",
             "2027-01-31T09:00",

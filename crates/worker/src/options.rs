@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, value_parser};
+use hikyaku_units::{seconds, within};
 use http::HeaderValue;
 
 /// The most messages in one SQS request.
@@ -42,20 +43,20 @@ pub struct Options {
     batch_size: u16,
 
     /// How long to gather a batch after its first message, up to 300 seconds. Not for FIFO queues.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0, conflicts_with = "url", value_parser = value_parser!(u64).range(0..=300))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, conflicts_with = "url", value_parser = within(seconds, 0..=300))]
     batch_window: u64,
 
     /// How long an invocation may run, up to 43200 seconds. It may exceed the queue's visibility timeout.
-    #[arg(long, value_name = "SECONDS", default_value_t = 900, value_parser = value_parser!(u64).range(1..=VISIBILITY_SECONDS_MAX))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 900, value_parser = within(seconds, 1..=VISIBILITY_SECONDS_MAX))]
     timeout: u64,
 
     /// How long a failed message stays invisible. Defaults to the rest of the queue's visibility timeout.
-    #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(0..=VISIBILITY_SECONDS_MAX))]
+    #[arg(long, value_name = "SECONDS", value_parser = within(seconds, 0..=VISIBILITY_SECONDS_MAX))]
     pub(crate) error_visibility_timeout: Option<u64>,
 
     /// How long running invocations may continue after SIGTERM or Ctrl-C.
     // Kubernetes kills a pod after 30 s.
-    #[arg(long, value_name = "SECONDS", default_value_t = 25, value_parser = value_parser!(u64).range(0..=VISIBILITY_SECONDS_MAX))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 25, value_parser = within(seconds, 0..=VISIBILITY_SECONDS_MAX))]
     shutdown_timeout: u64,
 
     /// Delete the whole batch whatever the handler returns, as Lambda does without `ReportBatchItemFailures`.

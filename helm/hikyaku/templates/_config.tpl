@@ -52,5 +52,8 @@
 {{- define "hikyaku.stopSeconds" -}}
 {{- $delay := dig "limits.stop_delay_ms" 5000 .Values.config -}}
 {{- $stop := dig "limits.stop_timeout_ms" 25000 .Values.config -}}
+{{- if regexMatch "[wdhms]" (print $delay $stop) -}}
+{{- fail "limits.stop_delay_ms and limits.stop_timeout_ms must be numbers without a unit: the chart adds them up" -}}
+{{- end -}}
 {{ div (add $delay $stop) 1000 }}
 {{- end }}

@@ -6,6 +6,7 @@ use clap::{Args, value_parser};
 use hikyaku_outbox::{Database, Settings, TableName, relay};
 use hikyaku_server::config::LogOutput;
 use hikyaku_server::start_logging;
+use hikyaku_units::{milliseconds, seconds, within};
 use std::convert::Infallible;
 use std::fmt;
 use std::io::{Write, stdout};
@@ -57,11 +58,11 @@ pub struct Outbox {
     concurrency: u16,
 
     /// The pause between reads of an empty table, in milliseconds.
-    #[arg(long, value_name = "MILLISECONDS", default_value_t = 100, value_parser = value_parser!(u64).range(1..=3_600_000))]
+    #[arg(long, value_name = "MILLISECONDS", default_value_t = 100, value_parser = within(milliseconds, 1..=3_600_000))]
     poll_interval_ms: u64,
 
     /// A standby takes over from a relay that is unresponsive for this many seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = value_parser!(u64).range(1..=3_600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = within(seconds, 1..=3_600))]
     failover_timeout: u64,
 
     /// Serve Prometheus metrics at `/metrics` on this address.

@@ -2,10 +2,10 @@
 //!
 //! `raft.heartbeat_ms` in a file is `heartbeat_ms` under `[raft]`, `HIKYAKU_RAFT_HEARTBEAT_MS` in
 //! the environment and `--raft-heartbeat-ms` as a flag. A key whose name ends in `_bytes` takes
-//! `64MiB` and the like.
+//! `64MiB` and the like, and one that ends in `_ms` takes `90s`.
 
 use super::node_config::Config;
-use super::value::{Value, bytes_as_number};
+use super::value::Value;
 
 /// One key of the configuration.
 pub struct Key {
@@ -247,10 +247,14 @@ impl Key {
     }
 
     pub(crate) fn set(&self, config: &mut Config, text: &str) -> Result<(), String> {
-        if self.is_size() {
-            return (self.set)(config, &bytes_as_number(text)?);
-        }
-        (self.set)(config, text)
+        let number: Result<u64, _> = match text {
+            "" => return (self.set)(config, text),
+            _ if self.is_size() => hikyaku_units::bytes(text),
+            _ if self.name.ends_with("_ms") => hikyaku_units::milliseconds(text),
+            _ => return (self.set)(config, text),
+        };
+        let number = number.map_err(|error| error.to_string())?;
+        (self.set)(config, &number.to_string())
     }
 
     /// Finds the key that was probably meant.

@@ -41,4 +41,3 @@ pub use tls::TlsConfig;
 pub use topics::TopicsConfig;
 pub use traces::{Collector, SampleRatio, TracesConfig};
 pub use users::ConfiguredUser;
-pub use value::bytes_as_number;

@@ -49,35 +49,6 @@ impl Value for bool {
     }
 }
 
-const EXPECTED_SIZE: &str = "expected a number of bytes, optionally with a binary unit (KiB, MiB, GiB, TiB) or a \
-                             decimal unit (KB, MB, GB, TB)";
-
-/// Turns `64MiB` and the like into bytes; a plain number is bytes already.
-pub fn bytes_as_number(text: &str) -> Result<String, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = &text[digits.len()..];
-    if unit.is_empty() {
-        return Ok(text.to_owned());
-    }
-    // As other servers and Docker read them: a single letter is binary too.
-    let bytes_of_unit: u64 = match unit.to_ascii_lowercase().as_str() {
-        "k" | "ki" | "kib" => 1 << 10,
-        "m" | "mi" | "mib" => 1 << 20,
-        "g" | "gi" | "gib" => 1 << 30,
-        "t" | "ti" | "tib" => 1 << 40,
-        "kb" => 1_000,
-        "mb" => 1_000_000,
-        "gb" => 1_000_000_000,
-        "tb" => 1_000_000_000_000,
-        _ => return Err(EXPECTED_SIZE.to_owned()),
-    };
-    let count: u64 = parsed(digits.trim_end(), "an integer before the unit")?;
-    let bytes = count.checked_mul(bytes_of_unit);
-    bytes
-        .map(|bytes| bytes.to_string())
-        .ok_or_else(|| "the size is too large".to_owned())
-}
-
 impl<T: Value> Value for Option<T> {
     fn parse(text: &str) -> Result<Self, String> {
         if T::is_none(text) {

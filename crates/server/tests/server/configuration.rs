@@ -198,6 +198,8 @@ fn values_are_taken_in_their_usual_spellings() {
         ("storage.purge_budget_bytes", "512MB", "512000000"),
         ("storage.purge_budget_bytes", "2G", "2147483648"),
         ("storage.purge_budget_bytes", "2 GiB", "2147483648"),
+        ("cluster.replace_after_ms", "1h30m", "5400000"),
+        ("cluster.cooldown_ms", "", ""),
         ("listen", "localhost:9601", "127.0.0.1:9601"),
         ("listen", ":9601", "0.0.0.0:9601"),
         ("data_dir", "~/queues", home),
@@ -243,6 +245,20 @@ fn an_empty_variable_is_as_none_where_a_value_is_needed() {
 }
 
 #[test]
+fn keys_for_durations_and_sizes_expect_units() {
+    for (described, expected) in [
+        (", in ms", "90s"),
+        (", in seconds", "90s"),
+        (", in bytes", "MiB"),
+    ] {
+        for key in KEYS.iter().filter(|key| key.help.contains(described)) {
+            let text = refusal("", &[], &[(key.name, "1x")]);
+            assert!(text.contains(expected), "{text}");
+        }
+    }
+}
+
+#[test]
 fn values_that_cannot_be_read_say_what_was_expected() {
     let cases = [
         ("listen", "localhost", "expected ADDRESS:PORT"),
@@ -252,6 +268,7 @@ fn values_that_cannot_be_read_say_what_was_expected() {
         ("log.level", "inof", "expected off, error"),
         ("storage.cache_bytes", "64 sacks", "KiB, MiB, GiB, TiB"),
         ("storage.cache_bytes", "99999999TiB", "too large"),
+        ("raft.heartbeat_ms", "0.5ms", "whole number of milli"),
         ("public_url", "sqs.example.org", "expected http[s]://HOST"),
         ("public_url", "http://a/b", "without a path"),
         ("region", "", "expected a non-empty string"),

@@ -348,12 +348,16 @@ impl Prune {
     }
 }
 
-/// Reads MiB per second as bytes per second.
-fn rate(text: &str) -> Result<u64, &'static str> {
-    match text.parse::<f64>() {
-        Ok(mib) if mib == 0.0 || (0.01..=1e6).contains(&mib) => {
-            Ok((mib * f64::from(1 << 20)) as u64)
-        }
-        _ => Err("expected a number of MiB per second from 0.01 to 1000000, or 0 for no limit"),
-    }
+/// Reads a number of MiB per second, or a size such as `512KiB`, as bytes per second.
+fn rate(text: &str) -> anyhow::Result<u64> {
+    const MIB: f64 = 1_048_576.0;
+    let mib = match text.parse::<f64>() {
+        Ok(mib) => mib,
+        Err(_) => hikyaku_units::bytes::<u64>(text)? as f64 / MIB,
+    };
+    anyhow::ensure!(
+        mib == 0.0 || (0.01..=1e6).contains(&mib),
+        "expected 0.01 to 1000000 MiB per second, or 0 for no limit"
+    );
+    Ok((mib * MIB) as u64)
 }

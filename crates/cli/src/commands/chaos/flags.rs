@@ -3,6 +3,7 @@
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueEnum, value_parser};
 use hikyaku_chaos::{Commands, Fault, Plan, Rules};
+use hikyaku_units::{duration, seconds, within};
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,7 +19,7 @@ const SECONDS_MAX: u64 = 604_800;
 #[command(group(ArgGroup::new("injection").args(["helm_release", "inject"]).requires("endpoint_url")))]
 pub struct Flags {
     /// How long to inject faults; 0 runs until Ctrl-C. The run continues until each kind of fault has run once.
-    #[arg(long, default_value_t = 60, value_parser = value_parser!(u64).range(..=SECONDS_MAX))]
+    #[arg(long, default_value_t = 60, value_parser = within(seconds, 0..=SECONDS_MAX))]
     seconds: u64,
 
     /// The faults to inject, separated by commas. Defaults to kill, pause, partition and wipe on a local cluster, and to
@@ -217,13 +218,12 @@ pub fn names(faults: &[Fault]) -> String {
 }
 
 fn parse_gap(text: &str) -> Result<Duration, &'static str> {
-    let in_unit = |(unit, seconds): (&str, f64)| {
-        Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * seconds)
-    };
-    let seconds = [("ms", 0.001), ("s", 1.0), ("m", 60.0)]
-        .into_iter()
-        .find_map(in_unit);
-    let gap = seconds.and_then(|it| Duration::try_from_secs_f64(it).ok());
+    // Before a single unit, the number may be any float, such as `.5` or `1e3`.
+    let gap = duration(text).ok().or_else(|| {
+        let number = text.trim_end_matches(char::is_alphabetic);
+        let unit = duration(&text.replacen(number, "1", 1)).ok()?;
+        Duration::try_from_secs_f64(number.parse::<f64>().ok()? * unit.as_secs_f64()).ok()
+    });
     gap.filter(|it| it.as_millis() > 0)
         .ok_or("expected a positive duration with a unit, such as 500ms or 2.5s")
 }
@@ -296,7 +296,9 @@ mod tests {
 
     #[test]
     fn a_gap_needs_a_unit_and_a_finite_positive_number() {
-        assert_eq!(parse_gap("500ms"), Ok(Duration::from_millis(500)));
+        for text in ["500ms", ".5s", "5e2ms", "0m0.5s"] {
+            assert_eq!(parse_gap(text), Ok(Duration::from_millis(500)), "{text}");
+        }
         assert_eq!(parse_gap("2.5s"), Ok(Duration::from_millis(2_500)));
         for text in ["", "500", "s", "0ms", "-1s", "NaNs", "infs", "1e99s", "5 s"] {
             assert!(parse_gap(text).is_err(), "{text}");

@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 use hikyaku_admin::status::json;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::{NodeState, Role};
+use hikyaku_units::seconds;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -66,7 +67,7 @@ struct Emptied {
     wait: bool,
 
     /// Time limit for --wait, in seconds. If it expires, the command exits with 3 and the operation continues.
-    #[arg(long, value_name = "SECONDS", default_value_t = 3_600)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 3_600, value_parser = seconds::<u64>)]
     timeout: u64,
 }
 

@@ -9,15 +9,16 @@ use crate::connection::admin::Connection;
 use crate::output::table::Table;
 use crate::output::{names, note};
 use anyhow::{Error, ensure};
-use clap::{Args, value_parser};
+use clap::Args;
 use hikyaku_admin::status::is_member;
 use hikyaku_proto::admin as wire;
+use hikyaku_units::{seconds, within};
 use serde_json::json;
 
 #[derive(Debug, Args)]
 pub struct Stop {
     /// Time limit for the shutdown, 1 to 100 seconds. Defaults to the node's `limits.stop_timeout_ms`.
-    #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=100))]
+    #[arg(long, value_name = "SECONDS", value_parser = within(seconds, 1..=100))]
     timeout: Option<u64>,
 
     /// Stop the node even if another member is unreachable, which may cause a loss of quorum.

@@ -10,6 +10,7 @@ use anyhow::{Context, Error};
 use clap::Args;
 use hikyaku_admin_api::Message;
 use hikyaku_sqs::message::received::SystemAttribute;
+use hikyaku_units::seconds;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
@@ -45,7 +46,7 @@ pub struct Receive {
     max: u32,
 
     /// How long to wait for a message (long polling), 0 to 20 seconds. With --follow, 0 is treated as 2.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = seconds::<u32>)]
     wait: u32,
 
     /// Delete each message once it has been completely written to standard output.

@@ -7,11 +7,11 @@ use crate::connection::TenantArgs;
 use crate::connection::admin::RefusedAction;
 use crate::connection::sqs::TenantQueues;
 use crate::output::table::Table;
-use crate::times::seconds;
 use anyhow::{Context, Error, ensure};
 use clap::Args;
 use hikyaku_sqs::message::options::{PRIORITY, TTL_SECONDS};
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
+use hikyaku_units::seconds;
 use serde_json::{Value, json};
 use std::io::{read_to_string, stdin};
 
@@ -36,7 +36,7 @@ pub struct Send {
 
     /// Delay delivery by this many seconds, or by a duration such as `30d`. Defaults to the queue's `DelaySeconds`. More
     /// than 900 seconds, or any delay on a FIFO queue, requires `Hikyaku.MaximumDelaySeconds`.
-    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    #[arg(long, value_name = "DURATION", value_parser = seconds::<u32>)]
     delay: Option<u32>,
 
     /// The priority, from 0 to 3, which is delivered first. Defaults to 1. Requires `Hikyaku.Priorities`.
@@ -44,7 +44,7 @@ pub struct Send {
     priority: Option<u32>,
 
     /// The time to live, in seconds or as a duration such as `15m`. Requires `Hikyaku.OnExpiry`.
-    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    #[arg(long, value_name = "DURATION", value_parser = seconds::<u32>)]
     ttl: Option<u32>,
 
     /// A message attribute; repeatable. TYPE is `String` (the default), `Number`, or `Binary` with a base64 value.

@@ -13,7 +13,7 @@ use crate::connection::sqs::TenantQueues;
 use crate::output::note;
 use crate::output::progress::Progress;
 use crate::output::table::{Cell, Table};
-use anyhow::bail;
+use anyhow::{Context, bail};
 use blocked::Blocked;
 use clap::{Args, Subcommand, ValueEnum};
 use hikyaku_admin_api::operations::{PauseQueue, ResumeQueue};
@@ -126,11 +126,21 @@ enum Sort {
     Age,
 }
 
-/// Parses `NAME=VALUE`.
-pub fn pair(text: &str) -> Result<(String, String), String> {
-    let pair = text.split_once('=');
-    let (name, value) = pair.ok_or("expected NAME=VALUE")?;
-    Ok((name.to_owned(), value.to_owned()))
+/// Parses an attribute, `NAME=VALUE`. A duration or size with a unit becomes the number that the API expects.
+pub fn pair(text: &str) -> anyhow::Result<(String, String)> {
+    let (name, value) = text.split_once('=').context("expected NAME=VALUE")?;
+    let has_unit = value.starts_with(char::is_numeric) && value.ends_with(char::is_alphabetic);
+    let is_duration = ["Seconds", "Timeout", "Period"]
+        .iter()
+        .any(|suffix| name.ends_with(suffix));
+    let value = if has_unit && is_duration {
+        hikyaku_units::seconds::<u64>(value)?.to_string()
+    } else if has_unit && name.ends_with("Size") {
+        hikyaku_units::bytes::<u64>(value)?.to_string()
+    } else {
+        value.to_owned()
+    };
+    Ok((name.to_owned(), value))
 }
 
 impl Queue {

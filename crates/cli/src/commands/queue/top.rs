@@ -6,8 +6,9 @@ use crate::connection::TenantArgs;
 use crate::output::keyboard::wait_for_quit;
 use crate::output::table::{Cell, Table};
 use crate::output::{clear_screen, note};
-use clap::{Args, value_parser};
+use clap::Args;
 use hikyaku_admin_api::QueueStats;
+use hikyaku_units::{seconds, within};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, stdin, stdout};
@@ -20,7 +21,7 @@ pub struct Top {
     args: TenantArgs,
 
     /// The refresh interval, in seconds. Growth rates are averaged over it.
-    #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = value_parser!(u64).range(1..=3_600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = within(seconds, 1..=3_600))]
     interval: u64,
 
     /// Exit after this many refreshes. By default, runs until you press `q`, or prints once if not on a terminal.

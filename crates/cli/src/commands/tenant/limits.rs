@@ -3,7 +3,7 @@
 use crate::output::table::{Cell, Table};
 use clap::Args;
 use hikyaku_admin_api::v1::{Limits, LimitsPatch, TenantLimits, UNLIMITED};
-use hikyaku_server::config::bytes_as_number;
+use hikyaku_units::{UnitError, bytes};
 
 /// One flag for each limit.
 #[derive(Debug, Args)]
@@ -80,8 +80,8 @@ fn count(text: &str) -> Result<Setting, String> {
     }
 }
 
-fn size(text: &str) -> Result<Setting, String> {
-    count(text).or_else(|_| count(&bytes_as_number(text)?))
+fn size(text: &str) -> Result<Setting, UnitError> {
+    count(text).or_else(|_| Ok(Setting(Some(bytes(text)?))))
 }
 
 /// A value of the limit with this name.
