@@ -17,7 +17,7 @@ use hikyaku_server::ServeError;
 use hikyaku_server::config::ConfigError;
 use hikyaku_worker::WorkerError;
 use mimalloc::MiMalloc;
-use std::io::{Write, stderr};
+use output::note;
 use std::process::ExitCode;
 
 /// A request takes a few dozen small allocations, which are freed by other threads. mimalloc saves a fifth of the processor
@@ -146,8 +146,7 @@ fn main() -> ExitCode {
     let arguments = leading_flags::reorder(&root, std::env::args_os());
     let matches = root.clone().get_matches_from(arguments);
     if let Some(warning) = leading_flags::ignored(&root, &matches) {
-        // If standard error is closed the warning is lost.
-        let _ = writeln!(stderr(), "{warning}");
+        note(&warning);
     }
     let cli = Cli::from_arg_matches(&matches);
     let result = match cli.unwrap_or_else(|error| error.exit()).command {
@@ -197,8 +196,7 @@ fn main() -> ExitCode {
 }
 
 fn fail(error: &Error) -> ExitCode {
-    // If standard error is closed the message is lost.
-    let _ = writeln!(stderr(), "hikyaku: {}", error_chain(error));
+    note(&format!("hikyaku: {}", error_chain(error)));
     exit_code(error)
 }
 
@@ -212,7 +210,7 @@ fn error_chain(error: &Error) -> String {
             line.push_str(&cause);
         }
     }
-    output::escape::multiline(&line)
+    line
 }
 
 fn exit_code(error: &Error) -> ExitCode {

@@ -1,11 +1,12 @@
 //! `hikyaku config`: checks the configuration of a node, and writes an example of one.
 
 use super::server::variables;
+use crate::output::note;
 use clap::{Args, Subcommand};
 use hikyaku_server::config::KEYS;
 use hikyaku_server::{Loaded, check_files, check_volume};
 use std::fmt::Write as _;
-use std::io::{Write, stderr, stdout};
+use std::io::{Write, stdout};
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -36,8 +37,7 @@ impl Config {
                 let loaded =
                     Loaded::load(None, file.as_deref(), variables(), [])?.fit_to_machine()?;
                 for warning in &loaded.warnings {
-                    // If standard error is closed the warning is lost.
-                    let _ = writeln!(stderr(), "hikyaku: {warning}");
+                    note(&format!("hikyaku: {warning}"));
                 }
                 loaded.check_servable()?;
                 check_files(&loaded.config)?;

@@ -29,23 +29,22 @@ pub mod version;
 pub mod volume;
 pub mod worker;
 
-use std::fmt;
+use tokio::runtime::Builder;
 
 /// The command was answered, but reports a problem or unfinished work.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct Unhealthy(String);
-
-impl fmt::Display for Unhealthy {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Unhealthy {}
 
 /// Runs a command on a runtime of its own.
 fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    run_on(&mut Builder::new_current_thread(), command)
+}
+
+fn run_on<T>(
+    runtime: &mut Builder,
+    command: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
     let runtime = runtime.enable_all().build()?;
     let result = runtime.block_on(command);
     // Does not wait for the name lookup of an address that was abandoned.

@@ -1,5 +1,6 @@
 //! `hikyaku outbox`: relays the rows of a PostgreSQL table to queues and topics.
 
+use super::run_on;
 use crate::connection::connector::ConnectorArgs;
 use anyhow::Context;
 use clap::{Args, value_parser};
@@ -99,16 +100,11 @@ impl Outbox {
             metrics_listen: self.metrics_listen,
         };
         start_logging(&LogOutput::default())?;
-        let mut runtime = Builder::new_multi_thread();
-        let runtime = runtime.worker_threads(THREADS).enable_all().build()?;
-        let result = runtime.block_on(async {
+        run_on(Builder::new_multi_thread().worker_threads(THREADS), async {
             let shutdown = shutdown_signal()?;
             let relay = async |connector| relay(settings, connector, shutdown).await;
             Ok(self.connection.with_connector(relay).await??)
-        });
-        // Does not wait for a name lookup that was abandoned.
-        runtime.shutdown_background();
-        result
+        })
     }
 }
 

@@ -3,10 +3,11 @@
 use super::version::release;
 use crate::connection::VARIABLES;
 use crate::flags::ConfigFlags;
+use crate::output::note;
 use clap::Args;
 use hikyaku_server::{Loaded, OnHangup, serve};
 use std::env;
-use std::io::{Write, stderr, stdout};
+use std::io::{Write, stdout};
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -37,8 +38,7 @@ impl Server {
             .fit_to_machine()?;
         if self.print_config {
             for warning in &loaded.warnings {
-                // If standard error is closed the warning is lost.
-                let _ = writeln!(stderr(), "hikyaku: {warning}");
+                note(&format!("hikyaku: {warning}"));
             }
             return Ok(print(&loaded)?);
         }

@@ -4,7 +4,7 @@ use super::channel::{AdminEndpoint, Client};
 use super::context::Context as Chosen;
 use super::failover::{Failover, Failure};
 use super::{ConnectionArgs, DEFAULT_ADDRESS};
-use crate::output::names;
+use crate::output::{escape, names};
 use anyhow::{Context, Error, anyhow, bail, ensure};
 use hikyaku_admin::Operation;
 use hikyaku_admin_api::Declaration;
@@ -15,7 +15,6 @@ use hikyaku_client::retry::Transient;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::Value;
-use std::fmt;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::{Code, Response, Status};
@@ -32,35 +31,28 @@ pub struct Connection {
 }
 
 /// An action of the SQS API that was refused.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {}", escape::line(.code), escape::line(.message))]
 pub struct RefusedAction {
     pub code: String,
     pub message: String,
 }
 
-impl fmt::Display for RefusedAction {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = format!("{}: {}", self.code, self.message);
-        formatter.write_str(&crate::output::escape::line(&text))
+impl RefusedAction {
+    /// Whether the error is a rejection with this code.
+    pub fn is(error: &Error, code: &str) -> bool {
+        matches!(error.downcast_ref::<Self>(), Some(refused) if refused.code == code)
     }
 }
-
-impl std::error::Error for RefusedAction {}
 
 /// The node cannot answer now, because it is starting or no leader is known. It has this reason.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}; try again")]
 pub struct NotReady(String);
 
-impl fmt::Display for NotReady {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}; try again", self.0)
-    }
-}
-
-impl std::error::Error for NotReady {}
-
 /// The node rejected an admin request, with this code.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{1}")]
 pub struct Rejected(Code, String);
 
 impl Rejected {
@@ -70,25 +62,10 @@ impl Rejected {
     }
 }
 
-impl fmt::Display for Rejected {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.1)
-    }
-}
-
-impl std::error::Error for Rejected {}
-
 /// The node runs a release without the operation. The request had no effect.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the node's version does not support this command; upgrade the node")]
 pub struct Unsupported;
-
-impl fmt::Display for Unsupported {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("the node's version does not support this command; upgrade the node")
-    }
-}
-
-impl std::error::Error for Unsupported {}
 
 impl Connection {
     /// Connects to the first address that responds.

@@ -183,8 +183,7 @@ pub fn no_endpoint(url: &str) -> String {
 
 /// Whether an action was refused because there is no such queue.
 pub fn is_missing_queue(error: &Error) -> bool {
-    let refused = error.downcast_ref::<RefusedAction>();
-    refused.is_some_and(|refused| refused.code == NO_QUEUE.1)
+    RefusedAction::is(error, NO_QUEUE.1)
 }
 
 /// The statistics in the attributes of a queue.

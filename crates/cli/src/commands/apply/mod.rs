@@ -106,8 +106,7 @@ pub async fn apply_at_start(mut tenant: LocalTenant, file: &QueueFile) -> anyhow
     execute(&mut tenant, file, &plan)
         .await
         .inspect_err(|error| {
-            let rejected = error.downcast_ref::<RefusedAction>();
-            if rejected.is_some_and(|it| it.code == "QueueDeletedRecently") {
+            if RefusedAction::is(error, "QueueDeletedRecently") {
                 note("--cluster-cooldown-ms 0 allows reusing the name of a deleted queue at once");
             }
         })

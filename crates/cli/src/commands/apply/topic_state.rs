@@ -31,7 +31,7 @@ pub async fn all_topics(sqs: &mut impl Sqs) -> anyhow::Result<Option<Vec<TopicSu
     }
     match list_topics(sqs, "").await {
         Ok(topics) => Ok(Some(topics)),
-        Err(error) if has_code(&error, "UnknownOperationException") => Ok(None),
+        Err(error) if RefusedAction::is(&error, "UnknownOperationException") => Ok(None),
         Err(error) => Err(error.context("cannot list the topics")),
     }
 }
@@ -46,13 +46,7 @@ pub async fn read_topic(
     };
     match sqs.admin(&request).await {
         Ok(topic) => Ok(Some(topic)),
-        Err(error) if has_code(&error, "ResourceNotFoundException") => Ok(None),
+        Err(error) if RefusedAction::is(&error, "ResourceNotFoundException") => Ok(None),
         Err(error) => Err(error.context(format!("cannot read topic {name}"))),
     }
-}
-
-fn has_code(error: &anyhow::Error, code: &str) -> bool {
-    error
-        .downcast_ref::<RefusedAction>()
-        .is_some_and(|it| it.code == code)
 }

@@ -129,19 +129,23 @@ impl Backup {
                 Command::Prune(prune) => prune.run(args).await,
             }
         })
+        .map_err(without_source)
     }
 }
 
-/// The error without its source, which its text includes.
-fn failure(error: BackupError) -> anyhow::Error {
-    anyhow::Error::msg(error.to_string())
+/// A backup error without its source, which its text includes.
+fn without_source(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast::<BackupError>() {
+        Ok(error) => anyhow::Error::msg(error.to_string()),
+        Err(other) => other,
+    }
 }
 
 impl Create {
     async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
         args.output.check_columns(&view::backups(&[], Some(0)))?;
         let mut connection = Connection::open(args).await?;
-        let repository = Repository::open(self.at.location, true).map_err(failure)?;
+        let repository = Repository::open(self.at.location, true)?;
         let (options, mut report) = (CreateOptions { is_full: self.full }, view::progress());
         let created = backup::create(
             &repository,
@@ -151,7 +155,7 @@ impl Create {
         )
         .await;
         drop(report);
-        let created = created.map_err(failure)?;
+        let created = created?;
         view::warn(&created.warnings);
         let table = view::backups(
             std::slice::from_ref(&created.backup),
@@ -185,8 +189,8 @@ impl Create {
 }
 
 async fn list(at: At, args: &ConnectionArgs) -> anyhow::Result<()> {
-    let repository = Repository::open(at.location, false).map_err(failure)?;
-    let (backups, corrupted) = repository.backups().await.map_err(failure)?;
+    let repository = Repository::open(at.location, false)?;
+    let (backups, corrupted) = repository.backups().await?;
     args.output.print(&view::backups(&backups, None), || {
         backups.iter().map(view::json).collect()
     })?;
@@ -203,8 +207,8 @@ async fn list(at: At, args: &ConnectionArgs) -> anyhow::Result<()> {
 
 impl Verify {
     async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
-        let repository = Repository::open(self.at.location, false).map_err(failure)?;
-        let (mut backups, mut unreadable) = repository.backups().await.map_err(failure)?;
+        let repository = Repository::open(self.at.location, false)?;
+        let (mut backups, mut unreadable) = repository.backups().await?;
         if !self.all {
             let ids = backups.iter().map(|it| &it.id).next_back().into_iter();
             let latest = ids
@@ -214,17 +218,12 @@ impl Verify {
             backups.retain(|it| Some(&it.id) == id.as_ref());
             unreadable.retain(|(it, _)| Some(it) == id.as_ref());
             if unreadable.is_empty() && backups.is_empty() {
-                backups.push(
-                    repository
-                        .choose(id.as_deref(), false)
-                        .await
-                        .map_err(failure)?,
-                );
+                backups.push(repository.choose(id.as_deref(), false).await?);
             }
         }
         ensure!(
             !backups.is_empty() || !unreadable.is_empty(),
-            failure(repository.no_backups())
+            repository.no_backups()
         );
         let mut report = view::progress();
         let corrupted =
@@ -233,7 +232,7 @@ impl Verify {
         let mut results: Vec<_> = backups
             .into_iter()
             .map(|it| it.id)
-            .zip(corrupted.map_err(failure)?)
+            .zip(corrupted?)
             .collect();
         results.extend(
             unreadable
@@ -273,11 +272,8 @@ impl Restore {
             skips_unreadable: self.skip_unreadable,
             dry_run: self.dry_run,
         };
-        let repository = Repository::open(self.at.location, false).map_err(failure)?;
-        let chosen = repository
-            .choose(self.backup.as_deref(), true)
-            .await
-            .map_err(failure)?;
+        let repository = Repository::open(self.at.location, false)?;
+        let chosen = repository.choose(self.backup.as_deref(), true).await?;
         let mut connection = Connection::open(args).await?;
         let mut report = view::progress();
         let restored = backup::restore(
@@ -289,7 +285,7 @@ impl Restore {
         )
         .await;
         drop(report);
-        let restored = restored.map_err(failure)?;
+        let restored = restored?;
         view::warn(&restored.warnings);
         if restored.unreadable > 0 {
             note(&format!(
@@ -324,10 +320,8 @@ impl Prune {
             since_ms: self.keep_within.map(Time::past_ms),
             cluster: self.cluster,
         };
-        let repository = Repository::open(self.at.location, false).map_err(failure)?;
-        let pruned = backup::prune(&repository, &retention, self.dry_run)
-            .await
-            .map_err(failure)?;
+        let repository = Repository::open(self.at.location, false)?;
+        let pruned = backup::prune(&repository, &retention, self.dry_run).await?;
         if args.output.is_text() {
             let verb = if self.dry_run {
                 "would delete"

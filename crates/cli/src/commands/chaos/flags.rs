@@ -4,7 +4,6 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueEnum, value_parser};
 use hikyaku_chaos::{Commands, Fault, Plan, Rules};
 use hikyaku_units::{duration, seconds, within};
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -119,16 +118,9 @@ pub enum Format {
 }
 
 /// Flags that contradict each other.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct InvalidFlags(String);
-
-impl fmt::Display for InvalidFlags {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for InvalidFlags {}
 
 impl Flags {
     pub fn plan(&self) -> Result<Plan, InvalidFlags> {

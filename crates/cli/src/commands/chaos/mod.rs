@@ -3,6 +3,7 @@
 mod flags;
 mod verdict;
 
+use super::run_on;
 use crate::connection::context::Context as Chosen;
 use crate::connection::endpoint::credentials;
 use crate::output::progress::Progress;
@@ -20,6 +21,7 @@ use std::io::{IsTerminal, stderr};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
@@ -43,15 +45,10 @@ impl Chaos {
         let flags = &self.flags;
         let plan = flags.plan()?;
         flags.report.as_deref().map(check_writable).transpose()?;
-        let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        let runtime = runtime.worker_threads(THREADS).enable_all().build()?;
-        let report = runtime.block_on(async {
+        let report = run_on(Builder::new_multi_thread().worker_threads(THREADS), async {
             let target = target(flags, &plan).await?;
             execute(&plan, target).await
-        });
-        // Does not wait for the name lookup of an abandoned request.
-        runtime.shutdown_background();
-        let report = report?;
+        })?;
         let saved = flags.report.as_deref().map(|path| {
             fs::write(path, page(&report))
                 .with_context(|| format!("cannot write {}", path.display()))

@@ -180,19 +180,13 @@ async fn delete(args: &TenantArgs, selection: &Selection, yes: bool) -> anyhow::
         confirm(&what, yes || count == 0)?;
         let remove = async |selection| {
             let response = queues.operate(&RemoveMessages(selection)).await?;
-            Ok((
-                outcome.record(response.removed, Vec::new()),
-                response.progress,
-            ))
+            let ids = outcome.record(response.removed, Vec::new());
+            Ok((ids, response.progress))
         };
         selection.apply(&found, remove).await
     };
-    selection.print(
-        args,
-        &outcome,
-        "deleted",
-        json!({ "Removed": outcome.done }),
-    )?;
+    let json = json!({ "Removed": outcome.done });
+    selection.print(args, &outcome, "deleted", json)?;
     result?;
     selection.check_complete(&found, &outcome)
 }
@@ -228,19 +222,13 @@ async fn move_messages(
                 force,
             };
             let response = queues.operate(&request).await?;
-            Ok((
-                outcome.record(response.moved, response.left),
-                response.progress,
-            ))
+            let ids = outcome.record(response.moved, response.left);
+            Ok((ids, response.progress))
         };
         selection.apply(&found, send).await
     };
-    selection.print(
-        args,
-        &outcome,
-        "moved",
-        json!({ "Moved": outcome.done, "Left": outcome.left }),
-    )?;
+    let json = json!({ "Moved": outcome.done, "Left": outcome.left });
+    selection.print(args, &outcome, "moved", json)?;
     result?;
     selection.check_complete(&found, &outcome)
 }
@@ -281,10 +269,8 @@ async fn release(
                 selection,
             };
             let response = queues.operate(&request).await?;
-            Ok((
-                outcome.record(response.released, response.left),
-                response.progress,
-            ))
+            let ids = outcome.record(response.released, response.left);
+            Ok((ids, response.progress))
         };
         selection.apply(&found, send).await
     };

@@ -10,6 +10,7 @@ pub mod top;
 use super::block_on;
 use crate::connection::TenantArgs;
 use crate::connection::sqs::TenantQueues;
+use crate::definitions::file_entry::Strings;
 use crate::output::note;
 use crate::output::progress::Progress;
 use crate::output::table::{Cell, Table};
@@ -22,7 +23,7 @@ use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use overview::{ListedQueue, Overview};
 use pause::{Pause, paused};
 use replay::ReplayArgs;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The pause between two looks at a redrive.
@@ -310,10 +311,10 @@ async fn create(
     queue: &str,
     attributes: Vec<(String, String)>,
 ) -> anyhow::Result<()> {
-    let mut attributes = object(attributes);
+    let mut attributes = Strings::from_iter(attributes);
     if queue.ends_with(".fifo") {
-        let is_fifo = attributes.entry("FifoQueue");
-        is_fifo.or_insert_with(|| Value::from("true"));
+        let is_fifo = attributes.entry("FifoQueue".to_owned());
+        is_fifo.or_insert_with(|| "true".to_owned());
     }
     let input = json!({ "QueueName": queue, "Attributes": attributes });
     let mut queues = TenantQueues::open(args).await?;
@@ -327,16 +328,9 @@ async fn set(
     queue: &str,
     attributes: Vec<(String, String)>,
 ) -> anyhow::Result<()> {
-    let input = json!({ "QueueUrl": queue, "Attributes": object(attributes) });
+    let input = json!({ "QueueUrl": queue, "Attributes": Strings::from_iter(attributes) });
     let mut queues = TenantQueues::open(args).await?;
     queues.run("SetQueueAttributes", &input).await.map(drop)
-}
-
-fn object(attributes: Vec<(String, String)>) -> Map<String, Value> {
-    let attributes = attributes.into_iter();
-    attributes
-        .map(|(name, value)| (name, Value::from(value)))
-        .collect()
 }
 
 /// Purges or deletes a queue.
