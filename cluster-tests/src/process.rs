@@ -397,7 +397,8 @@ fn find_binary() -> anyhow::Result<PathBuf> {
     // Tests are in `<target>/<profile>/deps`, tools in `<target>/<profile>`.
     let program = env::current_exe()?;
     let beside = program.parent().context("a program is in a folder")?;
-    let profile = if beside.ends_with("deps") {
+    let is_test = beside.ends_with("deps");
+    let profile = if is_test {
         beside.parent()
     } else {
         Some(beside)
@@ -408,17 +409,21 @@ fn find_binary() -> anyhow::Result<PathBuf> {
         .context("a profile's folder is in the target folder")?;
 
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args([
-        "build",
-        "--quiet",
-        "--offline",
-        "--package",
-        "hikyaku",
-        "--bin",
-        "hikyaku",
-        "--features",
-        "otlp",
-    ]);
+    if is_test {
+        // Building a test of the CLI builds its binary too, with the features that `cargo test --workspace` gives the
+        // libraries. After that command, nothing is left to compile.
+        cargo.args(["test", "--workspace", "--no-run", "--test", "commands"]);
+    } else {
+        cargo.args(["build", "--package", "hikyaku", "--features", "otlp"]);
+    }
+    // Cargo describes our package in these variables. Build scripts that watch them would run again.
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(&name);
+        }
+    }
+    cargo.args(["--quiet", "--offline"]);
     cargo.arg("--target-dir").arg(target);
     // The folder of the profile `dev` is the only one with another name.
     if let Some(name) = profile.file_name().filter(|name| *name != "debug") {

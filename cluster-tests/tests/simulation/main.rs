@@ -8,7 +8,7 @@
 //! The cases in [`scenarios`] keep one fault in place instead, and check that the cluster makes progress meanwhile.
 //!
 //! ```sh
-//! cargo test -p hikyaku-cluster-tests --test simulation              # one seed of every case
+//! cargo test --workspace --test simulation                           # one seed of every case
 //! HIKYAKU_SEEDS=5000 cargo test ... --test simulation a_good         # a long night of some cases
 //! HIKYAKU_SEED=17 HIKYAKU_LOG=info cargo test ... --test simulation  # one seed, and the nodes' logs
 //! HIKYAKU_SEED=17 HIKYAKU_FAULTS=PowerCut,Hold cargo test ...        # one seed, without its other faults

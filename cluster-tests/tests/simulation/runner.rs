@@ -243,7 +243,7 @@ fn kept(case: &Case, seed: u64, run: &Run) -> Result<(), String> {
 fn again(case: &Case, seed: u64) -> String {
     let name = case.name;
     format!(
-        "seed {seed}; again: HIKYAKU_SEED={seed} cargo test -p hikyaku-cluster-tests --test simulation {name}"
+        "seed {seed}; again: HIKYAKU_SEED={seed} cargo test --workspace --test simulation {name}"
     )
 }
 

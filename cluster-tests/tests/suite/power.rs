@@ -3,7 +3,7 @@
 //! The volumes of three nodes are on one ext4 file system of its own, on a loop device. A cut stops the
 //! processes where they are, shuts the file system down without writing its journal (what was not synced
 //! is gone), ends the processes and mounts it again. That needs root, so it is run
-//! by hand: `cargo test -p hikyaku-cluster-tests --test suite -- --ignored power`; `HIKYAKU_CUTS` says how
+//! by hand: `cargo test --workspace --test suite -- --ignored power`; `HIKYAKU_CUTS` says how
 //! often.
 
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! The server under a memory limit and on a full file system, and connections to a host that drops packets.
 //!
 //! These tests mount file systems, so they need root, and `.ci/run` runs them where it can:
-//! `cargo test -p hikyaku-cluster-tests --test suite -- --ignored resources::`.
+//! `cargo test --workspace --test suite -- --ignored resources::`.
 
 mod silent_address;
 
