@@ -31,8 +31,8 @@ BUCKET = "backups"
 # 127.0.0.1 in /proc/net/tcp, and mapped to IPv6.
 LOOPBACK = {"0100007F", "0000000000000000FFFF00000100007F"}
 # Below the ephemeral range, so that no outgoing connection takes a port before its server starts. Vault also
-# listens on the port after its own.
-PORTS = iter(secrets.SystemRandom().sample(range(20_000, 30_000, 2), 5_000))
+# listens on the port after its own. The client suites, which can run at the same time, use lower ports.
+PORTS = iter(secrets.SystemRandom().sample(range(25_000, 30_000, 2), 2_500))
 
 T = TypeVar("T")
 
