@@ -17,7 +17,8 @@ use crate::action::Action;
 pub use code::ErrorCode;
 
 /// A refusal: its kind and the text the client reads.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {message}", code.shape().name)]
 pub struct SqsError {
     /// What kind of refusal it is.
     pub code: ErrorCode,
@@ -26,14 +27,6 @@ pub struct SqsError {
     /// More about the reason, which is for the log: AWS's text says less.
     pub detail: Option<Box<str>>,
 }
-
-impl fmt::Display for SqsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.code.shape().name, self.message)
-    }
-}
-
-impl std::error::Error for SqsError {}
 
 impl From<AwsError> for SqsError {
     fn from(error: AwsError) -> Self {

@@ -16,8 +16,9 @@ use crate::error::AwsError;
 pub(super) const MAX_ITEMS: usize = 1_000;
 
 /// A string of a request: borrowed from the body unless it held escapes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Text<'a>(pub Cow<'a, str>);
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(transparent)]
+pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
 impl Deref for Text<'_> {
     type Target = str;
@@ -28,36 +29,8 @@ impl Deref for Text<'_> {
 }
 
 impl Text<'_> {
-    /// What the reader says that it expects.
+    /// What serde says that it expects.
     pub(super) const EXPECTED: &'static str = "a string";
-}
-
-impl<'de: 'a, 'a> Deserialize<'de> for Text<'a> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct TextVisitor;
-
-        impl<'de> Visitor<'de> for TextVisitor {
-            type Value = Cow<'de, str>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(Text::EXPECTED)
-            }
-
-            fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Self::Value, E> {
-                Ok(Cow::Borrowed(text))
-            }
-
-            fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
-                Ok(Cow::Owned(text.to_owned()))
-            }
-
-            fn visit_string<E>(self, text: String) -> Result<Self::Value, E> {
-                Ok(Cow::Owned(text))
-            }
-        }
-
-        deserializer.deserialize_str(TextVisitor).map(Self)
-    }
 }
 
 /// The text of a member that has to be there; an empty one is as good as none.

@@ -4,6 +4,8 @@
 //! (`+` for a space, `%2f`, `%41`), that has a name without `=`, an empty name or one name twice has
 //! the same signature as another query; so all of these are refused.
 
+use percent_encoding::percent_decode_str;
+
 use super::refusal::Refusal;
 
 /// Names and values as they came, in the order in which they came; every name once.
@@ -83,21 +85,7 @@ fn is_encoded(text: &str) -> bool {
 }
 
 fn decode(text: &str) -> Option<String> {
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    loop {
-        rest = match rest {
-            [] => return String::from_utf8(decoded).ok(),
-            [b'%', high, low, after @ ..] => {
-                decoded.push(digit(*high)? << 4 | digit(*low)?);
-                after
-            }
-            [byte, after @ ..] => {
-                decoded.push(*byte);
-                after
-            }
-        };
-    }
+    String::from_utf8(percent_decode_str(text).collect()).ok()
 }
 
 fn digit(character: u8) -> Option<u8> {

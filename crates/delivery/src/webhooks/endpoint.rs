@@ -3,6 +3,7 @@
 use std::net::Ipv6Addr;
 
 use http::{HeaderValue, Uri};
+use percent_encoding::percent_decode_str;
 
 /// A valid URL of a subscription.
 #[derive(Clone)]
@@ -101,8 +102,8 @@ impl Credentials {
     fn decode(user_info: &str) -> Self {
         let (user, password) = user_info.split_once(':').unwrap_or((user_info, ""));
         Self {
-            user: percent_decode(user),
-            password: percent_decode(password),
+            user: percent_decode_str(user).collect(),
+            password: percent_decode_str(password).collect(),
         }
     }
 }
@@ -121,19 +122,6 @@ fn split_host(authority: &str) -> Option<(&str, &str)> {
 fn parse_port(text: &str) -> Option<u16> {
     let port = text.parse::<u16>().ok()?;
     (port != 0 && !text.starts_with('+')).then_some(port)
-}
-
-/// A `%` that begins no escape stands for itself.
-fn percent_decode(text: &str) -> Vec<u8> {
-    let mut pieces = text.split('%');
-    let mut decoded = Vec::from(pieces.next().unwrap_or_default());
-    for piece in pieces {
-        match piece.get(..2).and_then(|digits| hex::decode(digits).ok()) {
-            Some(byte) => decoded.extend([&byte[..], &piece.as_bytes()[2..]].concat()),
-            None => decoded.extend([b"%", piece.as_bytes()].concat()),
-        }
-    }
-    decoded
 }
 
 #[cfg(test)]

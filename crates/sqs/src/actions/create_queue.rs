@@ -100,5 +100,3 @@ pub struct CreateQueueResponse {
     /// The URL of the queue.
     pub queue_url: String,
 }
-
-impl CreateQueueResponse {}

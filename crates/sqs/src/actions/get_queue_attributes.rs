@@ -1,7 +1,6 @@
 //! `GetQueueAttributes`: reads attributes of a queue.
 
 use hikyaku_aws::protocol::members::{Items, Text};
-use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::error::SqsError;
@@ -40,15 +39,10 @@ pub struct GetQueueAttributesResponse {
     pub attributes: Vec<(QueueAttributeName, String)>,
 }
 
-impl GetQueueAttributesResponse {}
-
 fn as_map<S: Serializer>(
     attributes: &[(QueueAttributeName, String)],
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    let mut map = serializer.serialize_map(Some(attributes.len()))?;
-    for (name, value) in attributes {
-        map.serialize_entry(name.as_str(), value)?;
-    }
-    map.end()
+    let entries = attributes.iter();
+    serializer.collect_map(entries.map(|(name, value)| (name.as_str(), value)))
 }

@@ -55,5 +55,3 @@ pub struct GetQueueUrlResponse {
     /// The URL of the queue.
     pub queue_url: String,
 }
-
-impl GetQueueUrlResponse {}

@@ -99,5 +99,3 @@ pub struct ListQueuesResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_token: Option<String>,
 }
-
-impl ListQueuesResponse {}

@@ -237,5 +237,3 @@ pub struct ReceiveMessageResponse<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<ReceivedMessage<'a>>,
 }
-
-impl ReceiveMessageResponse<'_> {}

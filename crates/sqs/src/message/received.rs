@@ -131,7 +131,7 @@ pub(crate) mod as_map {
 
     use base64::display::Base64Display;
     use base64::engine::general_purpose::STANDARD;
-    use serde::ser::{SerializeMap, SerializeStruct};
+    use serde::ser::SerializeStruct;
     use serde::{Serialize, Serializer};
 
     use super::SystemAttribute;
@@ -141,22 +141,16 @@ pub(crate) mod as_map {
         attributes: &[(SystemAttribute, Cow<'_, str>)],
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(attributes.len()))?;
-        for (name, value) in attributes {
-            map.serialize_entry(name.as_str(), value)?;
-        }
-        map.end()
+        let entries = attributes.iter();
+        serializer.collect_map(entries.map(|(name, value)| (name.as_str(), value)))
     }
 
     pub(crate) fn message_attributes<S: Serializer>(
         attributes: &[MessageAttribute<'_>],
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(attributes.len()))?;
-        for attribute in attributes {
-            map.serialize_entry(&attribute.name, &TypedValue(attribute))?;
-        }
-        map.end()
+        let entries = attributes.iter();
+        serializer.collect_map(entries.map(|attribute| (&attribute.name, TypedValue(attribute))))
     }
 
     struct TypedValue<'a>(&'a MessageAttribute<'a>);

@@ -35,7 +35,8 @@ pub(crate) fn from_form<'f, T: Deserialize<'f>>(
 }
 
 /// Why a form is refused, and whether the text says which parameter is wrong.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{error}")]
 struct Refused {
     error: AwsError,
     named: bool,
@@ -72,14 +73,6 @@ impl Refused {
         }
     }
 }
-
-impl fmt::Display for Refused {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.error.fmt(f)
-    }
-}
-
-impl std::error::Error for Refused {}
 
 impl serde::de::Error for Refused {
     fn custom<T: fmt::Display>(message: T) -> Self {

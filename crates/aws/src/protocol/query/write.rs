@@ -97,6 +97,15 @@ fn unwritable<T>(kind: &str) -> Result<T, Unwritable> {
     Err(Unwritable(kind.to_owned()))
 }
 
+/// Implements methods of [`Serializer`] that always fail.
+macro_rules! unsupported {
+    ($($method:ident($($argument:ty),*) -> $output:ty;)*) => {$(
+        fn $method(self $(, _: $argument)*) -> Result<$output, Unwritable> {
+            unwritable(stringify!($method))
+        }
+    )*};
+}
+
 /// Where a value is written, and under which name.
 struct Element<'n, 'o, A> {
     action: A,
@@ -189,63 +198,6 @@ impl<'n, 'o, A: ApiAction> Serializer for Element<'n, 'o, A> {
         self.serialize_seq(length)
     }
 
-    fn serialize_i8(self, _value: i8) -> Result<(), Unwritable> {
-        unwritable("i8")
-    }
-
-    fn serialize_i16(self, _value: i16) -> Result<(), Unwritable> {
-        unwritable("i16")
-    }
-
-    fn serialize_i32(self, _value: i32) -> Result<(), Unwritable> {
-        unwritable("i32")
-    }
-
-    fn serialize_i64(self, _value: i64) -> Result<(), Unwritable> {
-        unwritable("i64")
-    }
-
-    fn serialize_u8(self, _value: u8) -> Result<(), Unwritable> {
-        unwritable("u8")
-    }
-
-    fn serialize_u16(self, _value: u16) -> Result<(), Unwritable> {
-        unwritable("u16")
-    }
-
-    fn serialize_f32(self, _value: f32) -> Result<(), Unwritable> {
-        unwritable("f32")
-    }
-
-    fn serialize_f64(self, _value: f64) -> Result<(), Unwritable> {
-        unwritable("f64")
-    }
-
-    fn serialize_char(self, _value: char) -> Result<(), Unwritable> {
-        unwritable("char")
-    }
-
-    fn serialize_bytes(self, _value: &[u8]) -> Result<(), Unwritable> {
-        unwritable("bytes")
-    }
-
-    fn serialize_unit(self) -> Result<(), Unwritable> {
-        unwritable("unit")
-    }
-
-    fn serialize_unit_struct(self, name: &'static str) -> Result<(), Unwritable> {
-        unwritable(name)
-    }
-
-    fn serialize_unit_variant(
-        self,
-        name: &'static str,
-        _index: u32,
-        _variant: &'static str,
-    ) -> Result<(), Unwritable> {
-        unwritable(name)
-    }
-
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
         name: &'static str,
@@ -256,36 +208,24 @@ impl<'n, 'o, A: ApiAction> Serializer for Element<'n, 'o, A> {
         unwritable(name)
     }
 
-    fn serialize_tuple(self, _length: usize) -> Result<Self::SerializeTuple, Unwritable> {
-        unwritable("tuple")
-    }
-
-    fn serialize_tuple_struct(
-        self,
-        name: &'static str,
-        _length: usize,
-    ) -> Result<Self::SerializeTupleStruct, Unwritable> {
-        unwritable(name)
-    }
-
-    fn serialize_tuple_variant(
-        self,
-        name: &'static str,
-        _index: u32,
-        _variant: &'static str,
-        _length: usize,
-    ) -> Result<Self::SerializeTupleVariant, Unwritable> {
-        unwritable(name)
-    }
-
-    fn serialize_struct_variant(
-        self,
-        name: &'static str,
-        _index: u32,
-        _variant: &'static str,
-        _length: usize,
-    ) -> Result<Self::SerializeStructVariant, Unwritable> {
-        unwritable(name)
+    unsupported! {
+        serialize_i8(i8) -> ();
+        serialize_i16(i16) -> ();
+        serialize_i32(i32) -> ();
+        serialize_i64(i64) -> ();
+        serialize_u8(u8) -> ();
+        serialize_u16(u16) -> ();
+        serialize_f32(f32) -> ();
+        serialize_f64(f64) -> ();
+        serialize_char(char) -> ();
+        serialize_bytes(&[u8]) -> ();
+        serialize_unit() -> ();
+        serialize_unit_struct(&'static str) -> ();
+        serialize_unit_variant(&'static str, u32, &'static str) -> ();
+        serialize_tuple(usize) -> Self::SerializeTuple;
+        serialize_tuple_struct(&'static str, usize) -> Self::SerializeTupleStruct;
+        serialize_tuple_variant(&'static str, u32, &'static str, usize) -> Self::SerializeTupleVariant;
+        serialize_struct_variant(&'static str, u32, &'static str, usize) -> Self::SerializeStructVariant;
     }
 }
 
