@@ -13,7 +13,6 @@ mod source;
 pub mod state_pieces;
 
 use hikyaku_proto::node as wire;
-use hikyaku_storage::{LeaderId, LogId};
 
 use crate::consensus::codec;
 use crate::consensus::types::{SnapshotMeta, Vote};
@@ -32,15 +31,5 @@ pub fn manifest(
         last: meta.last_log_id.as_ref().map(codec::log_id_to_wire),
         membership: Some(codec::stored_membership_to_wire(&meta.last_membership)),
         state: None,
-    }
-}
-
-fn log_id(id: wire::LogId) -> LogId {
-    LogId {
-        leader: LeaderId {
-            term: id.term,
-            node: 0,
-        },
-        index: id.index,
     }
 }

@@ -22,7 +22,6 @@ use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
 use super::incoming::{Partial, refused};
-use super::log_id;
 use super::state_pieces::ReceivedState;
 use crate::blocking::{all_durable, on_disk};
 use crate::config::STALL_TIMEOUT;
@@ -31,6 +30,7 @@ use crate::consensus::state_machine::{MachineSnapshot, ReceivedSnapshot, Snapsho
 use crate::consensus::types::{SnapshotMeta, Vote};
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
+use crate::group::fetch::log_id;
 use crate::old_copy::divergence;
 
 /// How often the sender is told that the snapshot is still being installed.

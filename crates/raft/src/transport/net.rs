@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
 use futures_util::stream::BoxStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
@@ -67,6 +67,13 @@ pub struct BoxedStream {
     /// Where progress is recorded, and the bytes read since it last was.
     progress: Option<(Progress, usize)>,
     certificate: Option<PeerCertificate>,
+    /// Reads fail once this has completed.
+    route_replaced: Option<MaybeDone<BoxFuture<'static, ()>>>,
+}
+
+/// The error of a connection whose route was replaced.
+pub(super) fn rerouted() -> io::Error {
+    io::Error::new(io::ErrorKind::ConnectionAborted, "the route has changed")
 }
 
 impl BoxedStream {
@@ -77,6 +84,7 @@ impl BoxedStream {
             put_back: Bytes::new(),
             progress: None,
             certificate: None,
+            route_replaced: None,
         }
     }
 
@@ -86,10 +94,16 @@ impl BoxedStream {
         certificate: PeerCertificate,
     ) -> Self {
         Self {
-            bytes: Box::new(stream),
-            put_back: Bytes::new(),
-            progress: None,
             certificate: Some(certificate),
+            ..Self::new(stream)
+        }
+    }
+
+    /// Wraps a connection so that its reads fail once its route is `replaced`.
+    pub(super) fn until_rerouted(stream: Self, replaced: BoxFuture<'static, ()>) -> Self {
+        Self {
+            route_replaced: Some(maybe_done(replaced)),
+            ..Self::new(stream)
         }
     }
 
@@ -116,6 +130,11 @@ impl AsyncRead for BoxedStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if let Some(replaced) = &mut self.route_replaced
+            && Pin::new(replaced).poll(cx).is_ready()
+        {
+            return Poll::Ready(Err(rerouted()));
+        }
         if !self.put_back.is_empty() {
             let length = buf.remaining().min(self.put_back.len());
             buf.put_slice(&self.put_back.split_to(length));

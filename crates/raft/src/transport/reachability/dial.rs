@@ -1,15 +1,11 @@
 //! Opens connections to a peer over its route.
 
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::tunnel::TunnelRequest;
-use crate::transport::net::BoxedStream;
+use crate::transport::net::{BoxedStream, rerouted};
 use crate::transport::peers::Peers;
 use crate::transport::route::Route;
 
@@ -28,8 +24,7 @@ impl Peers {
         if route == Route::Direct && !interruptible {
             return Ok(stream);
         }
-        let replaced = Some(replaced);
-        Ok(BoxedStream::new(Interruptible { stream, replaced }))
+        Ok(BoxedStream::until_rerouted(stream, replaced))
     }
 
     /// Connects over `route`, and checks that the far end has the certificate of `node`.
@@ -49,60 +44,5 @@ impl Peers {
             Route::Reverse => Ok(self.route(node)?.take_offer().await),
             Route::Relay(relay) => self.open_tunnel(relay, TunnelRequest::RelayTo(node)).await,
         }
-    }
-}
-
-fn rerouted() -> io::Error {
-    io::Error::new(io::ErrorKind::ConnectionAborted, "the route has changed")
-}
-
-/// A connection whose reads fail once its route is replaced.
-struct Interruptible {
-    stream: BoxedStream,
-    /// `None` once it has completed.
-    replaced: Option<BoxFuture<'static, ()>>,
-}
-
-impl AsyncRead for Interruptible {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        self.replaced.take_if(|it| it.poll_unpin(cx).is_ready());
-        if self.replaced.is_none() {
-            return Poll::Ready(Err(rerouted()));
-        }
-        Pin::new(&mut self.stream).poll_read(cx, buf)
-    }
-}
-
-impl AsyncWrite for Interruptible {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

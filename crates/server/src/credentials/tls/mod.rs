@@ -262,15 +262,7 @@ impl PairContents {
 
     /// Parses the certificate and its key, and checks that they belong together.
     fn parse(&self, files: &PairFiles) -> Result<CertifiedKey, TlsError> {
-        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.cert).collect();
-        let chain = chain.map_err(|error| not_pem(&error, &files.cert, "certificate"))?;
-        if chain.is_empty() {
-            return Err(not_pem(
-                &pem::Error::NoItemsFound,
-                &files.cert,
-                "certificate",
-            ));
-        }
+        let chain = certificates(&self.cert, &files.cert)?;
         let key = PrivateKeyDer::from_pem_slice(&self.key);
         let key = key.map_err(|error| not_pem(&error, &files.key, "private key"))?;
         CertifiedKey::from_der(chain, key, &provider()).map_err(|error| match error {
@@ -344,6 +336,15 @@ fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
         path: path.to_owned(),
         source,
     })
+}
+
+/// Parses the certificates of a file, which must have at least one.
+fn certificates(contents: &[u8], path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    match CertificateDer::pem_slice_iter(contents).collect::<Result<Vec<_>, _>>() {
+        Ok(found) if found.is_empty() => Err(pem::Error::NoItemsFound),
+        parsed => parsed,
+    }
+    .map_err(|error| not_pem(&error, path, "certificate"))
 }
 
 /// The error for a file that could not be parsed. It has nothing of the contents, which may be a part of a key.

@@ -4,13 +4,12 @@
 //! Each new connection between nodes uses the newest valid credentials. An authority is replaced in three steps, each on
 //! every node before the next: trust both authorities, use a certificate of the new one, trust the new one alone.
 
-use super::{CertificateDer, CertificateMetrics, PairContents, PairFiles, TlsError, not_pem, read};
+use super::{CertificateMetrics, PairContents, PairFiles, TlsError, certificates, read};
 use super::{Validity, check_replacement, validity};
 use crate::credentials::reload::Reload;
 use hikyaku_cluster::Clock;
 use hikyaku_raft::Credentials;
 use rustls::RootCertStore;
-use rustls::pki_types::pem::{self, PemObject};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -152,14 +151,8 @@ impl PeerContents {
     }
 
     fn authorities(&self, files: &PeerFiles) -> Result<RootCertStore, TlsError> {
-        let absent = |error: &pem::Error| not_pem(error, &files.ca, "certificate");
-        let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.ca).collect();
-        let found = found.map_err(|error| absent(&error))?;
-        if found.is_empty() {
-            return Err(absent(&pem::Error::NoItemsFound));
-        }
         let mut authorities = RootCertStore::empty();
-        for certificate in found {
+        for certificate in certificates(&self.ca, &files.ca)? {
             let added = authorities.add(certificate);
             added.map_err(|error| TlsError::NoAuthority {
                 path: files.ca.clone(),
