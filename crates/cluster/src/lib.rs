@@ -35,7 +35,7 @@ mod usage;
 
 pub use api::backup::NoLeader;
 pub use api::encryption::ChangeKeysError;
-pub use api::inspection::{Page, Peeked, Position};
+pub use api::inspection::{Page, Position};
 pub use api::messages::{
     HandleError, Outgoing, ReceiveError, ReceiveRequest, Received, Redriven, SendFailure,
 };
@@ -77,7 +77,7 @@ pub use metadata::held_snapshots::SnapshotPage;
 pub use node::leadership_transfer::TransferReport;
 pub use node::log_time_notes::{TimeNote, TimeNotes};
 pub use node::{Node, NodeParts, NodeSettings, StartError};
-pub use partition::{PartitionHandle, PartitionLimits};
+pub use partition::{PartitionHandle, PartitionLimits, PeekedMessage};
 pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
 pub use recovery::report::{RecordName, Rollback};
 pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};

@@ -4,51 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use futures_util::future::try_join_all;
 use hikyaku_metadata::{QueueRecord, TenantId};
-use hikyaku_queue::{BlockedGroup, Look, PartitionId, PeekFilter, Place, QueueId, WaitsFor};
+use hikyaku_queue::{Look, PartitionId, PeekFilter, Place, QueueId};
 
-use super::messages::Redriven;
 use super::operating::OperateError;
-use crate::consumer::Consumer;
 use crate::node::Node;
 use crate::partition::{PeekedMessage, PeekedMessages};
 use crate::router::CallError;
 use crate::router::queue_numbers::{AllQueueNumbers, QueueSet};
-
-/// A message as it waits. Times are those of day, in ms since the epoch.
-#[derive(Clone, Debug)]
-pub struct Peeked {
-    /// Its partition.
-    pub partition: PartitionId,
-    /// Its place in the partition.
-    pub place: Place,
-    /// What it waits for.
-    pub waits_for: WaitsFor,
-    /// How long it is still hidden.
-    pub visible_in_ms: u64,
-    /// How often it was received.
-    pub receive_count: u32,
-    /// The number of its latest receive, which identifies the delivery; 0 if there was none, and from a leader
-    /// before 0.4.0.
-    pub receive_number: u32,
-    /// When it was received first.
-    pub first_received_at_ms: Option<u64>,
-    /// When it was sent.
-    pub sent_at_ms: u64,
-    /// The name of its source queue, if it is a dead letter.
-    pub dead_letter_source: Option<String>,
-    /// Whether it is a dead letter because its time to live had ended.
-    pub is_expired: bool,
-    /// The rest of its time to live, if it has one.
-    pub expires_in_ms: Option<u64>,
-    /// The latest redrive of the message. A redriven message has a new id.
-    pub redriven: Option<Redriven>,
-    /// The client that has it, if it is in flight and the client is known.
-    pub consumer: Option<Consumer>,
-    /// Its message group, with [`PeekFilter::BlockedGroups`]. Then the body is empty if it cannot be read.
-    pub group: Option<BlockedGroup>,
-    /// The bytes of [`Outgoing::body`](super::messages::Outgoing::body).
-    pub body: bytes::Bytes,
-}
 
 /// How far an operator has looked through a queue: for each partition that may have more messages, the place of the
 /// last one that was seen, or `None` before the first.
@@ -58,7 +20,7 @@ pub type Position = BTreeMap<PartitionId, Option<Place>>;
 #[derive(Debug)]
 pub struct Page {
     /// Oldest first, as far as partitions can be compared.
-    pub messages: Vec<Peeked>,
+    pub messages: Vec<PeekedMessage>,
     /// Where the next page begins. Empty: there is nothing more.
     pub next: Position,
 }
@@ -169,9 +131,9 @@ fn check_filter(
 fn merge(mut pages: BTreeMap<PartitionId, PartitionPage>, max: usize) -> Page {
     let mut messages = Vec::new();
     while messages.len() < max
-        && let Some((partition, message)) = take_oldest(&mut pages, messages.is_empty())
+        && let Some(message) = take_oldest(&mut pages, messages.is_empty())
     {
-        messages.push(shown(partition, message));
+        messages.push(message);
     }
     let next = pages.into_iter();
     let next = next.filter_map(|(partition, page)| Some((partition, page.position()?)));
@@ -216,65 +178,29 @@ impl PartitionPage {
 fn take_oldest(
     pages: &mut BTreeMap<PartitionId, PartitionPage>,
     is_first: bool,
-) -> Option<(PartitionId, PeekedMessage)> {
+) -> Option<PeekedMessage> {
     let is_used_up = |page: &PartitionPage| page.messages.is_empty() && page.next.is_some();
     if !is_first && pages.values().any(is_used_up) {
         return None;
     }
-    let heads = pages.iter_mut();
-    let heads = heads.filter(|(_, page)| !page.messages.is_empty());
-    let (partition, page) = heads.min_by_key(|(_, page)| page.messages[0].sent_at_ms)?;
+    let heads = pages.values_mut().filter(|page| !page.messages.is_empty());
+    let page = heads.min_by_key(|page| page.messages[0].sent_at_ms)?;
     let message = page.messages.pop_front()?;
     page.taken = Some(message.place);
-    Some((*partition, message))
-}
-
-fn shown(partition: PartitionId, message: PeekedMessage) -> Peeked {
-    let PeekedMessage {
-        place,
-        waits_for,
-        visible_in_ms,
-        receive_count,
-        receive_number,
-        first_received_at_ms,
-        sent_at_ms,
-        dead_letter_source,
-        is_expired,
-        expires_in_ms,
-        redriven,
-        consumer,
-        group,
-        body,
-    } = message;
-    Peeked {
-        partition,
-        place,
-        waits_for,
-        visible_in_ms,
-        receive_count,
-        receive_number,
-        first_received_at_ms,
-        sent_at_ms,
-        dead_letter_source,
-        is_expired,
-        expires_in_ms,
-        redriven: redriven.map(|name| Redriven { partition, name }),
-        consumer,
-        group,
-        body,
-    }
+    Some(message)
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use hikyaku_queue::Name;
+    use hikyaku_queue::{Name, WaitsFor};
 
     use super::*;
 
     fn message(index: u64, sent_at_ms: u64) -> PeekedMessage {
         let name = Name { index, ordinal: 0 };
         PeekedMessage {
+            partition: PartitionId(1),
             place: Place { head: name, name },
             waits_for: WaitsFor::Receive,
             visible_in_ms: 0,
@@ -331,7 +257,7 @@ mod tests {
             (two, page(&[(1, 20), (2, 40)], None)),
         ]);
         let mut taken = Vec::new();
-        while let Some((_, message)) = take_oldest(&mut pages, taken.is_empty()) {
+        while let Some(message) = take_oldest(&mut pages, taken.is_empty()) {
             taken.push(message.sent_at_ms);
         }
         assert_eq!(taken, [10, 20, 30]);

@@ -122,8 +122,7 @@ pub(super) fn decode_entry(entry: &[u8]) -> Option<Vec<AuditRecord>> {
 }
 
 fn prefix(text: &str, bytes_max: usize) -> &str {
-    let mut ends = (0..=bytes_max.min(text.len())).rev();
-    &text[..ends.find(|end| text.is_char_boundary(*end)).unwrap_or(0)]
+    &text[..text.floor_char_boundary(bytes_max)]
 }
 
 #[cfg(test)]

@@ -207,15 +207,8 @@ impl Controller {
     async fn deliver_one(&self, descriptor: Descriptor, partition: PartitionId) {
         let (queue, version) = (descriptor.id, descriptor.version);
         let request = Request {
-            partition,
-            queue,
             descriptor_version: version,
-            operation: Operation::PutDescriptor(descriptor),
-            bodies: Vec::new(),
-            wait: Duration::ZERO,
-            room_bytes: 0,
-            consumer: None,
-            forced: false,
+            ..Request::new(partition, queue, Operation::PutDescriptor(descriptor))
         };
         let Some(result) = self.deliveries.advance(&self.router, request).await else {
             return;
@@ -260,15 +253,8 @@ impl Controller {
             return;
         }
         let request = Request {
-            partition,
-            queue,
             descriptor_version: version,
-            operation: Operation::AskEmpty,
-            bodies: Vec::new(),
-            wait: Duration::ZERO,
-            room_bytes: 0,
-            consumer: None,
-            forced: false,
+            ..Request::new(partition, queue, Operation::AskEmpty)
         };
         let asked = self.emptiness_checks.advance(&self.router, request).await;
         let empty = Reply::Emptiness { empty: true };

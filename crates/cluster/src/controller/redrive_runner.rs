@@ -229,15 +229,8 @@ impl RedriveRunner {
 
     async fn step(&self, task: &Task, state: &mut TaskState, at: PartitionId, max: u8) -> Step {
         let request = Request {
-            partition: at,
-            queue: task.queue,
             descriptor_version: task.version,
-            operation: Operation::MoveBack { task: task.id, max },
-            bodies: Vec::new(),
-            wait: Duration::ZERO,
-            room_bytes: 0,
-            consumer: None,
-            forced: false,
+            ..Request::new(at, task.queue, Operation::MoveBack { task: task.id, max })
         };
         state.rate.spend(task, max);
         let called = tokio::time::timeout(STEP_LIMIT, self.router.call(&request))

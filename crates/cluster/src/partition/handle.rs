@@ -24,14 +24,14 @@ use crate::state_machines::PartitionMachine;
 /// A hosted partition. Cheap to clone.
 #[derive(Clone)]
 pub struct PartitionHandle {
-    partition: PartitionId,
-    calls: mpsc::Sender<Call>,
-    group: Group<PartitionMachine>,
-    clock: Arc<LogClock>,
-    message_rates: LatestRates,
-    holders: Arc<Holders>,
+    pub(super) partition: PartitionId,
+    pub(super) calls: mpsc::Sender<Call>,
+    pub(super) group: Group<PartitionMachine>,
+    pub(super) clock: Arc<LogClock>,
+    pub(super) message_rates: LatestRates,
+    pub(super) holders: Arc<Holders>,
     /// Set by the partition's task, so that reading it never waits for a checkpoint.
-    crowded: Arc<AtomicBool>,
+    pub(super) crowded: Arc<AtomicBool>,
 }
 
 /// A delivered message with its body.
@@ -54,26 +54,6 @@ pub struct NoRoom {
 }
 
 impl PartitionHandle {
-    pub(super) fn new(
-        partition: PartitionId,
-        calls: mpsc::Sender<Call>,
-        group: Group<PartitionMachine>,
-        clock: Arc<LogClock>,
-        message_rates: LatestRates,
-        holders: Arc<Holders>,
-        crowded: Arc<AtomicBool>,
-    ) -> Self {
-        Self {
-            partition,
-            calls,
-            group,
-            clock,
-            message_rates,
-            holders,
-            crowded,
-        }
-    }
-
     /// The partition's number.
     pub fn partition(&self) -> PartitionId {
         self.partition

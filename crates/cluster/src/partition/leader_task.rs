@@ -188,15 +188,15 @@ impl LeaderTask {
         let message_rates = RateCounter::default();
         let holders = Arc::new(Holders::default());
         let crowded = Arc::default();
-        let handle = PartitionHandle::new(
-            parts.partition,
-            sender,
-            parts.group.clone(),
-            Arc::clone(&parts.clock),
-            message_rates.latest(),
-            Arc::clone(&holders),
-            Arc::clone(&crowded),
-        );
+        let handle = PartitionHandle {
+            partition: parts.partition,
+            calls: sender,
+            group: parts.group.clone(),
+            clock: Arc::clone(&parts.clock),
+            message_rates: message_rates.latest(),
+            holders: Arc::clone(&holders),
+            crowded: Arc::clone(&crowded),
+        };
         let task = Self {
             partition: parts.partition,
             leadership: parts.group.watch_leadership(),

@@ -1,7 +1,7 @@
 //! Messages as they wait in a partition, for operators.
 
 use bytes::Bytes;
-use hikyaku_queue::{BlockedGroup, Look, Name, PeekFilter, Place, QueueId, WaitsFor};
+use hikyaku_queue::{BlockedGroup, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor};
 use hikyaku_raft::ReadError;
 
 use super::batch::unstamp;
@@ -22,6 +22,8 @@ pub struct PeekedMessages {
 /// A message that an operator looks at. Times are those of day, in ms since the epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeekedMessage {
+    /// Its partition.
+    pub partition: PartitionId,
     /// Its place in the order of looks.
     pub place: Place,
     /// What it waits for.
@@ -42,11 +44,11 @@ pub struct PeekedMessage {
     pub is_expired: bool,
     /// The rest of its time to live, if it has one.
     pub expires_in_ms: Option<u64>,
-    /// The name that its latest redrive gave it.
+    /// The name that its latest redrive gave it. A redriven message has a new id.
     pub redriven: Option<Name>,
     /// The client that has it, if it is in flight and the client is known.
     pub consumer: Option<Consumer>,
-    /// Its message group, with [`PeekFilter::BlockedGroups`].
+    /// Its message group, with [`PeekFilter::BlockedGroups`]. Then the body is empty if it cannot be read.
     pub group: Option<BlockedGroup>,
     /// The bytes that the sender gave.
     pub body: Bytes,
@@ -99,6 +101,7 @@ impl PartitionHandle {
             let (redriven_at_ms, first_received_at_ms) = dates;
             let source = message.origin.as_ref().and_then(|it| it.source.as_deref());
             Some(PeekedMessage {
+                partition: self.partition(),
                 place: message.place,
                 waits_for: message.waits_for,
                 visible_in_ms: message.visible_at.map_or(0, |at| at.saturating_sub(now)),

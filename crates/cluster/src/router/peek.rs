@@ -68,7 +68,9 @@ impl Router {
                 let filter = filter_from_wire(peeked.filter());
                 let messages = peeked.messages.into_iter();
                 Some(PeekedMessages {
-                    messages: messages.filter_map(peeked_from_wire).collect(),
+                    messages: messages
+                        .filter_map(|message| peeked_from_wire(partition, message))
+                        .collect(),
                     next: peeked.next.map(place_from_wire),
                     filter,
                 })
@@ -168,7 +170,7 @@ fn peeked_to_wire(message: PeekedMessage) -> wire::PeekedMessage {
 }
 
 /// `None` for a message that waits for something that only later releases know.
-fn peeked_from_wire(message: wire::PeekedMessage) -> Option<PeekedMessage> {
+fn peeked_from_wire(partition: PartitionId, message: wire::PeekedMessage) -> Option<PeekedMessage> {
     let waits_for = match message.waits_for() {
         wire::WaitsFor::Receive => WaitsFor::Receive,
         wire::WaitsFor::Deletion => WaitsFor::Deletion,
@@ -184,6 +186,7 @@ fn peeked_from_wire(message: wire::PeekedMessage) -> Option<PeekedMessage> {
         ordinal: message.redriven_ordinal,
     };
     Some(PeekedMessage {
+        partition,
         place: place_from_wire(message.place.unwrap_or_default()),
         waits_for,
         visible_in_ms: message.visible_in_ms,
@@ -215,6 +218,7 @@ mod tests {
     fn a_message_arrives_as_it_was_sent() {
         let name = |index| Name { index, ordinal: 1 };
         let dead_letter = PeekedMessage {
+            partition: PartitionId(3),
             place: Place {
                 head: name(7),
                 name: name(8),
@@ -251,7 +255,7 @@ mod tests {
             ..dead_letter.clone()
         };
         for message in [dead_letter, plain] {
-            let read = peeked_from_wire(peeked_to_wire(message.clone()));
+            let read = peeked_from_wire(message.partition, peeked_to_wire(message.clone()));
             assert_eq!(read, Some(message));
         }
     }

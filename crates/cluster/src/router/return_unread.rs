@@ -61,20 +61,11 @@ pub async fn return_unread(
 }
 
 async fn return_one(router: &Router, unread: UnreadReceive) {
-    let request = Request {
-        partition: unread.partition,
-        queue: unread.queue,
-        descriptor_version: 0,
-        operation: Operation::ReturnUnread {
-            receive: unread.receive,
-            deliveries: Vec::new(),
-        },
-        bodies: Vec::new(),
-        wait: Duration::ZERO,
-        room_bytes: 0,
-        consumer: None,
-        forced: false,
+    let operation = Operation::ReturnUnread {
+        receive: unread.receive,
+        deliveries: Vec::new(),
     };
+    let request = Request::new(unread.partition, unread.queue, operation);
     if let Err(error) = router.call(&request).await {
         tracing::debug!(?unread, %error, "failed to requeue undelivered messages");
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{CallError, Consumer, Node, OperateError, Peeked, ReceiveRequest};
+use hikyaku_cluster::{CallError, Consumer, Node, OperateError, PeekedMessage, ReceiveRequest};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{ChosenMessage, PeekFilter};
 use hikyaku_storage::SimDisk;
@@ -17,7 +17,7 @@ async fn list(
     node: &Node,
     queue: &QueueRecord,
     filter: PeekFilter,
-) -> Result<Vec<Peeked>, OperateError> {
+) -> Result<Vec<PeekedMessage>, OperateError> {
     let (mut next, mut all) = (node.first_position(queue), Vec::new());
     while !next.is_empty() {
         let page = node.peek_filtered(queue, &next, filter, 2, 1 << 20).await?;
@@ -28,7 +28,7 @@ async fn list(
 }
 
 /// Sends a message and receives it. Returns its receipt handle, and how an operator sees it.
-async fn hold(node: &Node, queue: &QueueRecord, number: u8) -> (String, Peeked) {
+async fn hold(node: &Node, queue: &QueueRecord, number: u8) -> (String, PeekedMessage) {
     send(node, queue, vec![ordered("a", number)]).await;
     let received = node.received(queue, up_to(1)).await.remove(0);
     let in_flight = list(node, queue, PeekFilter::InFlight).await;
@@ -38,7 +38,7 @@ async fn hold(node: &Node, queue: &QueueRecord, number: u8) -> (String, Peeked) 
     )
 }
 
-async fn release(node: &Node, queue: &QueueRecord, seen: &Peeked) -> bool {
+async fn release(node: &Node, queue: &QueueRecord, seen: &PeekedMessage) -> bool {
     let delivery = [(seen.place.name, seen.receive_number)];
     let released = node.release_messages(queue, seen.partition, &delivery);
     released.await.expect("responds")[0]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{Consumer, Node, Peeked, ReceiveRequest};
+use hikyaku_cluster::{Consumer, Node, PeekedMessage, ReceiveRequest};
 use hikyaku_metadata::{Attributes, PauseQueue, QueueRecord, SetAttributes};
 use hikyaku_queue::{ChosenMessage, WaitsFor};
 use hikyaku_storage::SimDisk;
@@ -22,7 +22,7 @@ async fn pause(node: &Node, queue: &QueueRecord, paused: bool) {
 }
 
 /// All messages of a queue, looked at in pages of two.
-async fn all(node: &Node, queue: &QueueRecord) -> Vec<Peeked> {
+async fn all(node: &Node, queue: &QueueRecord) -> Vec<PeekedMessage> {
     let mut next = node.first_position(queue);
     let mut all = Vec::new();
     while !next.is_empty() {
@@ -34,7 +34,7 @@ async fn all(node: &Node, queue: &QueueRecord) -> Vec<Peeked> {
     all
 }
 
-fn chosen(message: &Peeked) -> Vec<ChosenMessage> {
+fn chosen(message: &PeekedMessage) -> Vec<ChosenMessage> {
     vec![ChosenMessage {
         name: message.place.name,
         message_group: None,

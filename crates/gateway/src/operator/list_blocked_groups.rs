@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use hikyaku_admin_api::operations::{
     BlockedGroup, BlockedGroups, ListBlockedGroups, OldestMessage,
 };
-use hikyaku_cluster::Peeked;
+use hikyaku_cluster::PeekedMessage;
 use hikyaku_queue::PeekFilter;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 
@@ -45,7 +45,7 @@ impl Handler for ListBlockedGroups {
     }
 }
 
-fn group(oldest: Peeked, call: &Call<'_>) -> Option<BlockedGroup> {
+fn group(oldest: PeekedMessage, call: &Call<'_>) -> Option<BlockedGroup> {
     let oldest_message = decode(&oldest, call).map(|message| OldestMessage {
         in_flight: message.is_in_flight(),
         message_id: message.message_id,

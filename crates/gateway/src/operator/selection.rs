@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_admin_api::{Consumer, Message, ScanProgress, Selection, SkippedMessage, WaitsFor};
-use hikyaku_cluster::{Page, Peeked, Position};
+use hikyaku_cluster::{Page, PeekedMessage, Position};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{ChosenMessage, Name, PartitionId, PeekFilter, Place};
 use hikyaku_sqs::actions::receive_message::{CheckedReceive, Delivery};
@@ -60,7 +60,7 @@ pub(super) struct Selected {
 /// A selected message.
 pub(super) struct Match {
     /// As its partition reported it.
-    pub(super) peeked: Peeked,
+    pub(super) peeked: PeekedMessage,
     /// As the API returns it.
     pub(super) message: Message,
 }
@@ -122,7 +122,7 @@ impl Scan<'_> {
         &self,
         queue: &QueueRecord,
         call: &Call<'_>,
-        keep: impl Fn(Peeked) -> Option<T>,
+        keep: impl Fn(PeekedMessage) -> Option<T>,
     ) -> Result<(Vec<T>, ScanProgress), SqsError> {
         let (max, scan_max) = (self.max.min(MESSAGES_MAX), self.scan_max.min(SCAN_MAX));
         let mut next = match self.position {
@@ -193,14 +193,15 @@ pub(super) fn batches(messages: &[Match]) -> Vec<(PartitionId, Vec<&Match>)> {
 }
 
 /// A message as `ReceiveMessage` returns it, with its state. `None` if it cannot be decoded.
-pub(super) fn decode(peeked: &Peeked, call: &Call<'_>) -> Option<Message> {
+pub(super) fn decode(peeked: &PeekedMessage, call: &Call<'_>) -> Option<Message> {
     let source = peeked.dead_letter_source.as_deref();
     let source = source
         .and_then(QueueName::try_new)
         .map(|name| call.arn(name));
     let mut stored = StoredMessage::decode(&peeked.body).ok()?;
-    if let Some(redriven) = peeked.redriven {
-        stored.id = MessageId(redriven.id(hikyaku_queue::MessageId(stored.id.0)).0);
+    if let Some(name) = peeked.redriven {
+        let sent = hikyaku_queue::MessageId(stored.id.0);
+        stored.id = MessageId(sent.redriven(peeked.partition, name).0);
     }
     let received = CheckedReceive::with_all_attributes().present(Delivery {
         receipt_handle: String::new(),
