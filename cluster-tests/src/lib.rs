@@ -3,7 +3,10 @@
 //! Nothing of this is part of the product.
 
 pub mod applied_entries;
+pub mod assertions;
 pub mod forgotten_time;
 pub mod operator;
+pub mod owner_calls;
 pub mod process;
 pub mod replay;
+pub mod workload;

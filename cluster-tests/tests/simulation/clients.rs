@@ -8,7 +8,8 @@ use std::time::Duration;
 use futures_util::future::{OptionFuture, join, try_join};
 use hikyaku_chaos::history::{History, lines};
 use hikyaku_chaos::recorder::{Recorder, TENANT, Target};
-use hikyaku_chaos::workload::{Client, Consumption, Production, Progress};
+use hikyaku_chaos::workload::Consumption;
+use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 use tokio::task::JoinSet;
 use turmoil::Sim;
 

@@ -8,6 +8,7 @@ use anyhow::ensure;
 use hikyaku_chaos::history::ListedTask;
 use hikyaku_chaos::recorder::Target;
 use hikyaku_chaos::workload::Dial;
+use hikyaku_cluster_tests::owner_calls;
 use tokio::time::{Instant, sleep};
 
 use super::queues::{Dialer, Kind, create_queue};
@@ -73,7 +74,7 @@ pub async fn spread(dialer: Dialer, target: Target, done: Arc<AtomicBool>) {
         if let Ok(mut connection) = dialer.dial().await {
             let attributes = [("Hikyaku.Spread", width.to_string())];
             // A failure does not matter: the next change follows soon.
-            let _ = target.set_attributes(&mut connection, &attributes).await;
+            let _ = owner_calls::set_attributes(&target, &mut connection, &attributes).await;
         }
         sleep(SPREAD_INTERVAL).await;
     }
@@ -119,20 +120,22 @@ impl DeadLetterQueue {
         };
         let (dead, connection) = (&self.dead, &mut connection);
         match step {
-            Step::Start(rate) => *handle = dead.start_moves(connection, rate).await.ok(),
+            Step::Start(rate) => {
+                *handle = owner_calls::start_moves(dead, connection, rate).await.ok()
+            }
             Step::Cancel => {
                 if let Some(handle) = handle.take() {
-                    let _ = dead.cancel_moves(connection, &handle).await;
+                    let _ = owner_calls::cancel_moves(dead, connection, &handle).await;
                 }
             }
             Step::List => {
-                let _ = dead.list_moves(connection).await;
+                let _ = owner_calls::list_moves(dead, connection).await;
             }
             Step::Purge => {
-                let _ = dead.purge(connection).await;
+                let _ = owner_calls::purge(dead, connection).await;
             }
             Step::Delete => {
-                let _ = dead.delete_queue(connection).await;
+                let _ = owner_calls::delete_queue(dead, connection).await;
                 sleep(STEP_INTERVAL).await;
                 create_queue(&self.dialer, self.kind, "dead", None, &dead.recorder).await;
             }
@@ -149,7 +152,7 @@ pub async fn settle(dialer: &Dialer, dead: &Target, deadline: Duration) -> anyho
     loop {
         let mut tasks = None;
         if let Ok(mut connection) = dialer.dial().await {
-            tasks = dead.list_moves(&mut connection).await.ok();
+            tasks = owner_calls::list_moves(dead, &mut connection).await.ok();
             if tasks
                 .as_ref()
                 .is_some_and(|tasks| tasks.iter().all(ListedTask::has_ended))

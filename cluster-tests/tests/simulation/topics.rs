@@ -9,7 +9,8 @@ use std::time::Duration;
 use futures_util::future::{join, join_all, try_join, try_join_all};
 use hikyaku_chaos::client::Filter;
 use hikyaku_chaos::recorder::{Recorder, Target};
-use hikyaku_chaos::workload::{Client, Consumption, Dial, Production, Progress};
+use hikyaku_chaos::workload::{Consumption, Dial};
+use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 use tokio::time::sleep;
 
 use super::queue_owners;

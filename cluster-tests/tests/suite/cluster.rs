@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::{Connection, Outgoing, Wanted};
-use hikyaku_chaos::history_checker::{Rule, assert_exercised, assert_kept};
+use hikyaku_chaos::history_checker::Rule;
 use hikyaku_chaos::recorder::{Recorder, Target};
+use hikyaku_cluster_tests::assertions::{assert_exercised, assert_kept};
 use hikyaku_cluster_tests::process::{Server, connect};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_chaos::history_checker::assert_kept;
 use hikyaku_chaos::recorder::Recorder;
+use hikyaku_cluster_tests::assertions::assert_kept;
 use hikyaku_cluster_tests::process::{Server, connect};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -19,7 +19,6 @@ use wire::{
     accepted, batch_results, entry_id, incoming, json_value, lacks, list, send_entry, text,
 };
 
-mod moves;
 mod plain;
 mod topics;
 mod types;
@@ -122,6 +121,18 @@ impl Connection {
             .collect();
         let body = json!({ "QueueName": name, "Attributes": attributes });
         text(&self.call("CreateQueue", &body).await?, "QueueUrl")
+    }
+
+    /// Drops all messages of a queue.
+    pub async fn purge_queue(&mut self, queue_url: &str) -> Result<(), CallError> {
+        let body = json!({ "QueueUrl": queue_url });
+        self.call("PurgeQueue", &body).await.map(|_| ())
+    }
+
+    /// Deletes a queue.
+    pub async fn delete_queue(&mut self, queue_url: &str) -> Result<(), CallError> {
+        let body = json!({ "QueueUrl": queue_url });
+        self.call("DeleteQueue", &body).await.map(|_| ())
     }
 
     /// Sends up to ten messages; the results are in the order of the messages.

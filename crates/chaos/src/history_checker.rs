@@ -12,7 +12,7 @@
 
 use std::collections::HashSet;
 
-use crate::history::{Content, History, lines};
+use crate::history::{Content, History};
 
 mod actions;
 mod attributes;
@@ -63,21 +63,4 @@ pub fn check(history: &History) -> Verdict {
 /// the queue's counts do not include them yet.
 pub fn outstanding(history: &History, tenant: &str, queue: &str) -> HashSet<Content> {
     publishes::Publishes::of(history).outstanding(tenant, queue)
-}
-
-/// Panics with the verdict when a promise is broken, and says where the history is kept.
-pub fn assert_kept(history: &History) {
-    let verdict = check(history);
-    if verdict.violations.is_empty() {
-        return;
-    }
-    let (summary, kept) = (history.summary(), lines::kept(history));
-    panic!("{summary}; {kept}:\n{verdict}");
-}
-
-/// Panics when a history shows nothing about one of these rules.
-pub fn assert_exercised(history: &History, rules: &[Rule]) {
-    let mut missed = check(history).not_exercised();
-    missed.retain(|rule| rules.contains(rule));
-    assert!(missed.is_empty(), "{missed:?} not exercised");
 }

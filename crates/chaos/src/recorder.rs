@@ -19,7 +19,6 @@ use crate::history::{
     Operation, Outcome, Receive, SendEntry, Sent,
 };
 
-mod owner;
 mod topics;
 
 /// The account of clients that sign nothing.
@@ -154,7 +153,7 @@ impl Clone for Target {
 
 impl Target {
     /// Writes down what was invoked then and returned now.
-    fn write(&self, invoked_us: u64, action: Action) {
+    pub fn write(&self, invoked_us: u64, action: Action) {
         let returned_us = self.recorder.now_us();
         self.recorder.history().operations.push(Operation {
             client: self.client,
@@ -280,23 +279,6 @@ impl Target {
         answer
     }
 
-    /// Sets some of the queue's attributes and writes that down.
-    pub async fn set_attributes(
-        &self,
-        connection: &mut Connection,
-        attributes: &[(&str, String)],
-    ) -> Result<(), CallError> {
-        let invoked_us = self.recorder.now_us();
-        let answer = connection.set_attributes(&self.queue_url, attributes).await;
-        let owned = |(name, value): &(&str, String)| ((*name).to_owned(), value.clone());
-        let action = Action::SetAttributes {
-            attributes: attributes.iter().map(owned).collect(),
-            outcome: outcome(&answer, |()| ()),
-        };
-        self.write(invoked_us, action);
-        answer
-    }
-
     /// Reads the queue's attributes, writes them down and gives back the counts among them.
     pub async fn counts(&self, connection: &mut Connection) -> Result<Counts, CallError> {
         let invoked_us = self.recorder.now_us();
@@ -344,7 +326,8 @@ fn entry_outcome<T, U>(
     }
 }
 
-fn outcome<T, U>(answer: &Result<T, CallError>, read: impl Fn(&T) -> U) -> Outcome<U> {
+/// The result of a call as a history records it.
+pub fn outcome<T, U>(answer: &Result<T, CallError>, read: impl Fn(&T) -> U) -> Outcome<U> {
     match answer {
         Ok(answer) => Outcome::Ok(read(answer)),
         Err(error) => without_answer(error),

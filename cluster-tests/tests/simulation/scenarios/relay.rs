@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_chaos::history_checker::assert_kept;
+use hikyaku_cluster_tests::assertions::assert_kept;
 use hikyaku_cluster_tests::replay;
 use hikyaku_metadata::GroupKey;
 use hikyaku_queue::{Outboxes, PartitionId};

@@ -7,10 +7,12 @@ use std::time::Duration;
 use anyhow::Context;
 use hikyaku_chaos::client::Connection;
 use hikyaku_chaos::history::lines;
-use hikyaku_chaos::history_checker::{Rule, assert_exercised, assert_kept};
+use hikyaku_chaos::history_checker::Rule;
 use hikyaku_chaos::recorder::{Recorder, Target};
-use hikyaku_chaos::workload::{Client, Consumption, Dial, Production, Progress};
+use hikyaku_chaos::workload::{Consumption, Dial};
+use hikyaku_cluster_tests::assertions::{assert_exercised, assert_kept};
 use hikyaku_cluster_tests::process;
+use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 use tokio::task::JoinSet;
 
 /// For each thing that is waited for, on a slow machine.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -18,7 +19,7 @@ use crate::client::Connection;
 use crate::history::{History, Mark};
 use crate::recorder::Recorder;
 use crate::session::{Session, millis};
-use crate::workload::{Client, Consumption, Dial, Progress};
+use crate::workload::{Consumption, Dial, ReconnectingClient};
 
 /// A round ends after this time, or after [`ROUND_MESSAGES`].
 const ROUND_LENGTH: Duration = Duration::from_secs(120);
@@ -55,7 +56,7 @@ pub struct Round {
     topics: Vec<Queue>,
     clients: JoinSet<()>,
     stop_producers: watch::Sender<bool>,
-    consumers: Arc<Progress>,
+    stop_consumers: Arc<AtomicBool>,
 }
 
 impl Round {
@@ -70,7 +71,8 @@ impl Round {
         let pace = Pace::of(f64::from(rate) / destinations as f64);
         let all_producers = pace.producers * destinations as u64;
         let batches_max = OVERRUN * u64::from(ROUND_MESSAGES) / (all_producers * pace.batch);
-        let (stop_producers, consumers) = (watch::Sender::new(false), Arc::<Progress>::default());
+        let stop_producers = watch::Sender::new(false);
+        let stop_consumers = Arc::<AtomicBool>::default();
         let mut clients = JoinSet::new();
         for (number, queue) in queues.iter().chain(&fanout.topics).enumerate() {
             for producer in 0..pace.producers {
@@ -88,12 +90,9 @@ impl Round {
         queues.extend(fanout.queues);
         for queue in &queues {
             for _ in 0..CONSUMERS_PER_PRODUCER * pace.producers {
-                let client = Client::new(
-                    queue.connector.clone(),
-                    queue.target.clone(),
-                    Arc::clone(&consumers),
-                );
-                clients.spawn(client.consume(CONSUMPTION));
+                let client = ReconnectingClient::new(queue.connector.clone(), queue.target.clone());
+                let stop = Arc::clone(&stop_consumers);
+                clients.spawn(async move { client.consume(CONSUMPTION, &stop).await });
             }
         }
         Self {
@@ -105,7 +104,7 @@ impl Round {
             topics: fanout.topics,
             clients,
             stop_producers,
-            consumers,
+            stop_consumers,
         }
     }
 
@@ -125,7 +124,7 @@ impl Round {
         timer_tolerance: Duration,
     ) -> (History, anyhow::Result<()>) {
         self.stop_producers.send_replace(true);
-        self.consumers.stop();
+        self.stop_consumers.store(true, Ordering::Relaxed);
         // Requests are never cancelled: one that is missing from the history would look like a violation.
         self.clients.join_all().await;
         let drains = join_all(self.queues.iter().map(|queue| drain(session, queue))).await;
