@@ -170,7 +170,8 @@ async fn create(
         let topic = Topic::create(client, &plan.topic_name(), delivery, options).await;
         created.topic = Some(topic.map_err(failed)?);
     }
-    let policy = created.topic.as_ref().map(Topic::queue_policy);
+    let topic_arn = created.topic.as_ref().map(|topic| topic.arn.as_str());
+    let policy = topic_arn.map(hikyaku_client::queue_policy);
     for number in 0..options.queues {
         let url =
             create_queue(client, &plan.queue_name(number), policy.as_deref(), options).await?;

@@ -54,21 +54,6 @@ impl Topic {
         Ok(Self { arn, delivery })
     }
 
-    /// A queue policy that allows this topic's deliveries, for endpoints that require one.
-    pub(crate) fn queue_policy(&self) -> String {
-        json!({
-            "Version": "2012-10-17",
-            "Statement": [{
-                "Effect": "Allow",
-                "Principal": { "Service": "sns.amazonaws.com" },
-                "Action": "sqs:SendMessage",
-                "Resource": "*",
-                "Condition": { "ArnEquals": { "aws:SourceArn": self.arn } },
-            }],
-        })
-        .to_string()
-    }
-
     pub(crate) async fn subscribe(
         &self,
         client: &mut SqsClient,

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures_util::future::join_all;
-use hikyaku_client::SqsConnector;
-use serde_json::json;
+use hikyaku_client::{SqsConnector, queue_policy};
 use tokio::time::{sleep, timeout};
 
 use super::queues::{DELETE_LIMIT, Queue, Queues, RETRY_PAUSE, retry};
@@ -78,7 +77,8 @@ impl Topics {
                     .with_context(|| format!("{} cannot create a topic", recorder.tenant()))?;
                 self.existing.insert(key, Some(target.queue_url.clone()));
                 for (suffix, filter) in subscribers {
-                    let (name, policy) = (queues.name(round, suffix), policy(&target.queue_url));
+                    let name = queues.name(round, suffix);
+                    let policy = queue_policy(&target.queue_url);
                     let mut attributes = vec![("Policy", policy.as_str())];
                     attributes.extend(name.ends_with(".fifo").then_some(("FifoQueue", "true")));
                     let queue = queues.create_one(tenant, &recorder, (&name, &attributes), limit);
@@ -125,18 +125,6 @@ fn made_no_topic(error: &CallError) -> bool {
             error,
             CallError::NotUnderstood(_) | CallError::Refused { status: 501, .. }
         )
-}
-
-/// The queue policy that an endpoint with `topics.require_queue_policy` needs.
-fn policy(topic_arn: &str) -> String {
-    let statement = json!({
-        "Effect": "Allow",
-        "Principal": { "Service": "sns.amazonaws.com" },
-        "Action": "sqs:SendMessage",
-        "Resource": "*",
-        "Condition": { "ArnEquals": { "aws:SourceArn": topic_arn } },
-    });
-    json!({ "Version": "2012-10-17", "Statement": [statement] }).to_string()
 }
 
 async fn delete(

@@ -127,7 +127,8 @@ impl QueueDiff {
             diff.with_redrive.extend(diff.set.remove_entry(ON_EXPIRY));
         }
         let tags = wanted.tags.as_ref().or(reset.then_some(&empty.tags));
-        diff.compare_tags(queue, tags, &current.tags);
+        let (changes, omitted) = (&mut diff.changes, &mut diff.omitted);
+        (diff.tag, diff.untag) = compare_tags(queue, tags, &current.tags, changes, omitted);
         Ok(diff)
     }
 
@@ -148,28 +149,30 @@ impl QueueDiff {
             }
         }
     }
+}
 
-    fn compare_tags(&mut self, queue: &str, wanted: Option<&Strings>, current: &Strings) {
-        let change = |tag: &str, after: &str| {
-            let before = current.get(tag).map_or("", String::as_str);
-            Change::new(queue, &format!("tag {tag}"), before, after)
-        };
-        let Some(wanted) = wanted else {
-            self.omitted
-                .extend(current.keys().map(|tag| change(tag, "")));
-            return;
-        };
-        for (tag, value) in wanted {
-            if current.get(tag) != Some(value) {
-                self.changes.push(change(tag, value));
-                self.tag.insert(tag.clone(), value.clone());
-            }
-        }
-        for tag in current.keys().filter(|tag| !wanted.contains_key(*tag)) {
-            self.changes.push(change(tag, ""));
-            self.untag.push(tag.clone());
-        }
-    }
+/// The tags to set and to remove. Adds a row for each to `changes`, or for each tag to `omitted` if `wanted` is `None`.
+pub fn compare_tags(
+    table: &str,
+    wanted: Option<&Strings>,
+    current: &Strings,
+    changes: &mut Vec<Change>,
+    omitted: &mut Vec<Change>,
+) -> (Strings, Vec<String>) {
+    let change = |tag: &str, after: &str| {
+        let before = current.get(tag).map_or("", String::as_str);
+        Change::new(table, &format!("tag {tag}"), before, after)
+    };
+    let Some(wanted) = wanted else {
+        omitted.extend(current.keys().map(|tag| change(tag, "")));
+        return (Strings::new(), Vec::new());
+    };
+    let mut set = wanted.clone();
+    set.retain(|tag, value| current.get(tag) != Some(&*value));
+    let removed = current.keys().filter(|tag| !wanted.contains_key(*tag));
+    changes.extend(set.iter().map(|(tag, value)| change(tag, value)));
+    changes.extend(removed.clone().map(|tag| change(tag, "")));
+    (set, removed.cloned().collect())
 }
 
 /// Whether the file determines an attribute, directly or through another key.

@@ -2,7 +2,7 @@
 //!
 //! Values are compared as the server would store them, so that applying a file twice changes nothing.
 
-use super::diff::{Change, is_same};
+use super::diff::{Change, compare_tags, is_same};
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, Problem, Strings};
 use crate::definitions::subscriber::{
     DELETED, REDRIVE_POLICY, full_attributes, full_endpoint, is_masked, is_queue_name,
@@ -62,7 +62,11 @@ impl TopicDiff {
         };
         diff.update.name.clone_from(&current.name);
         diff.compare_attributes(&wanted.attributes, current);
-        diff.compare_tags(wanted.tags.as_ref(), &current.tags);
+        let no_tags = Strings::new();
+        let tags = wanted.tags.as_ref().or(reset.then_some(&no_tags));
+        let (changes, omitted) = (&mut diff.changes, &mut diff.omitted);
+        (diff.update.tags, diff.update.remove_tags) =
+            compare_tags(&diff.table, tags, &current.tags, changes, omitted);
         let mut declared = BTreeSet::new();
         for (endpoint, attributes) in &wanted.subscriptions {
             if declared.insert(short_endpoint(&current.arn, endpoint)) {
@@ -97,30 +101,6 @@ impl TopicDiff {
             }
             Ok(_) => {}
             Err((key, cause)) => self.report(key, &cause),
-        }
-    }
-
-    fn compare_tags(&mut self, declared: Option<&Strings>, current: &Strings) {
-        let change = |tag: &str, after: &str| {
-            let before = current.get(tag).map_or("", String::as_str);
-            Change::new(&self.table, &format!("tag {tag}"), before, after)
-        };
-        let none = Strings::new();
-        let Some(wanted) = declared.or(self.reset.then_some(&none)) else {
-            self.omitted
-                .extend(current.keys().map(|tag| change(tag, "")));
-            return;
-        };
-        for (tag, value) in wanted
-            .iter()
-            .filter(|(tag, value)| current.get(*tag) != Some(value))
-        {
-            self.changes.push(change(tag, value));
-            self.update.tags.insert(tag.clone(), value.clone());
-        }
-        for tag in current.keys().filter(|tag| !wanted.contains_key(*tag)) {
-            self.changes.push(change(tag, ""));
-            self.update.remove_tags.push(tag.clone());
         }
     }
 
