@@ -17,8 +17,11 @@ use tokio::time::timeout;
 /// How long an address is tried before the next one joins it: longer than most round trips.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// The most sockets of one call, because tenants choose the hosts of webhooks. A further attempt ends the oldest.
+/// The most sockets of one call. A further attempt ends the oldest.
 const ATTEMPTS_MAX: usize = 4;
+
+/// How long an address is tried before the next one replaces it: enough for one retransmitted SYN.
+const TURN: Duration = Duration::from_millis(2_500);
 
 /// How long an address that lost to a later one is tried last, and so how soon its recovery is noticed.
 const DEMOTION_TIME: Duration = Duration::from_secs(30);
@@ -36,14 +39,27 @@ pub async fn connect(host: impl ToSocketAddrs) -> io::Result<TcpStream> {
 }
 
 /// Connects to one of these addresses, with `TCP_NODELAY`. If all fail, returns the last error.
-pub async fn connect_any(mut addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    connect_staggered(addresses, HEAD_START, ATTEMPTS_MAX).await
+}
+
+/// Like [`connect_any`], but slower and with one socket at a time: for hosts that tenants choose.
+pub async fn connect_in_turn(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    connect_staggered(addresses, TURN, 1).await
+}
+
+async fn connect_staggered(
+    mut addresses: Vec<SocketAddr>,
+    head_start: Duration,
+    attempts_max: usize,
+) -> io::Result<TcpStream> {
     addresses.sort_by_cached_key(is_demoted);
     let mut untried = addresses.iter().copied().enumerate();
     let mut attempts = Vec::new();
     let mut last_error = io::Error::new(ErrorKind::InvalidInput, "the host has no address");
     loop {
         if let Some((rank, address)) = untried.next() {
-            if attempts.len() == ATTEMPTS_MAX {
+            if attempts.len() == attempts_max {
                 drop(attempts.remove(0));
             }
             attempts.push((rank, Box::pin(TcpStream::connect(address))));
@@ -58,7 +74,7 @@ pub async fn connect_any(mut addresses: Vec<SocketAddr>) -> io::Result<TcpStream
             }
             Poll::Pending
         });
-        match timeout(HEAD_START, next_result).await {
+        match timeout(head_start, next_result).await {
             Ok((rank, Ok(stream))) => {
                 addresses[..rank].iter().for_each(demote);
                 stream.set_nodelay(true)?;

@@ -6,9 +6,9 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use hikyaku_net::tcp::connect_any;
+use hikyaku_net::tcp::{connect_any, connect_in_turn};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Shorter than the two minutes after which the kernel gives up an address.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -62,6 +62,21 @@ async fn a_slow_address_still_wins_after_the_others_have_failed() {
     // The backlog has room when the kernel repeats the dropped packet.
     let (address, _) = tokio::join!(biased; reached(&addresses), listener.accept());
     assert_eq!(address, slow);
+}
+
+#[tokio::test]
+async fn connecting_in_turn_gives_up_an_address_before_it_tries_the_next() {
+    let (first, second) = (silent().await, silent().await);
+    let recover = async {
+        // After the first address's turn. An attempt that was still open would reach it.
+        sleep(Duration::from_millis(2_700)).await;
+        first.1.accept().await.unwrap();
+        sleep(Duration::from_millis(600)).await;
+        second.1.accept().await.unwrap();
+    };
+    let connecting = timeout(LIMIT, connect_in_turn(vec![first.0, second.0]));
+    let (stream, ()) = tokio::join!(biased; connecting, recover);
+    assert_eq!(stream.unwrap().unwrap().peer_addr().unwrap(), second.0);
 }
 
 #[tokio::test]

@@ -157,7 +157,7 @@ impl Client {
             return Err(PostError::lasting(reason));
         }
         let with_port = |address| SocketAddr::new(address, origin.port);
-        let stream = tcp::connect_any(addresses.into_iter().map(with_port).collect())
+        let stream = tcp::connect_in_turn(addresses.into_iter().map(with_port).collect())
             .await
             .map_err(|error| PostError::retryable(format!("cannot connect: {}", error.kind())))?;
         let mut options = http1::Builder::new();
