@@ -29,9 +29,6 @@ use crate::config::TransitConfig;
 /// The timeout of one request. A client's request may be waiting for it.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time to connect, which the library divides among the server's addresses. It leaves time for the request.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// The longest response: a hundred times that of a wrapped key.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
@@ -76,7 +73,8 @@ impl Transit {
             .tls_backend_preconfigured(tls)
             .redirect(Policy::none())
             .no_proxy()
-            .connect_timeout(CONNECT_TIMEOUT)
+            // The library divides this among the server's addresses. It also covers the lookup and the TLS handshake.
+            .connect_timeout(TIMEOUT)
             .timeout(TIMEOUT);
         Ok(Some(Self {
             client: client
@@ -242,4 +240,30 @@ fn roots(ca_file: Option<&Path>) -> Result<RootCertStore, TransitError> {
 fn root_cause(error: &(dyn Error + 'static)) -> String {
     let chain = std::iter::successors(Some(error), |it| (*it).source());
     chain.last().unwrap_or(error).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use serde_json::Value;
+    use tokio::time::Instant;
+
+    use super::{TIMEOUT, Transit};
+    use crate::config::{EncryptionConfig, TransitAddress};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_handshake_gets_the_whole_timeout() {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("https://{}", silent.local_addr().unwrap());
+        let token = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(token.path(), "token").unwrap();
+        let mut config = EncryptionConfig::default().transit;
+        config.address = Some(TransitAddress(url));
+        config.token_file = Some(token.path().to_owned());
+        let transit = Transit::open(&config).unwrap().unwrap();
+        let began = Instant::now();
+        assert!(transit.post("path", &Value::Null).await.is_err());
+        assert!(began.elapsed() >= TIMEOUT);
+    }
 }
