@@ -192,7 +192,7 @@ impl Circuit {
 
     /// Opens the circuit, or lengthens its pause.
     fn postpone(&mut self, attempt: Attempt, now: Instant) {
-        let open = self.open.get_or_insert_with(|| Open {
+        let open = self.open.get_or_insert(Open {
             backoff: BACKOFF,
             probe_at: now,
             begun: 0,
