@@ -754,7 +754,7 @@ spec:
       args:
         - bench
         - --endpoint=http://queues.letters.svc:9324
-        - --seconds=1
+        - --seconds=5
         - --warm-up=0
         - --producers=1
         - --consumers=1

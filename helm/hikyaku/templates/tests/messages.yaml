@@ -35,7 +35,7 @@ spec:
       args:
         - bench
         - --endpoint={{ include "hikyaku.url" . }}
-        - --seconds=1
+        - --seconds=5
         - --warm-up=0
         - --producers=1
         - --consumers=1
