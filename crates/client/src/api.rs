@@ -62,7 +62,7 @@ macro_rules! actions {
             }
 
             /// The action with this name.
-            pub(crate) fn named(name: &str) -> Option<Self> {
+            pub fn named(name: &str) -> Option<Self> {
                 match name {
                     $(stringify!($name) => Some(Self::$name),)+
                     _ => None,

@@ -168,7 +168,8 @@ impl SqsClient {
         self.last_date.as_ref()?.to_str().ok()
     }
 
-    async fn send_hashed(&mut self, api: Api, body: HashedBody) -> Result<Bytes, CallError> {
+    /// As [`SqsClient::send`], with a prepared input.
+    pub async fn send_hashed(&mut self, api: Api, body: HashedBody) -> Result<Bytes, CallError> {
         if self.renewals.has_changed().unwrap_or(false) {
             *self = Self::following(self.renewals.clone());
         }

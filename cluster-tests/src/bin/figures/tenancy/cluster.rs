@@ -23,7 +23,7 @@ const PARTITIONS: u32 = 32;
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// How long the creation of a queue is retried: a router learns of a new key with a delay.
-const SETUP_LIMIT: Duration = Duration::from_secs(30);
+pub const SETUP_LIMIT: Duration = Duration::from_secs(30);
 const SETUP_PAUSE: Duration = Duration::from_millis(50);
 
 /// Three nodes and their routers, which accept only created keys.

@@ -8,11 +8,11 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, Tenant};
 use super::load::{Load, Request};
-use super::quiet::{Calls, QuietTenant};
+use super::quiet::{Calls, QuietTenant, Work};
 use super::row::Row;
 
 /// How long each tenant runs before it is measured.
-const WARM_UP: Duration = Duration::from_secs(1);
+pub const WARM_UP: Duration = Duration::from_secs(1);
 
 /// How long a flood may take to fill the memory budget.
 const FILL_LIMIT: Duration = Duration::from_secs(120);
@@ -90,7 +90,9 @@ pub async fn measure(flood: Flood, phase: Duration) -> anyhow::Result<Vec<Row>> 
     let flooder = cluster.create_tenant("flood", json!({})).await?;
     let tenant = cluster.create_tenant("quiet", json!({})).await?;
     let quiet = QuietTenant {
-        queue_url: tenant.create_queue("quiet").await?,
+        work: Work::Queue {
+            url: tenant.create_queue("quiet").await?,
+        },
         tenant,
         reconnects: flood == Flood::Connections,
     };
@@ -125,7 +127,7 @@ fn tiny_messages_with_long_ids(queue_url: String) -> Request {
     })
 }
 
-fn row(scenario: &'static str, load: String, baseline: &Calls, calls: &Calls) -> Row {
+pub fn row(scenario: &'static str, load: String, baseline: &Calls, calls: &Calls) -> Row {
     let (p50, p99) = (calls.percentile_ms(50), calls.percentile_ms(99));
     let baseline_p99 = baseline.percentile_ms(99);
     let allowed = 2.0 * baseline_p99 + 20.0;

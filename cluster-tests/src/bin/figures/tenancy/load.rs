@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use hikyaku_client::HashedBody;
+use hikyaku_client::query::Form;
+use hikyaku_client::{Action, Api, HashedBody};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
@@ -21,7 +22,7 @@ const BACKOFF: Duration = Duration::from_millis(50);
 /// An action with its inputs.
 #[derive(Clone)]
 pub struct Request {
-    action: &'static str,
+    api: Api,
     /// The input of the call with this number, which is unique within a load.
     input: Arc<dyn Fn(u64) -> HashedBody + Send + Sync>,
 }
@@ -60,7 +61,10 @@ impl Request {
     pub fn repeated(action: &'static str, input: &Value) -> Self {
         let input = HashedBody::new(input.to_string());
         let input = Arc::new(move |_| input.clone());
-        Self { action, input }
+        Self {
+            api: sqs(action),
+            input,
+        }
     }
 
     pub fn numbered(
@@ -68,13 +72,29 @@ impl Request {
         input: impl Fn(u64) -> Value + Send + Sync + 'static,
     ) -> Self {
         let input = Arc::new(move |number| HashedBody::new(input(number).to_string()));
-        Self { action, input }
+        Self {
+            api: sqs(action),
+            input,
+        }
+    }
+
+    /// The same SNS request for every call.
+    pub fn sns(form: Form) -> Self {
+        let input = HashedBody::new(form);
+        Self {
+            api: Api::Sns,
+            input: Arc::new(move |_| input.clone()),
+        }
     }
 
     pub fn send(queue_url: &str, body_bytes: usize) -> Self {
         let input = json!({ "QueueUrl": queue_url, "MessageBody": "x".repeat(body_bytes) });
         Self::repeated("SendMessage", &input)
     }
+}
+
+fn sqs(action: &str) -> Api {
+    Api::Sqs(Action::named(action).expect("the client knows the actions of all loads"))
 }
 
 impl Load {
@@ -101,7 +121,7 @@ impl Load {
                         ticks.tick().await;
                     }
                     let input = (request.input)(counters.started.fetch_add(1, Ordering::Relaxed));
-                    if client.post(request.action, input).await.is_ok() {
+                    if client.send_hashed(request.api, input).await.is_ok() {
                         counters.succeeded.fetch_add(1, Ordering::Relaxed);
                     } else {
                         counters.failed.fetch_add(1, Ordering::Relaxed);
@@ -142,6 +162,10 @@ impl Sample {
 impl fmt::Display for Rates {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { succeeded, failed } = self;
-        write!(formatter, "{succeeded:.0}/s served, {failed:.0}/s failed")
+        let digits = formatter.precision().unwrap_or(0);
+        write!(
+            formatter,
+            "{succeeded:.digits$}/s served, {failed:.digits$}/s failed"
+        )
     }
 }

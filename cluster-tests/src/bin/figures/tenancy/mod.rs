@@ -3,18 +3,22 @@
 //! Every scenario gets a new cluster. A missed target shows in the table and does not change the exit code.
 
 mod cluster;
+mod endpoint;
 mod idle;
 mod isolation;
 mod load;
+mod publishing;
 mod quiet;
 mod row;
 mod shares;
+mod topic;
 
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
 use isolation::Flood;
+use publishing::Subscribers;
 use row::Row;
 
 #[derive(Debug, Args)]
@@ -44,6 +48,14 @@ enum Scenario {
     Small,
     /// A quiet tenant beside one that creates queues.
     Queues,
+    /// A quiet tenant beside one that publishes to 500 queues.
+    FanOut,
+    /// A quiet tenant beside one that filters large messages with many conditions.
+    Filters,
+    /// A quiet tenant beside one whose webhooks never respond.
+    Hanging,
+    /// A quiet tenant beside one that publishes large messages to slow webhooks.
+    Slow,
     /// Two saturating tenants with weights 3:1.
     Weights,
     /// A rate limit over three routers with uneven load, and a change of it.
@@ -68,6 +80,10 @@ pub async fn run(arguments: Arguments) -> anyhow::Result<()> {
             Scenario::Large => isolation::measure(Flood::Large, phase).await,
             Scenario::Small => isolation::measure(Flood::Small, phase).await,
             Scenario::Queues => isolation::measure(Flood::Queues, phase).await,
+            Scenario::FanOut => publishing::measure(Subscribers::ManyQueues, phase).await,
+            Scenario::Filters => publishing::measure(Subscribers::CostlyFilters, phase).await,
+            Scenario::Hanging => publishing::measure(Subscribers::HangingEndpoints, phase).await,
+            Scenario::Slow => publishing::measure(Subscribers::SlowEndpoints, phase).await,
             Scenario::Weights => shares::measure_weights(phase).await,
             Scenario::Rate => shares::measure_rate_limit(phase).await,
             Scenario::Idle => idle::measure(arguments.tenants, phase).await,

@@ -1,4 +1,4 @@
-//! The quiet tenant: sends, receives and deletes at a low fixed rate, and times every call.
+//! The quiet tenant: handles messages at a low fixed rate, and times every call.
 //!
 //! It has its own thread and runtime, so that it does not wait for the flood's tasks in this process.
 
@@ -7,10 +7,13 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use hikyaku_client::SqsClient;
+use hikyaku_client::query::Form;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use super::cluster::Tenant;
+use super::endpoint::Endpoint;
+use super::topic::element;
 
 /// Clients that take turns, so that a slow call does not delay the next messages.
 const CLIENTS: u32 = 16;
@@ -24,9 +27,18 @@ const CALL_LIMIT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct QuietTenant {
     pub tenant: Tenant,
-    pub queue_url: String,
+    pub work: Work,
     /// Whether every message gets a new connection.
     pub reconnects: bool,
+}
+
+/// What the tenant does with each message.
+#[derive(Clone)]
+pub enum Work {
+    /// Sends, receives and deletes it.
+    Queue { url: String },
+    /// Publishes it, and waits until the subscribed endpoint has it.
+    Webhook { publish: Form, endpoint: Endpoint },
 }
 
 /// The outcomes of calls.
@@ -68,14 +80,13 @@ impl QuietTenant {
         while due.max(Instant::now()) < end {
             sleep_until(due).await;
             due += PERIOD;
-            let url = &self.queue_url;
-            let send = json!({ "QueueUrl": url, "MessageBody": "quiet" });
-            calls.time(&mut client, "SendMessage", send).await;
-            let receive = json!({ "QueueUrl": url });
-            let received = calls.time(&mut client, "ReceiveMessage", receive).await;
-            if let Some(handle) = received["Messages"][0]["ReceiptHandle"].as_str() {
-                let delete = json!({ "QueueUrl": url, "ReceiptHandle": handle });
-                calls.time(&mut client, "DeleteMessage", delete).await;
+            match &self.work {
+                Work::Queue { url } => calls.use_queue(&mut client, url).await,
+                Work::Webhook { publish, endpoint } => {
+                    calls
+                        .time_delivery(&mut client, publish.clone(), endpoint)
+                        .await?
+                }
             }
             if self.reconnects {
                 client = self.tenant.client(CALL_LIMIT)?;
@@ -86,6 +97,42 @@ impl QuietTenant {
 }
 
 impl Calls {
+    async fn use_queue(&mut self, client: &mut SqsClient, url: &str) {
+        let send = json!({ "QueueUrl": url, "MessageBody": "quiet" });
+        self.time(client, "SendMessage", send).await;
+        let receive = json!({ "QueueUrl": url });
+        let received = self.time(client, "ReceiveMessage", receive).await;
+        if let Some(handle) = received["Messages"][0]["ReceiptHandle"].as_str() {
+            let delete = json!({ "QueueUrl": url, "ReceiptHandle": handle });
+            self.time(client, "DeleteMessage", delete).await;
+        }
+    }
+
+    /// Times a message from the start of its publish until the publish has returned and the endpoint has it.
+    async fn time_delivery(
+        &mut self,
+        client: &mut SqsClient,
+        publish: Form,
+        endpoint: &Endpoint,
+    ) -> anyhow::Result<()> {
+        let (arrivals, start) = (endpoint.arrivals(), Instant::now());
+        let failure = match client.post_sns(publish).await {
+            Ok(response) => {
+                let message_id = element(&response, "MessageId")?;
+                let arrival = arrivals.find(CALL_LIMIT, |envelope| {
+                    (envelope.message_id == message_id).then_some(())
+                });
+                arrival.await.err().map(|error| error.to_string())
+            }
+            Err(error) => Some(error.code().to_owned()),
+        };
+        self.latencies.push(start.elapsed());
+        if let Some(code) = failure {
+            *self.failures.entry(code).or_default() += 1;
+        }
+        Ok(())
+    }
+
     /// Makes one call, without retries. Returns its output, or null if it failed.
     async fn time(&mut self, client: &mut SqsClient, action: &str, input: Value) -> Value {
         let start = Instant::now();
