@@ -7,6 +7,7 @@
 
 pub mod cpu_bound;
 pub mod policies;
+pub mod ports;
 mod replay;
 mod topics;
 mod webhooks;

@@ -19,6 +19,7 @@ use self::plans::Plans;
 use self::queue_access::QueueAccess;
 use self::signer::SigningKeys;
 use crate::policies::PolicyCache;
+use crate::ports::Ports;
 use crate::webhooks::client::Client;
 
 /// The state that all requests for topics share.
@@ -40,6 +41,8 @@ pub struct Topics {
 /// The settings of topics and their deliveries.
 #[derive(Clone, Debug)]
 pub struct TopicConfig {
+    /// The sources of connections and signatures.
+    pub ports: Ports,
     /// The base of `SigningCertURL`, without a slash at the end. `None`: that of the other links.
     pub certificate_url: Option<String>,
     /// Whether a queue needs a policy that allows a topic of its own tenant, as at AWS.
@@ -55,6 +58,7 @@ pub struct TopicConfig {
 impl Default for TopicConfig {
     fn default() -> Self {
         Self {
+            ports: Ports::default(),
             certificate_url: None,
             require_queue_policy: false,
             allowed_networks: Vec::new(),
@@ -75,8 +79,9 @@ impl Topics {
                 requires_policy: config.require_queue_policy,
                 any_region,
             },
-            signing_keys: SigningKeys::default(),
-            client: Client::new(config.allowed_networks.clone()),
+            signing_keys: SigningKeys::new(&config.ports),
+            client: Client::new(config.allowed_networks.clone())
+                .with_dialer(Arc::clone(&config.ports.dialer)),
             config: config.clone(),
         }
     }

@@ -13,6 +13,7 @@ use tokio::sync::Mutex;
 
 use super::cpu_slots::{CpuSlot, CpuSlots};
 use super::signing_key::SigningKey;
+use crate::ports::{EnvelopeKey, Ports};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -22,6 +23,7 @@ const KEY_LIFE_MS: u64 = 180 * DAY_MS;
 /// The current key, once there is one.
 #[derive(Default)]
 pub struct SigningKeys {
+    supplied: Option<fn() -> Box<dyn EnvelopeKey>>,
     current: Arc<Mutex<Option<Arc<Key>>>>,
     slots: CpuSlots,
 }
@@ -29,7 +31,7 @@ pub struct SigningKeys {
 struct Key {
     id: String,
     created_at_ms: u64,
-    key: SigningKey,
+    key: Box<dyn EnvelopeKey>,
 }
 
 /// Signs the envelopes of one request. Others may wait until it is dropped.
@@ -41,6 +43,13 @@ pub struct EnvelopeSigner {
 }
 
 impl SigningKeys {
+    pub(crate) fn new(ports: &Ports) -> Self {
+        Self {
+            supplied: ports.signing_key,
+            ..Self::default()
+        }
+    }
+
     /// A signer whose certificate can be fetched from `base_url`.
     pub async fn signer(
         &self,
@@ -66,17 +75,23 @@ impl SigningKeys {
             (it.created_at_ms.saturating_sub(DAY_MS)..it.created_at_ms + KEY_LIFE_MS)
                 .contains(&now_ms)
         };
-        let key = match current.clone().filter(is_usable) {
-            Some(key) => key,
-            None => {
-                let id = format!("{:032x}", node.entropy().draw_u128());
+        let draw_id = || format!("{:032x}", node.entropy().draw_u128());
+        let key = match (current.clone().filter(is_usable), self.supplied) {
+            (Some(key), _) => key,
+            (None, Some(supplied)) => Arc::clone(current.insert(Arc::new(Key {
+                id: draw_id(),
+                created_at_ms: now_ms,
+                key: supplied(),
+            }))),
+            (None, None) => {
+                let id = draw_id();
                 // The lock moves along, so that a cancelled request neither loses the key nor lets another one start.
                 let generating = tokio::task::spawn_blocking(move || {
                     let key = Arc::new(Key {
-                        key: SigningKey::generate(
+                        key: Box::new(SigningKey::generate(
                             now_ms.saturating_sub(DAY_MS),
                             now_ms + 2 * KEY_LIFE_MS,
-                        ),
+                        )),
                         created_at_ms: now_ms,
                         id,
                     });

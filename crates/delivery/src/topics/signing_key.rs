@@ -9,6 +9,8 @@ use rsa::PrivateKey;
 use rsa::pkcs8::EncodePrivateKey;
 use sha1::Sha1;
 
+use crate::ports::EnvelopeKey;
+
 /// An RSA key with its certificate.
 pub(crate) struct SigningKey {
     /// For SHA-1, with which `ring` does not sign.
@@ -48,14 +50,14 @@ impl SigningKey {
             sha256_key,
         }
     }
+}
 
-    /// The X.509 certificate, with LF line ends.
-    pub(crate) fn certificate_pem(&self) -> &str {
+impl EnvelopeKey for SigningKey {
+    fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
-    /// The PKCS#1 v1.5 signature of `text` with SHA-256 or SHA-1, in base64. Takes milliseconds.
-    pub(crate) fn sign(&self, use_sha256: bool, text: &[u8]) -> String {
+    fn sign(&self, use_sha256: bool, text: &[u8]) -> String {
         let signature = if use_sha256 {
             self.sha256_key.sign(text).ok()
         } else {

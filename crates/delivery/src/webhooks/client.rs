@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_aws::network::Network;
-use hikyaku_net::{HttpConnection, tcp, tls};
+use hikyaku_net::{HttpConnection, tls};
 use http::header::{self, HeaderName};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -32,10 +32,12 @@ use self::pool::Pool;
 use self::resolver::Resolver;
 use super::addresses::is_allowed;
 use super::endpoint::{Endpoint, Origin};
+use crate::ports::{Dialer, TcpDialer};
 
 /// The client for all subscriptions of a process.
 pub struct Client {
     allowed: Vec<Network>,
+    dialer: Arc<dyn Dialer>,
     resolver: Resolver,
     pool: Pool,
     tls: OnceCell<TlsConnector>,
@@ -72,10 +74,16 @@ impl Client {
     pub(crate) fn new(allowed: Vec<Network>) -> Self {
         Self {
             allowed,
+            dialer: Arc::new(TcpDialer),
             resolver: Resolver::new(),
             pool: Pool::default(),
             tls: OnceCell::new(),
         }
+    }
+
+    /// Connects through `dialer` instead of TCP.
+    pub(crate) fn with_dialer(self, dialer: Arc<dyn Dialer>) -> Self {
+        Self { dialer, ..self }
     }
 
     /// Whether the host resolves to a forbidden address. A name that does not resolve in time is not internal.
@@ -157,13 +165,15 @@ impl Client {
             return Err(PostError::lasting(reason));
         }
         let with_port = |address| SocketAddr::new(address, origin.port);
-        let stream = tcp::connect_in_turn(addresses.into_iter().map(with_port).collect())
+        let stream = self
+            .dialer
+            .connect(addresses.into_iter().map(with_port).collect())
             .await
             .map_err(|error| PostError::retryable(format!("cannot connect: {}", error.kind())))?;
         let mut options = http1::Builder::new();
         options.max_buf_size(MAX_RESPONSE_BYTES);
         if !origin.is_tls {
-            return Ok(HttpConnection::open_with(Box::new(stream), &options).await?);
+            return Ok(HttpConnection::open_with(stream, &options).await?);
         }
         let name = ServerName::try_from(origin.host.clone())
             .map_err(|_| PostError::lasting("the host name is not valid for TLS"))?;

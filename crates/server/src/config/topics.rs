@@ -2,6 +2,7 @@
 
 use hikyaku_aws::network::Network;
 use hikyaku_delivery::TopicConfig;
+use hikyaku_delivery::ports::Ports;
 
 use super::clients::PublicUrl;
 
@@ -36,6 +37,7 @@ impl Default for TopicsConfig {
 impl TopicsConfig {
     pub(crate) fn for_gateway(&self) -> TopicConfig {
         TopicConfig {
+            ports: Ports::default(),
             certificate_url: self.certificate_url.as_ref().map(|it| it.0.clone()),
             require_queue_policy: self.require_queue_policy,
             allowed_networks: self.allowed_networks.clone(),
