@@ -316,11 +316,14 @@ pub struct QueueNumbers {
     #[prost(double, tag = "6")]
     pub deleted_per_second: f64,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredBytesRequest {
     /// the first tenant id of the page; absent: no paging
     #[prost(uint64, optional, tag = "25")]
     pub from: ::core::option::Option<u64>,
+    /// if set, only this tenant, listed and paged by queue; releases before 0.10.0 ignore it
+    #[prost(string, tag = "70")]
+    pub tenant: ::prost::alloc::string::String,
 }
 /// What is stored in the partitions that the node leads.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -339,6 +342,16 @@ pub struct TenantBytes {
     pub tenant: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
+    /// 0: all queues
+    #[prost(uint64, tag = "70")]
+    pub queue: u64,
+    /// Parts of `bytes`; 0 from releases before 0.10.0.
+    #[prost(uint64, tag = "71")]
+    pub history: u64,
+    #[prost(uint64, tag = "72")]
+    pub backlog: u64,
+    #[prost(uint64, tag = "73")]
+    pub inherited: u64,
 }
 /// What active tenants did on a node since its last report of each; sent to the metadata leader.
 #[derive(Clone, PartialEq, ::prost::Message)]

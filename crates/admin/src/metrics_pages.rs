@@ -167,8 +167,8 @@ fn rows(
             let waiting = Waiting::of(&counts, now_ms);
             queues.entry(queue).or_default().add(&waiting);
         }
-        for (queue, stored_bytes) in partition.stored_bytes() {
-            queues.entry(queue).or_default().stored_bytes += stored_bytes;
+        for (queue, charge) in partition.charges(node.catalogue()) {
+            queues.entry(queue).or_default().stored_bytes += charge.total();
         }
     }
     let led: BTreeSet<PartitionId> = led.iter().map(|it| it.partition()).collect();

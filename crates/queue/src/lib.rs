@@ -51,6 +51,7 @@ pub use options::{Backoff, MessageOptions, OnExpiry, Priority, QueueOptions, SHO
 pub use outbox::commands::{
     Deliver, Destination, Failure, Publish, Purpose, Report, Route, Subscriber, Target,
 };
+pub use outbox::flows::Flow;
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;

@@ -44,8 +44,8 @@ impl Node {
         let leaders = self.router().stored_bytes_everywhere(self.catalogue());
         let answers = leaders.await.into_values().filter_map(|it| it.bytes);
         let mut sums = BTreeMap::new();
-        for (tenant, bytes) in answers.flatten() {
-            *sums.entry(tenant).or_default() += bytes;
+        for (tenant, charge) in answers.flatten() {
+            *sums.entry(tenant).or_default() += charge.total();
         }
         sums
     }

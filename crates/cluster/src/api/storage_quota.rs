@@ -1,12 +1,22 @@
-//! Whether a tenant may store more.
+//! What a tenant stores, and whether it may store more.
+
+use std::collections::BTreeMap;
 
 use hikyaku_metadata::TenantId;
+use hikyaku_queue::QueueId;
 use tokio::time::Instant;
 
 use crate::node::Node;
+use crate::partition::Charge;
 use crate::router::stored_bytes::TooManyBytes;
 
 impl Node {
+    /// The stored bytes of a tenant by queue record. Those at a leader of a release before 0.10.0 have the id 0, and those
+    /// at a leader that does not respond are missing.
+    pub async fn storage_of(&self, tenant: TenantId) -> BTreeMap<QueueId, Charge> {
+        self.router().storage_of(tenant, self.catalogue()).await
+    }
+
     /// Admits messages of these sizes, in bytes, for a tenant that may store `limit` bytes: one result each,
     /// in their order. The limit holds approximately (see `router/stored_bytes.rs`).
     pub async fn admit_bytes(

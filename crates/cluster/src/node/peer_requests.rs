@@ -26,7 +26,6 @@ use crate::router::UnreadReceive;
 use crate::router::counts::counts_to_wire;
 use crate::router::peek::{look_from_wire, messages_to_wire};
 use crate::router::queue_numbers::{QueueSet, numbers_to_wire};
-use crate::router::stored_bytes::stored_bytes_to_wire;
 use crate::trace;
 
 /// The longest wait that another node may ask for: the 20 seconds of SQS, and time for the way.
@@ -312,8 +311,10 @@ impl NodeCalls for PeerRequestHandler {
         &self,
         request: wire::StoredBytesRequest,
     ) -> BoxFuture<'_, wire::StoredBytesResponse> {
-        let bytes = self.view.router.stored_bytes_here(&self.view.catalogue);
-        let page = stored_bytes_to_wire(bytes, request.from, self.view.peers.message_bytes_max());
+        let page = self
+            .view
+            .router
+            .stored_bytes_page(&request, &self.view.catalogue);
         Box::pin(std::future::ready(page))
     }
 

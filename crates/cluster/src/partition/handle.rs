@@ -238,16 +238,6 @@ impl PartitionHandle {
         counts.unwrap_or_default()
     }
 
-    /// The bytes that each queue has stored here. A topic may also appear with none.
-    pub fn stored_bytes(&self) -> Vec<(QueueId, u64)> {
-        self.group.with_machine(|machine| {
-            let machine = &machine.0;
-            let queues = machine.queues();
-            let queues = queues.map(|it| (it, machine.stored_bytes(it)));
-            queues.chain(machine.outboxes().stored_bytes()).collect()
-        })
-    }
-
     /// Counts the messages of every queue that has some here, at log time `now_ms`. Visits all of them: for
     /// metrics only.
     pub fn all_counts(&self, now_ms: u64) -> Vec<(QueueId, Counts)> {

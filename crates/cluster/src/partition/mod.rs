@@ -17,6 +17,7 @@ mod batch;
 mod busy_queues;
 mod call;
 mod cancelled_receives;
+mod charges;
 mod handle;
 mod holders;
 mod leader_task;
@@ -34,6 +35,7 @@ pub use batch::DELIVERED_MAX;
 pub use batch::{SENT_AT_BYTES, stamp, unstamp};
 pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};
+pub use charges::Charge;
 pub use handle::up_to;
 pub use handle::{Delivered, NoRoom, PartitionHandle};
 pub use leader_task::{

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_backoff::Backoff;
-use hikyaku_metadata::{AcceptTransfers, Limit, QueueRecord};
+use hikyaku_metadata::{AcceptTransfers, QueueRecord};
 use hikyaku_queue::{
     Deliver, Destination, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
 };
 use tokio::time::Instant;
 
+use super::admission::Quota;
 use super::shared::{RelaySettings, Relays, WINDOW_BYTES};
 use crate::encryption::error::KeyError;
 use crate::metadata::cluster_view::ClusterView;
@@ -119,7 +120,13 @@ impl Lane<'_> {
         if queue.is_restoring() {
             return Err(CallError::Restoring.into());
         }
-        self.admit(&queue, &mut batch).await?;
+        let quota = self.quota(&queue).await;
+        let admit =
+            |item: &Item, size_bytes: u32| quota.is_none_or(|quota| quota.admit(item, size_bytes));
+        // Without room, no body is read.
+        if !admit(&batch[0].0, 0) {
+            return Err(Stall::Quota);
+        }
         let bytes: usize = batch.iter().map(|(item, _)| weight(item)).sum();
         let share = u32::try_from(bytes).unwrap_or(WINDOW_BYTES);
         let window = &self.relays.of(to.partition).window;
@@ -131,8 +138,16 @@ impl Lane<'_> {
             self.drop_erased(to, &batch[..erased]);
             return Ok(());
         }
-        let (messages, bodies) = self.render(&queue, &batch, published).await?;
-        batch.truncate(messages.len());
+        let (mut messages, mut bodies) = self.render(&queue, &batch, published).await?;
+        let admitted = std::iter::zip(&batch, &messages)
+            .take_while(|((item, _), (_, message))| admit(item, message.size_bytes))
+            .count();
+        if admitted == 0 {
+            return Err(Stall::Quota);
+        }
+        batch.truncate(admitted);
+        messages.truncate(admitted);
+        bodies.truncate(admitted);
         let is_buffer = batch
             .iter()
             .any(|(item, _)| item.purpose == Purpose::Buffer);
@@ -173,38 +188,8 @@ impl Lane<'_> {
         Ok(self.view.catalogue.get(queue).ok_or(CallError::QueueGone)?)
     }
 
-    /// Shortens a batch to what the quota of the queue's owner allows. Its own topics' messages count already, and were
-    /// admitted when they were published. The copies of a replay were not.
-    async fn admit(self, queue: &QueueRecord, batch: &mut Vec<(Item, u64)>) -> Result<(), Stall> {
-        let ClusterView {
-            catalogue, router, ..
-        } = self.view;
-        let own_limit = catalogue.limits_of(queue.tenant).get(Limit::StoredBytes);
-        let Some(limit) = own_limit
-            .into_iter()
-            .chain(self.settings.stored_bytes_max)
-            .min()
-        else {
-            return Ok(());
-        };
-        let is_own = |item: &Item| {
-            item.purpose != Purpose::Replay
-                && catalogue
-                    .get(item.topic)
-                    .is_some_and(|it| it.tenant == queue.tenant)
-        };
-        let stored = &self.relays.stored_bytes;
-        if batch.iter().any(|(item, _)| !is_own(item)) && stored.must_ask(Instant::now()) {
-            stored.update(router.stored_bytes_everywhere(catalogue).await);
-        }
-        let admitted = batch.iter().take_while(|(item, _)| {
-            is_own(item)
-                || stored
-                    .admit(queue.tenant, item.size_bytes.into(), limit)
-                    .is_ok()
-        });
-        batch.truncate(admitted.count());
-        (!batch.is_empty()).then_some(()).ok_or(Stall::Quota)
+    pub(super) async fn quota(&self, queue: &QueueRecord) -> Option<Quota<'_>> {
+        Quota::of(queue, self.relays, &self.view.router, &self.view.catalogue).await
     }
 
     /// Reads and decrypts the bodies of the first items of a batch. If the batch begins with items whose key is gone for

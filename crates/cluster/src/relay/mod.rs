@@ -4,6 +4,7 @@
 //! What a destination has taken is a fact that no failover changes. It is kept in memory, and committed as one trim for
 //! many batches at once. A new leader starts at the front, and the destination skips what it has.
 
+pub mod admission;
 mod lane;
 pub mod shared;
 

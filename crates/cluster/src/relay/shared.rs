@@ -55,7 +55,7 @@ pub struct Relays {
     partitions: Vec<PartitionRelay>,
     settings: OnceLock<RelaySettings>,
     counts: Mutex<TopicCounts>,
-    /// For the quotas of queues that subscribe to the topics of other tenants.
+    /// For the storage limits of the tenants that get deliveries.
     pub(super) stored_bytes: StoredBytes,
 }
 

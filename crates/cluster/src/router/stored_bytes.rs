@@ -16,12 +16,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
-use hikyaku_queue::PartitionId;
+use hikyaku_queue::{PartitionId, QueueId};
 use tokio::time::Instant;
 
 use super::Router;
 use super::pages::{all_pages, page};
 use crate::metadata::catalogue::Catalogue;
+use crate::partition::Charge;
 
 /// How long sums are used.
 const GOOD_FOR: Duration = Duration::from_secs(1);
@@ -29,7 +30,9 @@ const GOOD_FOR: Duration = Duration::from_secs(1);
 /// How long a leader may take to answer.
 const ANSWER_LIMIT: Duration = Duration::from_millis(500);
 
-pub type TenantBytes = BTreeMap<TenantId, u64>;
+pub type TenantBytes = BTreeMap<TenantId, Charge>;
+
+type Charges = BTreeMap<(TenantId, QueueId), Charge>;
 
 /// The answer of a leader of these partitions.
 pub struct LeaderAnswer {
@@ -57,8 +60,10 @@ struct Sums {
     asked_at: Option<Instant>,
     /// The last answer of each leader, and the partitions that it led then.
     by_node: BTreeMap<u64, (BTreeSet<PartitionId>, TenantBytes)>,
-    /// All answers together, and what this node has admitted since.
-    sums: TenantBytes,
+    /// All answers together.
+    reported: TenantBytes,
+    /// What this node has admitted since.
+    admitted: BTreeMap<TenantId, u64>,
 }
 
 impl StoredBytes {
@@ -90,50 +95,82 @@ impl StoredBytes {
         sums.by_node = by_node.collect();
         let mut all = TenantBytes::new();
         for (tenant, bytes) in sums.by_node.values().flat_map(|(_, bytes)| bytes) {
-            *all.entry(*tenant).or_default() += bytes;
+            *all.entry(*tenant).or_default() += *bytes;
         }
-        sums.sums = all;
+        sums.reported = all;
+        sums.admitted.clear();
+    }
+
+    /// What the leaders last reported for a tenant.
+    pub fn reported(&self, tenant: TenantId) -> Charge {
+        self.lock()
+            .reported
+            .get(&tenant)
+            .copied()
+            .unwrap_or_default()
     }
 
     /// Admits so many bytes, unless the tenant would exceed its limit.
     pub fn admit(&self, tenant: TenantId, bytes: u64, limit: u64) -> Result<(), TooManyBytes> {
+        let fits = |charge: Charge| charge.total().saturating_add(bytes) <= limit;
+        self.admit_if(tenant, bytes, fits)
+            .map_err(|charge| TooManyBytes {
+                limit,
+                stored: charge.total(),
+            })
+    }
+
+    /// Admits so many bytes of messages if the tenant's charge without them passes a test. The error is that charge.
+    pub fn admit_if(
+        &self,
+        tenant: TenantId,
+        bytes: u64,
+        has_room: impl FnOnce(Charge) -> bool,
+    ) -> Result<(), Charge> {
         let mut sums = self.lock();
-        let stored = sums.sums.entry(tenant).or_default();
-        let after = stored.saturating_add(bytes);
-        if after > limit {
-            let stored = *stored;
-            return Err(TooManyBytes { limit, stored });
+        let mut charge = sums.reported.get(&tenant).copied().unwrap_or_default();
+        let admitted = sums.admitted.entry(tenant).or_default();
+        charge.messages += *admitted;
+        if !has_room(charge) {
+            return Err(charge);
         }
-        *stored = after;
+        *admitted += bytes;
         Ok(())
     }
 }
 
 impl Router {
-    /// The bytes of each tenant in the partitions that are led here.
-    pub fn stored_bytes_here(&self, catalogue: &Catalogue) -> TenantBytes {
-        let mut bytes = TenantBytes::new();
+    /// The charges in the partitions that are led here: those of one tenant by queue, or those of all with the queue 0.
+    fn charges_here(&self, only: Option<TenantId>, catalogue: &Catalogue) -> Charges {
+        let mut charges = Charges::new();
         let handles = self.routes().iter().filter_map(|route| route.replica());
         for handle in handles.filter(|handle| handle.leadership().serving) {
-            // Most queues of a large cluster are empty, and need no lookup.
-            for (queue, stored) in handle.stored_bytes().into_iter().filter(|it| it.1 > 0) {
+            for (queue, charge) in handle.charges(catalogue) {
                 // The queue was deleted, and its messages are removed soon.
                 if let Some(record) = catalogue.get(queue)
                     && record.tenant != TenantId::SYSTEM
+                    && only.is_none_or(|tenant| tenant == record.tenant)
                 {
-                    *bytes.entry(record.tenant).or_default() += stored;
+                    let queue = only.map_or(QueueId(0), |_| queue);
+                    *charges.entry((record.tenant, queue)).or_default() += charge;
                 }
             }
         }
-        bytes
+        charges
     }
 
-    async fn stored_bytes_at(&self, node: u64, catalogue: &Catalogue) -> Option<TenantBytes> {
+    async fn charges_at(
+        &self,
+        node: u64,
+        only: Option<TenantId>,
+        catalogue: &Catalogue,
+    ) -> Option<Charges> {
         if node == self.node {
-            return Some(self.stored_bytes_here(catalogue));
+            return Some(self.charges_here(only, catalogue));
         }
-        let tenants = all_pages(|from| async move {
-            let request = wire::StoredBytesRequest { from };
+        let rows = all_pages(|from| async move {
+            let tenant = only.map(|tenant| tenant.to_string()).unwrap_or_default();
+            let request = wire::StoredBytesRequest { from, tenant };
             let page = self
                 .peers
                 .stored_bytes(node, request, ANSWER_LIMIT)
@@ -141,9 +178,50 @@ impl Router {
                 .ok()?;
             Some((page.tenants, page.next))
         });
-        let tenants = tenants.await?.into_iter();
-        let read = |it: wire::TenantBytes| Some((TenantId::parse(&it.tenant).ok()?, it.bytes));
-        Some(tenants.filter_map(read).collect())
+        Some(rows.await?.iter().filter_map(charge_from_wire).collect())
+    }
+
+    /// A page of the response to another node.
+    pub fn stored_bytes_page(
+        &self,
+        request: &wire::StoredBytesRequest,
+        catalogue: &Catalogue,
+    ) -> wire::StoredBytesResponse {
+        let only = TenantId::parse(&request.tenant).ok();
+        let rows = self
+            .charges_here(only, catalogue)
+            .into_iter()
+            .map(charge_to_wire);
+        let key = |row: &wire::TenantBytes| match only {
+            Some(_) => row.queue,
+            None => row.tenant.parse().expect("a tenant id is twelve digits"),
+        };
+        let (tenants, next) = page(rows, key, request.from, self.peers.message_bytes_max());
+        wire::StoredBytesResponse { tenants, next }
+    }
+
+    /// Asks every leader for the charges of one tenant.
+    pub async fn storage_of(
+        &self,
+        tenant: TenantId,
+        catalogue: &Catalogue,
+    ) -> BTreeMap<QueueId, Charge> {
+        let leaders: BTreeSet<u64> = self
+            .routes()
+            .iter()
+            .filter_map(|route| route.leader().node)
+            .collect();
+        let responses = leaders
+            .into_iter()
+            .map(|node| self.charges_at(node, Some(tenant), catalogue));
+        let mut queues = BTreeMap::<QueueId, Charge>::new();
+        for ((owner, queue), charge) in join_all(responses).await.into_iter().flatten().flatten() {
+            // An older release responds with all tenants.
+            if owner == tenant {
+                *queues.entry(queue).or_default() += charge;
+            }
+        }
+        queues
     }
 
     /// Asks every leader.
@@ -158,29 +236,40 @@ impl Router {
             }
         }
         let answers = leaders.into_iter().map(|(node, leads)| async move {
-            let bytes = self.stored_bytes_at(node, catalogue).await;
+            let charges = self.charges_at(node, None, catalogue).await;
+            let bytes = charges.map(|charges| {
+                let rows = charges.into_iter();
+                rows.map(|((tenant, _), charge)| (tenant, charge)).collect()
+            });
             (node, LeaderAnswer { leads, bytes })
         });
         join_all(answers).await.into_iter().collect()
     }
 }
 
-/// A page of the response to another node.
-pub fn stored_bytes_to_wire(
-    bytes: TenantBytes,
-    from: Option<u64>,
-    message_bytes_max: usize,
-) -> wire::StoredBytesResponse {
-    let tenants = bytes
-        .into_iter()
-        .filter(|(_, bytes)| *bytes > 0)
-        .map(|(tenant, bytes)| wire::TenantBytes {
-            tenant: tenant.to_string(),
-            bytes,
-        });
-    let id = |it: &wire::TenantBytes| it.tenant.parse().expect("a tenant id is twelve digits");
-    let (tenants, next) = page(tenants, id, from, message_bytes_max);
-    wire::StoredBytesResponse { tenants, next }
+fn charge_to_wire(((tenant, queue), charge): ((TenantId, QueueId), Charge)) -> wire::TenantBytes {
+    wire::TenantBytes {
+        tenant: tenant.to_string(),
+        bytes: charge.total(),
+        queue: queue.0,
+        history: charge.history,
+        backlog: charge.backlog,
+        inherited: charge.inherited,
+    }
+}
+
+fn charge_from_wire(row: &wire::TenantBytes) -> Option<((TenantId, QueueId), Charge)> {
+    let parts = [row.history, row.backlog, row.inherited];
+    let charge = Charge {
+        messages: parts.into_iter().try_fold(row.bytes, u64::checked_sub)?,
+        history: row.history,
+        backlog: row.backlog,
+        inherited: row.inherited,
+    };
+    Some((
+        (TenantId::parse(&row.tenant).ok()?, QueueId(row.queue)),
+        charge,
+    ))
 }
 
 #[cfg(test)]
@@ -193,7 +282,13 @@ mod tests {
 
     /// The answer of a leader of these partitions.
     fn answer(leads: &[u32], bytes: &[(u8, u64)]) -> LeaderAnswer {
-        let bytes = bytes.iter().map(|(digit, bytes)| (tenant(*digit), *bytes));
+        let charge = |messages| Charge {
+            messages,
+            ..Charge::default()
+        };
+        let bytes = bytes
+            .iter()
+            .map(|(digit, bytes)| (tenant(*digit), charge(*bytes)));
         LeaderAnswer {
             bytes: Some(bytes.collect()),
             ..silent(leads)
@@ -205,6 +300,19 @@ mod tests {
             leads: leads.iter().copied().map(PartitionId).collect(),
             bytes: None,
         }
+    }
+
+    #[test]
+    fn a_charge_keeps_its_parts_between_nodes_and_older_ones_read_its_total() {
+        let charge = Charge {
+            messages: 1,
+            history: 20,
+            backlog: 300,
+            inherited: 4_000,
+        };
+        let row = ((tenant(1), QueueId(7)), charge);
+        assert_eq!(charge_to_wire(row).bytes, 4_321);
+        assert_eq!(charge_from_wire(&charge_to_wire(row)), Some(row));
     }
 
     #[test]

@@ -152,13 +152,12 @@ impl Reporting<'_> {
 /// One interval of storage for each tenant's queue with messages in a partition.
 fn stored_rows(node: &Node, partition: &PartitionHandle) -> Rows {
     let mut rows = Rows::new();
-    let stored = partition.stored_bytes().into_iter();
-    for (queue, bytes) in stored.filter(|(_, bytes)| *bytes > 0) {
+    for (queue, charge) in partition.charges(node.catalogue()) {
         let record = node.catalogue().get(queue);
         if let Some(record) = record.filter(|it| it.tenant != TenantId::SYSTEM) {
             let (tenant, queue) = (record.tenant, record.name.clone());
             let row = rows.entry(UsageKey { tenant, queue }).or_default();
-            row.quantities.byte_minutes = bytes.saturating_mul(SAMPLE_MINUTES);
+            row.quantities.byte_minutes = charge.total().saturating_mul(SAMPLE_MINUTES);
         }
     }
     rows

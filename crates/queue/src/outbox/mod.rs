@@ -8,6 +8,7 @@
 
 mod checkpoint;
 pub(crate) mod commands;
+pub(crate) mod flows;
 pub(crate) mod statistics;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -16,6 +17,7 @@ use crate::ids::{Name, PackedName, PartitionId, QueueId, SubscriptionId};
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::replay::ReplayItem;
 use commands::{Destination, Failure, Publish, Purpose, Report, Route, Target};
+use flows::Flows;
 use statistics::{
     Backlog, DeliveryCounts, StatisticsPage, SubscriptionStatistics, TopicStatistics,
 };
@@ -48,7 +50,7 @@ pub struct Item {
     pub topic: QueueId,
     /// The subscription that matched it.
     pub subscription: SubscriptionId,
-    /// What it counts towards the stored bytes of the topic's owner.
+    /// What it counts towards stored bytes.
     pub size_bytes: u32,
     /// See [`Target::format`].
     pub format: u8,
@@ -80,14 +82,6 @@ impl Item {
         self.body.name()
     }
 
-    /// A replay that waits for its owner's limit must not use that up itself.
-    fn stored_bytes(&self) -> u32 {
-        match self.purpose {
-            Purpose::Replay => 0,
-            _ => self.size_bytes,
-        }
-    }
-
     /// The `SequenceNumber` of its publish, in a partition of this epoch.
     pub(crate) fn sequence(&self, epoch: u8) -> u64 {
         self.body.sequence(epoch)
@@ -107,6 +101,7 @@ pub struct Outboxes {
     /// The highest number that a queue has taken from a source partition. Removed only with the queue.
     marks: BTreeMap<(QueueId, PartitionId), u64>,
     topics: BTreeMap<QueueId, TopicStatistics>,
+    flows: Flows,
     /// The totals for the estimate of memory.
     item_count: usize,
     subscription_count: usize,
@@ -156,12 +151,6 @@ impl Outboxes {
         topic.map(|it| it.page(after)).unwrap_or_default()
     }
 
-    /// The bytes that wait for delivery, for each topic that has some.
-    pub fn stored_bytes(&self) -> impl Iterator<Item = (QueueId, u64)> {
-        let topics = self.topics.iter().filter(|(_, it)| it.backlog.messages > 0);
-        topics.map(|(topic, it)| (*topic, it.backlog.bytes))
-    }
-
     /// Estimated memory, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.item_count * size_of::<Item>()
@@ -170,12 +159,17 @@ impl Outboxes {
             + (self.topics.len() + self.subscription_count) * STATISTICS_BYTES
     }
 
-    /// The part of [`Self::bytes`] that each topic holds.
+    /// The parts of [`Self::bytes`] that topics hold. The items of a deleted topic count for their queues.
     pub(crate) fn bytes_by_topic(&self) -> impl Iterator<Item = (QueueId, usize)> {
-        self.topics.iter().map(|(topic, it)| {
-            let items = it.backlog.messages as usize * size_of::<Item>();
-            (*topic, items + it.subscriptions.len() * STATISTICS_BYTES)
-        })
+        let items = self.flows().map(|(flow, size)| {
+            let holder = match self.topics.get(&flow.source) {
+                Some(topic) if !topic.is_deleted => flow.source,
+                Some(_) | None => flow.destination.queue,
+            };
+            (holder, size.items * size_of::<Item>())
+        });
+        let topics = self.topics.iter();
+        items.chain(topics.map(|(id, topic)| (*id, topic.subscriptions.len() * STATISTICS_BYTES)))
     }
 
     /// Adds each body that an item refers to, once.
@@ -363,7 +357,8 @@ impl Outboxes {
         let statistics = self.statistics(item.topic, item.subscription);
         statistics.backlog_for(item.purpose).add(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
-        topic.backlog.add(item.stored_bytes());
+        topic.backlog.add(item.size_bytes);
+        self.flows.add(to, &item);
     }
 
     /// Removes the first item of an outbox if its number is at most `through`.
@@ -375,16 +370,17 @@ impl Outboxes {
         } else if items.len() < items.capacity() / 4 {
             items.shrink_to(items.capacity() / 2);
         }
-        self.count_removed(&item);
+        self.count_removed(to, &item);
         Some(item)
     }
 
-    fn count_removed(&mut self, item: &Item) {
+    fn count_removed(&mut self, to: Destination, item: &Item) {
         self.item_count -= 1;
         let statistics = self.statistics(item.topic, item.subscription);
         statistics.backlog_for(item.purpose).remove(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
-        topic.backlog.remove(item.stored_bytes());
+        topic.backlog.remove(item.size_bytes);
+        self.flows.remove(to, item);
     }
 
     /// Removes the waiting copies of a queue's replays, and returns how many there were.
@@ -396,13 +392,16 @@ impl Outboxes {
         {
             return 0;
         }
-        let mut discarded: Vec<Item> = Vec::new();
-        self.items.retain(|_, items| {
-            discarded.extend(items.iter().filter(|it| it.topic == queue));
+        let mut discarded: Vec<(Destination, Item)> = Vec::new();
+        self.items.retain(|to, items| {
+            let copies = items.iter().filter(|it| it.topic == queue);
+            discarded.extend(copies.map(|item| (*to, *item)));
             items.retain(|it| it.topic != queue);
             !items.is_empty()
         });
-        discarded.iter().for_each(|it| self.count_removed(it));
+        for (to, item) in &discarded {
+            self.count_removed(*to, item);
+        }
         discarded.len() as u64
     }
 

@@ -4,9 +4,11 @@ use super::{Hosted, Partition};
 use crate::descriptor::Descriptor;
 use crate::format::Feature;
 use crate::ids::{Name, PackedName, QueueId, RequestId};
+use crate::messages::history::History;
 use crate::messages::live_run::{LiveRun, union};
 use crate::messages::scheduled::Moment;
 use crate::operation;
+use crate::outbox::flows::Flow;
 use crate::slice::Slice;
 use crate::slice::counts::Counts;
 use crate::slice::peek::{Look, PeekPage};
@@ -109,12 +111,30 @@ impl Partition {
         self.slice(queue).map_or(0, Slice::stored_bytes)
     }
 
+    /// The part of [`Partition::stored_bytes`] that is in the history.
+    pub fn history_bytes(&self, queue: QueueId) -> u64 {
+        let history = self.slice(queue).and_then(Slice::history);
+        history.map_or(0, History::stored_bytes)
+    }
+
+    /// The stored bytes of each flow in the outboxes. The copies of a replay share their bodies with the history, so they
+    /// count only as far as they exceed it, after it has expired or been deleted.
+    pub fn waiting_bytes(&self) -> impl Iterator<Item = (Flow, u64)> {
+        self.outboxes.flows().map(|(flow, size)| {
+            let shared = self.history_bytes(flow.source);
+            (
+                flow,
+                size.published_bytes + size.replayed_bytes.saturating_sub(shared),
+            )
+        })
+    }
+
     /// The bytes of memory the partition holds, estimated.
     pub fn state_bytes(&self) -> usize {
         self.slice_bytes + self.requests.bytes() + self.outboxes.bytes()
     }
 
-    /// The part of [`Partition::state_bytes`] that each queue holds. A topic may appear twice.
+    /// The part of [`Partition::state_bytes`] that each queue holds. A queue may appear several times.
     pub fn state_bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
         let slices = self.slices.iter().map(|(queue, it)| (*queue, it.bytes));
         slices.chain(self.outboxes.bytes_by_topic())

@@ -123,14 +123,9 @@ fn a_body_is_stored_once_and_kept_until_every_subscriber_has_it() {
         count,
     };
     assert_eq!(source.partition.live_runs(), [run(0, 2)]);
-    assert_eq!(
-        source
-            .partition
-            .outboxes()
-            .stored_bytes()
-            .collect::<Vec<_>>(),
-        [(TOPIC, 5)]
-    );
+    let flows = source.partition.waiting_bytes();
+    let bytes: Vec<_> = flows.map(|(flow, bytes)| (flow.source, bytes)).collect();
+    assert_eq!(bytes, [(TOPIC, 3), (TOPIC, 2)]);
     trim(&mut source, QUEUE, u64::MAX);
     assert_eq!(source.partition.live_runs(), [run(1, 1)]);
     trim(&mut source, DEAD_LETTERS, u64::MAX);

@@ -1,0 +1,85 @@
+//! Assigns each stored byte of a partition to one queue record, whose owner is charged for it.
+//!
+//! An outbox item counts for its topic. Once the publisher has let go of it, by deleting the topic or ending another
+//! tenant's subscription, its destination inherits it. What counts for a deleted queue is removed within seconds.
+
+use std::collections::BTreeMap;
+use std::ops::AddAssign;
+
+use hikyaku_metadata::SubscriptionState;
+use hikyaku_queue::{Flow, QueueId};
+
+use super::handle::PartitionHandle;
+use crate::metadata::catalogue::Catalogue;
+
+/// The stored bytes of a queue, a topic, a buffer or a whole tenant, by where they are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Charge {
+    /// In queues and buffers.
+    pub messages: u64,
+    /// In histories and archives.
+    pub history: u64,
+    /// In outboxes, on their way from it.
+    pub backlog: u64,
+    /// In outboxes, on their way to it from deleted topics and ended subscriptions.
+    pub inherited: u64,
+}
+
+impl Charge {
+    /// What counts towards the limit.
+    pub fn total(self) -> u64 {
+        self.messages + self.history + self.backlog + self.inherited
+    }
+}
+
+impl AddAssign for Charge {
+    fn add_assign(&mut self, more: Self) {
+        self.messages += more.messages;
+        self.history += more.history;
+        self.backlog += more.backlog;
+        self.inherited += more.inherited;
+    }
+}
+
+impl PartitionHandle {
+    /// The charge of each queue record that stores something here.
+    pub fn charges(&self, catalogue: &Catalogue) -> BTreeMap<QueueId, Charge> {
+        let (mut charges, flows): (BTreeMap<_, _>, Vec<_>) = self.group().with_machine(|machine| {
+            let partition = &machine.0;
+            let stored = partition
+                .queues()
+                .map(|queue| (queue, partition.stored_bytes(queue)));
+            let charges = stored
+                .filter(|(_, bytes)| *bytes > 0)
+                .map(|(queue, bytes)| {
+                    let history = partition.history_bytes(queue);
+                    let charge = Charge {
+                        messages: bytes - history,
+                        history,
+                        ..Charge::default()
+                    };
+                    (queue, charge)
+                });
+            (charges.collect(), partition.waiting_bytes().collect())
+        });
+        for (flow, bytes) in flows.into_iter().filter(|(_, bytes)| *bytes > 0) {
+            match is_inherited(flow, catalogue) {
+                true => charges.entry(flow.destination.queue).or_default().inherited += bytes,
+                false => charges.entry(flow.source).or_default().backlog += bytes,
+            }
+        }
+        charges
+    }
+}
+
+/// Whether a flow counts for its destination rather than its source.
+pub fn is_inherited(flow: Flow, catalogue: &Catalogue) -> bool {
+    let Some(source) = catalogue.get(flow.source) else {
+        return true;
+    };
+    let queue = catalogue.get(flow.destination.queue);
+    queue.is_some_and(|queue| queue.tenant != source.tenant)
+        && catalogue
+            .subscription(flow.subscription)
+            .is_none_or(|subscription| subscription.state != SubscriptionState::Confirmed)
+}

@@ -1,0 +1,87 @@
+//! Decides whether the owner of a queue has room for a delivery.
+//!
+//! Bytes in outboxes never count here. Only a delivery frees them, so an outbox would wait for the items behind its first,
+//! and two tenants that subscribe to each other would wait for each other. Nor does the size of the message count: one
+//! that is larger than the room, or than the limit, would block its outbox although the queue is empty.
+
+use hikyaku_metadata::{Limit, QueueRecord, TenantId};
+use hikyaku_queue::{Item, Purpose};
+use tokio::time::Instant;
+
+use super::shared::Relays;
+use crate::metadata::catalogue::Catalogue;
+use crate::partition::Charge;
+use crate::router::Router;
+use crate::router::stored_bytes::StoredBytes;
+
+/// A tenant's own messages were admitted when they were published, and other tenants can fill its queues up to the limit
+/// meanwhile. They wait only above this multiple of the limit, which bounds the effect of an underestimated publish.
+const OWN_LIMIT_FACTOR: u64 = 2;
+
+/// The storage limit of a queue's owner.
+#[derive(Clone, Copy)]
+pub struct Quota<'a> {
+    catalogue: &'a Catalogue,
+    stored: &'a StoredBytes,
+    owner: TenantId,
+    has_history: bool,
+    limit: u64,
+}
+
+impl<'a> Quota<'a> {
+    /// The quota for deliveries to a queue, with recent totals; `None` if its owner has no limit.
+    pub async fn of(
+        queue: &QueueRecord,
+        relays: &'a Relays,
+        router: &Router,
+        catalogue: &'a Catalogue,
+    ) -> Option<Self> {
+        let own = catalogue.limits_of(queue.tenant).get(Limit::StoredBytes);
+        let configured = relays
+            .settings()
+            .and_then(|settings| settings.stored_bytes_max);
+        let limit = own.into_iter().chain(configured).min()?;
+        let stored = &relays.stored_bytes;
+        if stored.must_ask(Instant::now()) {
+            stored.update(router.stored_bytes_everywhere(catalogue).await);
+        }
+        Some(Self {
+            catalogue,
+            stored,
+            owner: queue.tenant,
+            has_history: queue.options().history_seconds.is_some(),
+            limit,
+        })
+    }
+
+    /// Whether an item may be delivered now. If so, it counts with its rendered size.
+    pub fn admit(self, item: &Item, size_bytes: u32) -> bool {
+        if item.purpose == Purpose::Replay {
+            // A copy enters no history, and must not wait for the one that it comes from.
+            return self.admit_if(size_bytes, |charge| charge.messages < self.limit);
+        }
+        let topic = self.catalogue.get(item.topic);
+        if topic.is_some_and(|topic| topic.tenant == self.owner) {
+            let ceiling = self.limit.saturating_mul(OWN_LIMIT_FACTOR);
+            return self.admit_if(size_bytes, |charge| charge.messages <= ceiling);
+        }
+        self.admit_foreign(size_bytes)
+    }
+
+    /// The same for a message from another tenant.
+    pub fn admit_foreign(self, size_bytes: u32) -> bool {
+        self.admit_if(size_bytes, |charge| !self.is_full(charge))
+    }
+
+    fn admit_if(self, size_bytes: u32, has_room: impl FnOnce(Charge) -> bool) -> bool {
+        self.stored
+            .admit_if(self.owner, size_bytes.into(), has_room)
+            .is_ok()
+    }
+
+    /// Consuming does not shrink a history, so histories count only if the delivery adds to one.
+    fn is_full(self, charge: Charge) -> bool {
+        let history = if self.has_history { charge.history } else { 0 };
+        charge.messages + history >= self.limit
+    }
+}
