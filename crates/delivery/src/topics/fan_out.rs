@@ -66,12 +66,10 @@ impl FanOut {
         routes.filter(move |it| it.messages >> position & 1 == 1)
     }
 
-    /// How many copies of a message will be stored.
-    pub fn copies_of(&self, position: usize) -> usize {
+    /// Where the copies of a message will be stored.
+    pub(super) fn targets_of(&self, position: usize) -> impl Iterator<Item = &Target> {
         let routes = self.routes_of(position);
-        routes
-            .filter(|it| it.target.is_ok() || it.dead_letter.is_some())
-            .count()
+        routes.filter_map(|route| route.target.as_ref().ok().or(route.dead_letter.as_ref()))
     }
 
     /// The protocols whose envelope of a message may be delivered.

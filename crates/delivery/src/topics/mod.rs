@@ -1,5 +1,6 @@
 //! What this process needs to fan published messages out: subscriptions in parsed form, a signing key, an HTTP client.
 
+mod copies;
 mod cpu_slots;
 pub(crate) mod fan_out;
 pub(crate) mod plans;

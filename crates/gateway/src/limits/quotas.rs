@@ -50,27 +50,37 @@ pub(crate) fn too_many_queues<A, G>(
     QuotaExceeded::Queues(Quota { name, value })
 }
 
+/// The limit on the stored bytes of `owner`, if it has one.
+pub(crate) fn storage_quota<A, G>(
+    context: &RequestContext<'_, A, G>,
+    owner: TenantId,
+) -> Option<Quota> {
+    let limit = Limit::StoredBytes;
+    let own = context.node.catalogue().limits_of(owner).get(limit);
+    let configured = context.limits.tenant_stored_bytes.map(NonZeroU64::get);
+    let value = own.into_iter().chain(configured).min()?;
+    let name = if own == Some(value) {
+        limit.name()
+    } else {
+        STORED_BYTES_KEY
+    };
+    Some(Quota { name, value })
+}
+
 /// Checks that `owner` may store messages of these sizes in bytes, whoever sends them. Returns one result per message.
 pub(crate) async fn admit_messages<A, G>(
     context: &RequestContext<'_, A, G>,
     owner: TenantId,
     sizes: impl ExactSizeIterator<Item = u64>,
 ) -> Vec<Result<(), QuotaExceeded>> {
-    let (node, limit) = (context.node, Limit::StoredBytes);
-    let own = node.catalogue().limits_of(owner).get(limit);
-    let configured = context.limits.tenant_stored_bytes.map(NonZeroU64::get);
-    let Some(value) = own.into_iter().chain(configured).min() else {
+    let Some(quota) = storage_quota(context, owner) else {
         return vec![Ok(()); sizes.len()];
     };
-    let name = if own == Some(value) {
-        limit.name()
-    } else {
-        STORED_BYTES_KEY
-    };
+    let node = context.node;
     let reject = |_| {
-        node.limit_rejections().count(owner, limit);
-        QuotaExceeded::StoredBytes(Quota { name, value })
+        node.limit_rejections().count(owner, Limit::StoredBytes);
+        QuotaExceeded::StoredBytes(quota)
     };
-    let admitted = node.admit_bytes(owner, sizes, value).await;
+    let admitted = node.admit_bytes(owner, sizes, quota.value).await;
     admitted.into_iter().map(|it| it.map_err(reject)).collect()
 }

@@ -8,6 +8,7 @@ mod confirmations;
 mod errors;
 pub(crate) mod publish;
 pub(crate) mod replays;
+mod storage_quota;
 pub(crate) mod subscriptions;
 pub(crate) mod topics;
 

@@ -21,7 +21,7 @@ use hikyaku_sqs::message::stored::MessageId;
 
 use super::call::Call;
 use super::errors::{of_call, unavailable};
-use crate::limits::quotas;
+use super::storage_quota;
 
 /// For fair shares, in units of a small request: what a signed message costs, and how many subscriptions cost one.
 const SIGNED_COST: usize = 16;
@@ -153,17 +153,11 @@ async fn publish_to(
         if fan_out.has_unresolved_queue && !is_current {
             continue;
         }
-        let archived = usize::from(plan.topic.options().history_seconds.is_some());
-        let stored = messages
-            .iter()
-            .enumerate()
-            .map(|(at, it)| (it.size_bytes * (fan_out.copies_of(at) + archived)) as u64);
-        for room in
-            quotas::admit_messages(call, plan.topic.tenant, std::iter::once(stored.sum())).await
-        {
-            room?;
+        let sizes = storage_quota::admit(&plan.topic, &topic_arn, &fan_out, messages, call).await?;
+        let (mut heads, bodies) = encode(&plan, &fan_out, &topic_arn, messages, call).await?;
+        for (head, size) in heads.iter_mut().zip(sizes) {
+            head.size_bytes = u32::try_from(size).expect("an envelope is at most a few MiB");
         }
-        let (heads, bodies) = encode(&plan, &fan_out, &topic_arn, messages, call).await?;
         let command = Publish {
             messages: heads,
             subscribers: fan_out.subscribers,
