@@ -215,6 +215,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         DEV,
         "hikyaku tenant limits acme --stored-bytes 10GiB --queues inherit\nhikyaku tenant limits acme",
     ),
+    ("tenant storage", DEV, "hikyaku tenant storage acme"),
     ("tenant suspend", DEV, "hikyaku tenant suspend acme"),
     ("tenant resume", DEV, "hikyaku tenant resume acme"),
     ("tenant delete", DEV, "hikyaku tenant delete acme --yes"),

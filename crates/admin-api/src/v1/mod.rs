@@ -39,7 +39,7 @@ pub use plans::{DeletePlan, GetPlan, ListPlans, Plan, PlanDefinition, PutPlan};
 pub use queues::{ListQueues, Queue};
 pub use tenants::{
     CreateTenant, CreatedTenant, DeleteTenant, GetLimits, GetTenant, LimitUsage, ListTenants,
-    Tenant, TenantChanges, TenantLimits, TenantState, UpdateLimits, UpdateTenant,
+    StorageUsage, Tenant, TenantChanges, TenantLimits, TenantState, UpdateLimits, UpdateTenant,
 };
 pub use tokens::{
     CreateToken, CreatedToken, DeleteToken, GetIdentity, Identity, ListTokens, Token,

@@ -181,6 +181,26 @@ pub struct TenantLimits {
     pub effective_limits: Limits,
     /// Its current use.
     pub usage: LimitUsage,
+    /// Where its stored bytes are: the 1,000 largest holders, largest first.
+    #[serde(default)]
+    pub storage: Vec<StorageUsage>,
+}
+
+/// The stored bytes that a tenant is charged for one queue, topic or HTTP subscription.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct StorageUsage {
+    /// `queue`, `topic` or `webhook`.
+    pub kind: String,
+    /// The name of the queue or topic. For a webhook, `TOPIC:ID`, which is the end of its subscription's ARN.
+    pub name: String,
+    /// Messages in the queue, or in the webhook's buffer.
+    pub message_bytes: u64,
+    /// The queue's history, or the topic's archive.
+    pub history_bytes: u64,
+    /// Messages that wait for the topic's subscribers, or for the destination of a replay.
+    pub backlog_bytes: u64,
+    /// Messages that wait for the queue, from deleted topics and ended subscriptions.
+    pub inherited_bytes: u64,
 }
 
 /// A tenant's current use across the cluster. A value is null while it is unknown.

@@ -6,6 +6,7 @@ use hikyaku_admin_api::v1;
 use hikyaku_metadata::{Limit, Limits, UNLIMITED};
 use tonic::Status;
 
+use super::storage;
 use crate::operations::request::{invalid, no_such_tenant, unavailable};
 use crate::service::Call;
 
@@ -18,7 +19,7 @@ pub(crate) async fn get(
     node.read_barrier().await.map_err(unavailable)?;
     let record = node.catalogue().tenant_or_default(tenant);
     let record = record.ok_or_else(|| no_such_tenant(&request.tenant))?;
-    let stored = node.stored_bytes_by_tenant().await;
+    let charges = node.storage_of(tenant).await;
     let load = node.tenant_load(tenant).await;
     Ok(v1::TenantLimits {
         tenant: tenant.to_string(),
@@ -26,12 +27,13 @@ pub(crate) async fn get(
         limits: to_json(record.settings.limits),
         effective_limits: effective(node.catalogue().limits_of(tenant)),
         usage: v1::LimitUsage {
-            stored_bytes: Some(stored.get(&tenant).copied().unwrap_or(0)),
+            stored_bytes: Some(charges.values().map(|charge| charge.total()).sum()),
             queues: node.catalogue().limited_count_of(tenant) as u64,
             requests_per_second: load.map(|it| rounded(it.requests_per_second)),
             bytes_per_second: load.map(|it| rounded(it.bytes_per_second)),
             connections: load.map(|it| it.connections),
         },
+        storage: storage::largest(tenant, charges, node.catalogue()),
     })
 }
 

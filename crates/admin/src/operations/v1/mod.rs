@@ -9,6 +9,7 @@ pub(super) mod keys;
 pub(super) mod limits;
 pub(super) mod plans;
 pub(super) mod queues;
+mod storage;
 pub(super) mod tenants;
 pub(super) mod tokens;
 pub(super) mod update_limits;

@@ -4,6 +4,7 @@ pub mod key;
 mod limits;
 pub mod plan;
 mod provisioning;
+mod storage;
 pub mod usage;
 
 use super::block_on;
@@ -52,6 +53,8 @@ enum Command {
         #[command(flatten)]
         changes: LimitArgs,
     },
+    /// Show which queues, topics and HTTP subscriptions hold a tenant's stored bytes, largest first.
+    Storage(One),
     /// Suspend a tenant. Its requests are rejected; its queues and access keys are kept.
     Suspend(One),
     /// Reactivate a suspended tenant.
@@ -163,6 +166,7 @@ impl Tenant {
             Command::Show(one) => block_on(show(args, &one.tenant)),
             Command::Update(changes) => block_on(update(args, changes)),
             Command::Limits { one, changes } => block_on(limit(args, one.tenant, changes.patch())),
+            Command::Storage(one) => block_on(storage::show(args, one.tenant)),
             Command::Suspend(one) => block_on(set(args, one, wire::TenantState::Suspended)),
             Command::Resume(one) => block_on(set(args, one, wire::TenantState::Active)),
             Command::Delete { one, yes } => block_on(delete(args, one, yes)),
