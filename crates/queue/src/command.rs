@@ -10,7 +10,7 @@ use crate::descriptor::Descriptor;
 use crate::format::{Feature, FormatLevel};
 use crate::handle::ReceiptHandle;
 use crate::ids::{MoveTaskId, Name, ORDINAL_LIMIT, QueueId, RequestId, SubscriptionId};
-use crate::outbox::commands::{Deliver, Destination, Publish, Report};
+use crate::outbox::commands::{Deliver, Destination, Publish, Redirect, Report};
 use crate::replay::ReplayStep;
 use crate::send_message::SendMessage;
 
@@ -140,6 +140,8 @@ pub enum Operation {
     ReadReplays,
     /// Adds messages of a backup.
     Restore(Restore),
+    /// Replaces [`Operation::Abandon`] from [`Feature::OrderedDeadLetters`] on.
+    Redirect(Redirect),
 }
 
 impl Operation {
@@ -149,6 +151,7 @@ impl Operation {
             self,
             Self::Publish(_)
                 | Self::Deliver(_)
+                | Self::Redirect(_)
                 | Self::Trim { .. }
                 | Self::Abandon { .. }
                 | Self::Report(_)
@@ -160,6 +163,7 @@ impl Operation {
     pub fn required_level(&self) -> FormatLevel {
         let of_options = Feature::QueueOptions.level();
         match self {
+            Self::Redirect(_) => Feature::OrderedDeadLetters.level(),
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
             Self::Restore(_) => Feature::Restore.level(),
             Self::Send { messages } if messages.iter().any(SendMessage::has_options) => of_options,
@@ -186,6 +190,7 @@ impl Operation {
                     .sum()
             }
             Self::Restore(restore) => 320 * restore.messages.len(),
+            Self::Redirect(redirect) => 24 * redirect.dead_letters.len(),
             Self::Trim { taken } => 24 * taken.len(),
             Self::Replay(step) => 64 * step.items.len(),
             _ => 0,
@@ -264,6 +269,7 @@ variants!(Operation {
     19 => Replay(step),
     20 => ReadReplays,
     21 => Restore(restore),
+    24 => Redirect(redirect),
 });
 
 fields! { ChosenMessage { name, message_group } }

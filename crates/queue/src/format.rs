@@ -69,6 +69,7 @@ features! {
     9 QueueOptions: "Queues have priorities, expiry, backoff, long delays and a history; FIFO topics have an archive.",
     10 Restore: "Records and messages can be restored from a backup.",
     10 Encryption: "Tenants have data keys, and message bodies can be encrypted.",
+    11 OrderedDeadLetters: "The backlog of a deleted queue reaches a FIFO dead-letter queue in the order of each group.",
 }
 
 impl FormatLevel {
@@ -97,6 +98,7 @@ impl FormatLevel {
             8 => Some("0.7.0"),
             9 => Some("0.8.0"),
             10 => Some("0.9.0"),
+            11 => Some("0.10.0"),
             _ => None,
         }
     }

@@ -49,7 +49,7 @@ pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, Subs
 pub use messages::live_run::LiveRun;
 pub use options::{Backoff, MessageOptions, OnExpiry, Priority, QueueOptions, SHORT_DELAY_MAX_MS};
 pub use outbox::commands::{
-    Deliver, Destination, Failure, Publish, Purpose, Report, Route, Subscriber, Target,
+    Deliver, Destination, Failure, Publish, Purpose, Redirect, Report, Route, Subscriber, Target,
 };
 pub use outbox::flows::Flow;
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};

@@ -1,5 +1,7 @@
 //! Sends the items of one outbox to its queue, a batch at a time.
 
+mod abandon;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,6 +57,8 @@ enum Stall {
     Unreadable,
     #[error("an encryption key is unavailable")]
     Key,
+    #[error("earlier messages are still moving to the dead-letter queue")]
+    EarlierItems,
     #[error("the queue has left the partition")]
     Moved,
     #[error("the metadata leader is unreachable")]
@@ -270,24 +274,6 @@ impl Lane<'_> {
                 Purpose::Buffer | Purpose::Replay => {}
             }
         }
-    }
-
-    async fn abandon(self, destination: Destination) -> Result<(), Stall> {
-        let source = self.source.partition();
-        let state = self.relays.of(source);
-        let taken = state.taken_by(destination);
-        let request = Request::new(
-            source,
-            QueueId(0),
-            Operation::Abandon { destination, taken },
-        );
-        if let Reply::Abandoned { failed, dropped } = self.view.router.call(&request).await?.reply {
-            let mut counts = self.relays.counts();
-            counts.deliveries.failed += u64::from(failed);
-            counts.dropped += u64::from(dropped);
-        }
-        state.progress.notify_waiters();
-        Ok(())
     }
 
     async fn report(self, first: &Item, stall: Stall) {

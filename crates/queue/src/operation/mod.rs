@@ -66,6 +66,7 @@ pub(crate) fn apply(
         | Operation::Restore(_)
         | Operation::Publish(_)
         | Operation::Deliver(_)
+        | Operation::Redirect(_)
         | Operation::Trim { .. }
         | Operation::Abandon { .. }
         | Operation::Report(_)

@@ -1,5 +1,7 @@
 //! The commands of topics and of delivery between partitions.
 
+use std::collections::BTreeMap;
+
 use crate::coded::{fields, variants};
 use crate::ids::{PartitionId, QueueId, SubscriptionId};
 use crate::send_message::SendMessage;
@@ -105,6 +107,19 @@ pub struct Deliver {
     pub capacity: Option<u32>,
 }
 
+/// Moves the first items for a deleted queue to the dead-letter queues of their subscriptions, and drops those without one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Redirect {
+    /// The outbox.
+    pub destination: Destination,
+    /// The highest number that the queue had taken.
+    pub taken: u64,
+    /// The last item to move.
+    pub through: u64,
+    /// The outboxes for the items whose message group decides the partition, by item number.
+    pub dead_letters: BTreeMap<u64, Destination>,
+}
+
 /// Adds what happened outside the topic's partitions to the statistics of a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
@@ -139,6 +154,7 @@ fields! { Route { messages, target, dead_letter } }
 fields! { Target { destination, format, is_buffer } }
 fields! { Destination { queue, partition } }
 fields! { Deliver { source, messages, capacity } }
+fields! { Redirect { destination, taken, through, dead_letters } }
 fields! { Report { subscription, delivered, failed, dead_lettered, error } }
 
 variants!(Purpose { 1 => Queue, 2 => Buffer, 3 => DeadLetter, 4 => Replay, });

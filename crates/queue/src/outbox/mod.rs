@@ -6,6 +6,7 @@
 //!
 //! Invariants: numbers rise within an outbox; no outbox is empty; the backlog of a subscription counts its items.
 
+mod abandon;
 mod checkpoint;
 pub(crate) mod commands;
 pub(crate) mod flows;
@@ -28,9 +29,6 @@ const TIME_SHIFT: u32 = 20;
 
 /// The most bytes that may wait for one subscription in one partition.
 const BACKLOG_BYTES_MAX: u64 = 1 << 30;
-
-/// The most items that one command takes out of the outbox of a deleted queue.
-const ABANDONED_MAX: usize = 10_000;
 
 /// The most subscriptions of a topic that reports create statistics for. Publishes remove those that have ended.
 const REPORTED_MAX: usize = 20_000;
@@ -234,12 +232,13 @@ impl Outboxes {
         full.map(|subscriber| subscriber.id)
     }
 
-    /// Appends the items of a publish for which [`Self::first_full`] found room.
+    /// Appends the items of a publish for which [`Self::first_full`] found room. `holding` is for ordered dead letters.
     pub(crate) fn publish(
         &mut self,
         topic: QueueId,
         publish: &Publish,
         accepted: &[Accepted],
+        holding: Option<Destination>,
         day_ms: u64,
     ) {
         self.topics.entry(topic).or_default().published += accepted.len() as u64;
@@ -259,7 +258,9 @@ impl Outboxes {
                         format: 0,
                         purpose: Purpose::Queue,
                     };
-                    self.route(item, route, has_room, day_ms);
+                    if !holding.is_some_and(|to| has_room && self.hold(item, route, to, day_ms)) {
+                        self.route(item, route, has_room, day_ms);
+                    }
                 }
             }
         }
@@ -416,35 +417,6 @@ impl Outboxes {
             }
             self.remove_if_drained(item.topic);
         }
-    }
-
-    /// Moves items for a deleted queue to the dead-letter queues of their subscriptions, and drops the others. Returns
-    /// how many deliveries failed, and how many items were dropped.
-    pub(crate) fn abandon(&mut self, to: Destination, day_ms: u64) -> (u32, u32) {
-        let (mut failed, mut dropped) = (0, 0);
-        for _ in 0..ABANDONED_MAX {
-            let Some(item) = self.pop(to, u64::MAX) else {
-                break;
-            };
-            let statistics = self.statistics(item.topic, item.subscription);
-            match item.purpose {
-                // The endpoint has unsubscribed.
-                Purpose::Buffer => {}
-                Purpose::DeadLetter => {
-                    statistics.last_failure = Some((day_ms, Failure::NoDeadLetterQueue));
-                    dropped += 1;
-                }
-                Purpose::Queue | Purpose::Replay => {
-                    let is_other = |it: &Target| it.destination.queue != to.queue;
-                    let dead_letter = statistics.dead_letter.filter(is_other);
-                    self.fail(item, Failure::NoQueue, dead_letter, day_ms);
-                    failed += 1;
-                    dropped += u32::from(dead_letter.is_none());
-                }
-            }
-            self.remove_if_drained(item.topic);
-        }
-        (failed, dropped)
     }
 
     /// Adds what happened outside the partition to the statistics of a subscription.

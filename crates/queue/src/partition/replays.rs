@@ -1,8 +1,9 @@
 //! Applies the steps of replays, and gives the leader what it needs to make them.
 
 use super::{Partition, without_effect};
+use crate::format::Feature;
 use crate::ids::{PackedName, QueueId, SubscriptionId};
-use crate::outbox::commands::Purpose;
+use crate::outbox::commands::{Failure, Purpose};
 use crate::replay::{ReplayPage, ReplayProgress, ReplayState, ReplayStep};
 use crate::reply::{Outcome, Reply};
 use crate::slice::option_state::OptionState;
@@ -108,6 +109,7 @@ impl Partition {
 
     fn take_step(&mut self, queue: QueueId, step: &ReplayStep) -> Option<Reply> {
         let day_ms = self.moment().day_ms;
+        let orders_dead_letters = self.format_level().supports(Feature::OrderedDeadLetters);
         let slice = &mut self.slices.get_mut(&queue)?.slice;
         let OptionState {
             history,
@@ -125,7 +127,11 @@ impl Partition {
             return Some(Reply::Recorded);
         }
         let (waiting, _) = self.outboxes.waiting_and_failed(queue, step.id);
-        if waiting.messages >= WAITING_MAX || waiting.bytes >= WAITING_BYTES_MAX {
+        let mut next = step.items.iter().chain(&replay.held);
+        let would_overtake = orders_dead_letters
+            && self.outboxes.has_backlog(queue, step.id)
+            && next.any(|item| item.target.as_ref().is_err_and(Failure::may_be_deletion));
+        if would_overtake || waiting.messages >= WAITING_MAX || waiting.bytes >= WAITING_BYTES_MAX {
             return Some(Reply::BacklogFull(step.id));
         }
         if replay.order.target.is_some() {

@@ -5,9 +5,11 @@
 
 use super::{Partition, effects, without_effect};
 use crate::command::{Command, Operation};
+use crate::descriptor::QueueKind;
+use crate::format::Feature;
 use crate::ids::{PackedName, QueueId};
 use crate::operation::accept;
-use crate::outbox::commands::{Deliver, Publish};
+use crate::outbox::commands::{Deliver, Destination, Publish};
 use crate::outbox::{Accepted, Item, Outboxes};
 use crate::replay::ReplayItem;
 use crate::reply::{Outcome, Reply};
@@ -45,6 +47,10 @@ impl Partition {
                     self.outboxes.trim(*destination, *through);
                 }
                 Reply::Recorded
+            }
+            Operation::Redirect(redirect) => {
+                let (failed, dropped) = self.outboxes.redirect(redirect, self.moment().day_ms);
+                Reply::Abandoned { failed, dropped }
             }
             Operation::Abandon { destination, taken } => {
                 self.outboxes.trim(*destination, *taken);
@@ -104,12 +110,15 @@ impl Partition {
             Ok(sent)
         });
         let results = results.collect();
+        let is_fifo = slice.descriptor.kind != QueueKind::Standard;
+        let is_ordered = is_fifo && context.level.supports(Feature::OrderedDeadLetters);
         let rest = self.defer_for_replays(topic, publish, &accepted);
         self.reindex(topic);
         self.outboxes.publish(
             topic,
             rest.as_ref().unwrap_or(publish),
             &accepted,
+            is_ordered.then_some(Destination::holding(topic, context.partition)),
             context.moment.day_ms,
         );
         if is_latest {

@@ -39,9 +39,10 @@ impl LeaderTask {
             Operation::ReturnUnread { receive, .. } => {
                 self.pending_deliveries.returned(queue, receive)
             }
-            Operation::Publish(_) | Operation::Abandon { .. } | Operation::Replay(_) => {
-                self.relay.notify_one()
-            }
+            Operation::Publish(_)
+            | Operation::Redirect(_)
+            | Operation::Abandon { .. }
+            | Operation::Replay(_) => self.relay.notify_one(),
             Operation::PutDescriptor(_) => self.wake_relay_if_needed(),
             _ => {}
         }
