@@ -233,6 +233,11 @@ impl Lane<'_> {
             .zip(published)
             .map_while(|((item, sequence), body)| {
                 let (message, body) = (self.settings.render)(item, *sequence, &body, queue)?;
+                let delay_ms = self.delay_ms(item, queue);
+                let message = SendMessage {
+                    delay_ms,
+                    ..message
+                };
                 let body = match &sealer {
                     Some(sealer) => sealer.seal(&body),
                     None => Bytes::from(body),
@@ -246,6 +251,16 @@ impl Lane<'_> {
             true => Err(Stall::Unreadable),
             false => Ok((messages, bodies)),
         }
+    }
+
+    /// The delay that keeps the copy of a replay from being visible before its original, unless the queue's own does that.
+    fn delay_ms(self, item: &Item, queue: &QueueRecord) -> Option<u64> {
+        if item.purpose != Purpose::Replay || queue.is_fifo() {
+            return None;
+        }
+        let (group, now_ms) = (self.source.group(), self.source.now_ms().unwrap_or(0));
+        let delay_ms = group.with_machine(|machine| machine.0.remaining_delay_ms(item, now_ms));
+        delay_ms.filter(|delay_ms| *delay_ms > queue.descriptor.delay_ms)
     }
 
     /// Passes the items of a deleted publisher, which would block the outbox for ever.

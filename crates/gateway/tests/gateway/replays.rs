@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hikyaku_metadata::Limit;
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::contract::sns::state;
 use crate::harness::bodies;
@@ -404,7 +404,31 @@ async fn removed_and_scheduled_messages_are_not_copied() {
         let members = json!({ "MessageBody": body, "DelaySeconds": seconds });
         queues.on("jobs", "SendMessage", members).await;
     }
-    assert_eq!(queues.replay(json!({})).await, ["delayed", "kept"]);
+    queues.start_to_copies(json!({})).await;
+    assert_eq!(
+        progress(&queues.ended("jobs").await),
+        json!(["Completed", 2, 0])
+    );
+    assert_eq!(queues.0.drain(ALICE, "copies").await, ["kept"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_keeps_the_rest_of_a_delay_but_no_visibility_timeout() {
+    let queues = Queues::start("jobs", json!({ "VisibilityTimeout": "600" })).await;
+    queues.send("in flight").await;
+    queues.on("jobs", "ReceiveMessage", json!({})).await;
+    let sent_at = Instant::now();
+    for (body, seconds) in [("due", 5), ("delayed", 40)] {
+        let members = json!({ "MessageBody": body, "DelaySeconds": seconds });
+        queues.on("jobs", "SendMessage", members).await;
+    }
+    sleep(Duration::from_secs(10)).await;
+    queues.start_to_copies(json!({})).await;
+
+    sleep_until(sent_at + Duration::from_secs(37)).await;
+    assert_eq!(queues.0.drain(ALICE, "copies").await, ["due", "in flight"]);
+    sleep_until(sent_at + Duration::from_secs(41)).await;
+    assert_eq!(queues.0.drain(ALICE, "copies").await, ["delayed"]);
 }
 
 #[tokio::test(start_paused = true)]

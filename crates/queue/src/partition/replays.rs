@@ -3,6 +3,7 @@
 use super::{Partition, without_effect};
 use crate::format::Feature;
 use crate::ids::{PackedName, QueueId, SubscriptionId};
+use crate::outbox::Item;
 use crate::outbox::commands::{Failure, Purpose};
 use crate::replay::{ReplayPage, ReplayProgress, ReplayState, ReplayStep};
 use crate::reply::{Outcome, Reply};
@@ -73,6 +74,16 @@ impl Partition {
             }
         });
         progress.collect()
+    }
+
+    /// For the copy that a replay makes: what is left at `now` of the original's delay, in ms, if anything.
+    pub fn remaining_delay_ms(&self, item: &Item, now: u64) -> Option<u64> {
+        let name = PackedName::from_name(item.body())?;
+        let original = self.slice(item.topic)?.tracked(name)?;
+        let remaining_ms = original
+            .visible_at
+            .saturating_sub(now.max(self.applied.now));
+        (original.receive_count == 0 && remaining_ms > 0).then_some(remaining_ms)
     }
 
     fn option_state(&self, queue: QueueId) -> Option<&OptionState> {

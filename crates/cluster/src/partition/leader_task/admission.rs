@@ -146,7 +146,10 @@ impl LeaderTask {
                 let delays = messages.iter().map(|it| it.delay_ms.unwrap_or(delay_ms));
                 delays.filter(|delay_ms| *delay_ms == 0).count()
             }
-            (Operation::Deliver(deliver), Some(0)) => deliver.messages.len(),
+            (Operation::Deliver(deliver), Some(0)) => {
+                let delays = deliver.messages.iter().map(|(_, message)| message.delay_ms);
+                delays.filter(Option::is_none).count()
+            }
             _ => 0,
         }
     }
