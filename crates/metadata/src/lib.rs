@@ -63,6 +63,7 @@ pub use command::queue::partition_emptied::PartitionEmptied;
 pub use command::queue::pause_queue::{PAUSED_GROUPS_MAX, PauseQueue, PauseQueueError};
 pub use command::queue::purge_queue::{PurgeQueue, PurgeQueueError};
 pub use command::queue::replace_policy::{ReplacePolicy, ReplacePolicyError};
+pub use command::queue::replace_replay::ReplaceReplay;
 pub use command::queue::set_attributes::{SetAttributes, SetAttributesError};
 pub use command::queue::tag_queue::{TAGS_MAX, TagQueue, TagQueueError};
 pub use command::queue::untag_queue::{UntagQueue, UntagQueueError};

@@ -97,6 +97,8 @@ pub enum Reply {
     QueuePaused(Result<u64, PauseQueueError>),
     /// To `AcceptTransfers`; `None` if there is no such queue.
     TransfersAccepted(Option<u64>),
+    /// To `ReplaceReplay`; `None` if nothing was replaced.
+    ReplayReplaced(Option<u64>),
     /// To `ProvisionTenant`: whether it existed before.
     TenantProvisioned(Result<bool, UpdateTenantError>),
     /// To `UpdateTenant`.
@@ -171,4 +173,5 @@ variants!(Reply, "reply", {
     44 => QueueRestored(result),
     45 => RestoreFinished(result),
     52 => KeysChanged(result),
+    64 => ReplayReplaced(version),
 });

@@ -2,13 +2,16 @@
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use hikyaku_metadata::QueueRecord;
+use hikyaku_metadata::{
+    Attributes, Feature, QueueRecord, ReplaceReplay, SetAttributes, SetAttributesError,
+};
 use hikyaku_queue::{
-    Name, Operation, PartitionId, QueueId, ReplayOrder, ReplayState, ReplayStep, Reply,
-    SubscriptionId,
+    Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayState, ReplayStep,
+    Reply, SubscriptionId,
 };
 
 use super::messages::unexpected;
+use super::queues::ControlError;
 use crate::node::Node;
 use crate::router::{CallError, Request};
 
@@ -51,6 +54,42 @@ pub struct ReplayStatus {
 }
 
 impl Node {
+    /// Replaces the order in this record of a queue. Returns `false` if another request has replaced it first, which is
+    /// detected only from [`Feature::ExclusiveReplays`] on.
+    pub async fn replace_replay(
+        &self,
+        source: &QueueRecord,
+        order: ReplayOrder,
+    ) -> Result<bool, ControlError<SetAttributesError>> {
+        let (queue, order) = (source.descriptor.id, ReplayOrder::encode_all(vec![order]));
+        if !self
+            .catalogue()
+            .formats()
+            .supports(Feature::ExclusiveReplays)
+        {
+            let mut attributes = Attributes::default();
+            attributes.tagged.set(QueueOptions::REPLAYS, order);
+            self.set_attributes(SetAttributes { queue, attributes })
+                .await?;
+            return Ok(true);
+        }
+        let current = source.descriptor.extensions.get(QueueOptions::REPLAYS);
+        let current = current.map(<[u8]>::to_vec);
+        let Some(version) = self
+            .control()
+            .execute(ReplaceReplay {
+                queue,
+                current,
+                order,
+            })
+            .await?
+        else {
+            return Ok(false);
+        };
+        self.control().wait_delivered(queue, version).await?;
+        Ok(true)
+    }
+
     /// Waits until a partition that this node leads has a running replay, which it reports about once per second.
     pub async fn wait_for_replays(&self) -> Vec<RunningReplay> {
         self.relays().replays.notified().await;

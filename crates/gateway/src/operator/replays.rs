@@ -7,8 +7,8 @@ use hikyaku_admin_api::replays::{
     CancelReplay, DescribeReplay, Replay, ReplayDescription, ReplayStatus, StartReplay,
 };
 use hikyaku_cluster::draw_uuid;
-use hikyaku_metadata::{Attributes, QueueRecord, SetAttributes};
-use hikyaku_queue::{QueueOptions, ReplayOrder, ReplayState, SubscriptionId};
+use hikyaku_metadata::{Feature, QueueRecord};
+use hikyaku_queue::{ReplayOrder, ReplayState, SubscriptionId};
 use hikyaku_sns::archive::timestamp;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 
@@ -132,17 +132,25 @@ async fn put_order(
     order: ReplayOrder,
     call: &Call<'_>,
 ) -> Result<ReplayDescription, SqsError> {
-    let mut attributes = Attributes::default();
-    attributes
-        .tagged
-        .set(QueueOptions::REPLAYS, ReplayOrder::encode_all(vec![order]));
-    let queue = source.descriptor.id;
-    let changed = call
+    let is_replaced = call
         .node
-        .set_attributes(SetAttributes { queue, attributes })
-        .await;
-    changed.map_err(of_change)?;
-    describe(&*call.read_queue(&source.name).await?, call).await
+        .replace_replay(source, order)
+        .await
+        .map_err(of_change)?;
+    let source = call.read_queue(&source.name).await?;
+    // Before finalization the later order wins, and the earlier caller learns of it here.
+    let is_overwritten = !call
+        .node
+        .catalogue()
+        .formats()
+        .supports(Feature::ExclusiveReplays)
+        && order_of(&source).is_none_or(|latest| latest.id != order.id);
+    if !is_replaced || is_overwritten {
+        return Err(unsupported(
+            "Another request has just started or cancelled a replay of this queue.",
+        ));
+    }
+    describe(&source, call).await
 }
 
 async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescription, SqsError> {

@@ -251,6 +251,29 @@ async fn a_queue_has_one_replay_at_a_time_until_it_is_cancelled() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn of_two_replays_that_start_at_once_one_is_rejected() {
+    let queues = Queues::start("jobs", json!({})).await;
+    queues.send_numbers(3).await;
+    let start = async |destination: &str| {
+        let input = json!({ "QueueUrl": "jobs", "DestinationQueueUrl": destination, "Rate": 1 })
+            .to_string();
+        let gateway = &queues.0.0.gateway;
+        gateway
+            .operate(tenant(ALICE), "StartReplay", input.as_bytes())
+            .await
+    };
+    let (winner, error) = match tokio::join!(start("jobs"), start("copies")) {
+        (Ok(_), Err(error)) => ("jobs", error),
+        (Err(error), Ok(_)) => ("copies", error),
+        results => panic!("{results:?}"),
+    };
+    assert!(error.to_string().contains("has just started"), "{error}");
+    let replay = queues.ended("jobs").await;
+    assert_eq!(progress(&replay), json!(["Completed", 3, 0]));
+    assert_eq!(replay["Destination"], winner);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_bad_request_names_its_cause_and_starts_nothing() {
     let queues = Queues::start("jobs", json!({})).await;
     queues.create("other.fifo", json!({})).await;

@@ -15,6 +15,7 @@ use hikyaku_queue::QueueId;
 
 use crate::codec::{DecodeError, Reader};
 use crate::coded::variants;
+use crate::command::queue::replace_replay::ReplaceReplay;
 use crate::command::restore::error::RestoreError;
 use crate::command::restore::queue::{FinishRestore, RestoreQueue};
 use crate::command::restore::subscription::RestoreSubscription;
@@ -225,6 +226,8 @@ commands! {
     58 Reseal -> KeysChanged(Result<(), EncryptionError>),
     /// Brings back lost data keys.
     59 MergeKeyRing -> KeysChanged(Result<(), EncryptionError>),
+    /// Replaces a queue's replay order if it has not changed.
+    64 ReplaceReplay -> ReplayReplaced(Option<u64>),
 }
 
 /// For callers that choose the command at run time.

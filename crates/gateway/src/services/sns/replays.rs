@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hikyaku_metadata::{SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::ReplayState;
-use hikyaku_sns::error::SnsError;
+use hikyaku_sns::error::{ErrorCode, SnsError};
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 
 use super::call::Call;
@@ -38,6 +38,20 @@ pub(super) fn order(
     }
     record.set_replay(attributes, period, now_ms);
     Ok(())
+}
+
+/// Fails if the latest record of the call's subscription has another replay than when the call began.
+pub(super) fn check_unchanged(
+    call: &Call<'_>,
+    latest: &SubscriptionRecord,
+) -> Result<(), SnsError> {
+    if latest.replay() == call.subscription()?.replay() {
+        return Ok(());
+    }
+    Err(SnsError::new(
+        ErrorCode::InvalidState,
+        "Invalid state: Another request has just changed the ReplayPolicy",
+    ))
 }
 
 /// The `ReplayStatus` of a subscription to the call's topic, if it has a replay.

@@ -261,6 +261,7 @@ pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result
             mark_dead_letter_queue(call, &mut attributes);
         }
         if changes.contains_key(REPLAY_POLICY) {
+            replays::check_unchanged(call, record)?;
             replays::order(call, record, &mut attributes)?;
         }
         Ok((attributes != record.attributes).then_some(SubscriptionChange::Attributes(attributes)))

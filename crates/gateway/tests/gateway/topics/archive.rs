@@ -171,3 +171,30 @@ async fn new_messages_follow_in_order_and_each_once_while_publishing_continues()
     }
     assert_eq!(found.iter().zip(&expected).find(|it| it.0 != it.1), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn of_two_replays_that_start_at_once_one_is_rejected() {
+    let archive = Archive::start().await;
+    let early = archive.pause().await;
+    archive.publish(0..1).await;
+    let late = archive.pause().await;
+    archive.publish(1..2).await;
+    let subscription = archive.subscribe().await;
+    let start = |from: &str| {
+        let members = json!({
+            "SubscriptionArn": subscription,
+            "AttributeName": "ReplayPolicy",
+            "AttributeValue": { "PointType": "Timestamp", "StartingPoint": from },
+        });
+        archive
+            .fixture
+            .try_sns(BOB, "SetSubscriptionAttributes", members)
+    };
+    let (expected, (code, _)) = match tokio::join!(start(&early), start(&late)) {
+        (Ok(_), Err(rejection)) => ("01", rejection),
+        (Err(rejection), Ok(_)) => ("1", rejection),
+        results => panic!("{results:?}"),
+    };
+    assert_eq!(code, "InvalidState");
+    assert_eq!(archive.arrived().await, expected);
+}
