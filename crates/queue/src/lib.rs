@@ -57,8 +57,8 @@ pub use outbox::{Item, Outboxes};
 pub use partition::Partition;
 pub use replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayProgress, ReplayState, ReplayStep};
 pub use reply::{
-    ChangeVisibilityError, DeleteError, Delivery, Effects, MoveObstacle, Origin, Outcome, Reply,
-    SendError, Sent,
+    ChangeVisibilityError, DeleteError, Delivery, Effects, ExpiryReason, MoveObstacle, Origin,
+    Outcome, Reply, SendError, Sent,
 };
 pub use send_message::SendMessage;
 pub use slice::counts::{Counts, QuietCounts};

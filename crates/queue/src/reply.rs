@@ -29,6 +29,17 @@ pub struct Effects {
     /// Queues whose next deadline may have changed: the leader asks
     /// [`crate::Partition::next_deadline`] again.
     pub deadline_changed: Vec<QueueId>,
+    /// How many messages have expired in which queues: the leader counts them.
+    pub expired: Vec<(QueueId, ExpiryReason, u64)>,
+}
+
+/// Why a message expired.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExpiryReason {
+    /// The retention period of its queue ended.
+    Retention,
+    /// Its time to live ended. It may have become a dead letter.
+    TimeToLive,
 }
 
 impl Effects {
@@ -43,6 +54,7 @@ impl Effects {
         };
         add(&mut self.receivable, more.receivable);
         add(&mut self.deadline_changed, more.deadline_changed);
+        self.expired.extend(more.expired);
     }
 }
 

@@ -31,7 +31,7 @@ use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::BarrierDescriptors;
 use crate::metadata::dissemination::Dissemination;
 use crate::node::settings::{NodeSettings, StartError};
-use crate::partition::{BusyQueue, LeaderTask, LeaderTaskParts};
+use crate::partition::{BusyQueue, Expirations, LeaderTask, LeaderTaskParts};
 use crate::ports::{ApplyObserver, Entropy};
 use crate::relay::shared::Relays;
 use crate::state_machines::{
@@ -57,6 +57,8 @@ pub struct LocalReplicas {
     pub memory: MemoryBudget,
     /// Counts refused sends.
     pub refusals: Arc<Refusals>,
+    /// Counts expired messages.
+    pub expirations: Arc<Expirations>,
     /// Receives the queues that are too busy for their partition.
     pub busy: mpsc::Sender<BusyQueue>,
     /// Woken by the leaders of partitions.
@@ -464,6 +466,7 @@ impl LocalReplicas {
             limits: self.settings.limits,
             memory: self.memory.share(),
             refusals: Arc::clone(&self.refusals),
+            expirations: Arc::clone(&self.expirations),
             busy: self.busy.clone(),
             relay: Arc::clone(&self.relays.of(partition).wake),
             replays: Arc::clone(&self.relays.replays),

@@ -43,7 +43,7 @@ use crate::metadata::catalogue_check::TRUSTED_FOR;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
-use crate::partition::PartitionHandle;
+use crate::partition::{Expirations, PartitionHandle};
 use crate::ports::{Clock, Entropy};
 use crate::relay::shared::Relays;
 use crate::router::Router;
@@ -70,6 +70,7 @@ pub struct Node {
     key_use: Arc<KeyUse>,
     memory: MemoryBudget,
     refusals: Arc<Refusals>,
+    expirations: Arc<Expirations>,
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
     relays: Arc<Relays>,
@@ -218,6 +219,11 @@ impl Node {
     /// Counts the sends that this node refused.
     pub fn refusals(&self) -> &Refusals {
         &self.refusals
+    }
+
+    /// The messages that expired in partitions while this node led them, by reason.
+    pub fn expired_messages(&self) -> [(&'static str, u64); 2] {
+        self.expirations.by_reason()
     }
 
     /// The space on this node's disk; `None` on a node that stores nothing.

@@ -27,6 +27,7 @@ use super::batch::EntryTime;
 use super::busy_queues::{BusyQueue, SendRates};
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
+use super::expirations::Expirations;
 use super::handle::PartitionHandle;
 use super::holders::Holders;
 use super::long_polls::LongPolls;
@@ -108,6 +109,7 @@ pub struct LeaderTask {
     limits: PartitionLimits,
     memory: MemoryShare,
     refusals: Arc<Refusals>,
+    expirations: Arc<Expirations>,
     return_path: Arc<dyn ReturnPath>,
     calls: mpsc::Receiver<Call>,
     leadership: watch::Receiver<Leadership>,
@@ -165,6 +167,8 @@ pub struct LeaderTaskParts {
     pub memory: MemoryShare,
     /// Where refused sends are counted.
     pub refusals: Arc<Refusals>,
+    /// Where expired messages are counted.
+    pub expirations: Arc<Expirations>,
     /// Receives the queues that are too busy for the partition.
     pub busy: mpsc::Sender<BusyQueue>,
     /// Notified when the outboxes may have items to send.
@@ -209,6 +213,7 @@ impl LeaderTask {
             limits: parts.limits,
             memory: parts.memory,
             refusals: parts.refusals,
+            expirations: parts.expirations,
             return_path,
             calls,
             serving: false,

@@ -18,6 +18,7 @@ mod busy_queues;
 mod call;
 mod cancelled_receives;
 mod charges;
+mod expirations;
 mod handle;
 mod holders;
 mod leader_task;
@@ -36,6 +37,7 @@ pub use batch::{SENT_AT_BYTES, stamp, unstamp};
 pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};
 pub use charges::Charge;
+pub use expirations::Expirations;
 pub use handle::up_to;
 pub use handle::{Delivered, NoRoom, PartitionHandle};
 pub use leader_task::{

@@ -135,6 +135,8 @@ impl Metrics {
                 node.state_bytes_max();
             counter hikyaku_sends_refused_total[shortage]
                 "Sends rejected by this node as leader, by the exhausted resource: disk space or memory." => refused_sends;
+            counter hikyaku_messages_expired_total[reason]
+                "Messages that expired in the partitions that this node leads, by reason: retention or ttl." => node.expired_messages();
         }
         self.messages.write(&mut page, node);
         topics::write(&mut page, node);

@@ -15,7 +15,7 @@ use crate::command::{Command, Operation};
 use crate::descriptor::{QueueKind, Redrive};
 use crate::ids::{PackedName, QueueId};
 use crate::options::OnExpiry;
-use crate::reply::Outcome;
+use crate::reply::{ExpiryReason, Outcome};
 use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
 
 /// Where a message can go that was received too often.
@@ -84,6 +84,9 @@ impl Partition {
 
     /// Transfers the messages that a receive removed to the dead-letter queue.
     pub(super) fn transfer_dead_letters(&mut self, queue: QueueId, dead_lettering: DeadLettering) {
+        if let count @ 1.. = dead_lettering.expired {
+            self.expired.push((queue, ExpiryReason::TimeToLive, count));
+        }
         if dead_lettering.removed.is_empty() {
             return;
         }

@@ -36,7 +36,7 @@ use crate::ids::{FIRST_EPOCH, INDEX_LIMIT, PartitionId, QueueId, RequestId};
 use crate::messages::scheduled::Moment;
 use crate::operation::{self, context::Context};
 use crate::outbox::Outboxes;
-use crate::reply::{Effects, Outcome, Reply};
+use crate::reply::{Effects, ExpiryReason, Outcome, Reply};
 use crate::requests::Requests;
 use crate::slice::Slice;
 use crate::slice::timers::NextWork;
@@ -85,6 +85,8 @@ pub struct Partition {
     slice_bytes: usize,
     /// Messages that the entry being applied moves from one slice to another.
     transfers: Transfers,
+    /// See [`Effects::expired`]; for the command being applied.
+    expired: Vec<(QueueId, ExpiryReason, u64)>,
     outboxes: Outboxes,
 }
 
@@ -104,6 +106,7 @@ impl Partition {
             agenda: Agenda::default(),
             slice_bytes: 0,
             transfers: Transfers::default(),
+            expired: Vec::new(),
             outboxes: Outboxes::default(),
         }
     }
@@ -142,7 +145,9 @@ impl Partition {
         for command in commands {
             let messages = command.message_count() as u32;
             self.transfers.command = outcomes.len();
-            outcomes.push(self.apply(command, ordinal));
+            let mut outcome = self.apply(command, ordinal);
+            outcome.effects.expired = std::mem::take(&mut self.expired);
+            outcomes.push(outcome);
             ordinal += messages;
         }
         self.complete_transfers(&mut outcomes);
@@ -307,6 +312,7 @@ impl Partition {
             None => Effects {
                 receivable: vec![queue],
                 deadline_changed: vec![queue],
+                expired: Vec::new(),
             },
         };
         Outcome {
@@ -354,6 +360,9 @@ impl Partition {
         let Some(hosted) = self.slices.get_mut(&queue) else {
             return;
         };
+        if let count @ 1.. = std::mem::take(&mut hosted.slice.expired) {
+            self.expired.push((queue, ExpiryReason::Retention, count));
+        }
         let (next_due, bytes) = (hosted.slice.next_due(), hosted.slice.bytes());
         if next_due != hosted.next_due {
             self.due_queues.remove(&(hosted.next_due, queue));
@@ -444,5 +453,6 @@ fn effects(queue: QueueId, slice: &Slice, deadline_before: Option<u64>, now: u64
     Effects {
         receivable: receivable.then_some(queue).into_iter().collect(),
         deadline_changed: deadline_changed.then_some(queue).into_iter().collect(),
+        expired: Vec::new(),
     }
 }

@@ -54,6 +54,7 @@ impl Slice {
             option_state: None,
             used_at,
             moving: None,
+            expired: 0,
         })
     }
 

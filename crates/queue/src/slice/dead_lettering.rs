@@ -67,6 +67,8 @@ pub(crate) struct DeadLettering {
     keeps_expired: bool,
     /// Expired messages that were dropped or passed over.
     passed: usize,
+    /// Messages that were removed at the end of their time to live.
+    pub expired: u64,
     /// The dead letters.
     pub removed: Vec<RemovedMessage>,
 }
@@ -79,6 +81,7 @@ impl DeadLettering {
             room: room.min(MOVES_MAX),
             keeps_expired,
             passed: 0,
+            expired: 0,
             removed: Vec::new(),
         }
     }
@@ -98,6 +101,7 @@ impl DeadLettering {
     /// Takes a message that was removed because its time to live had ended.
     pub fn expire(&mut self, mut message: RemovedMessage) {
         message.options.is_expired = true;
+        self.expired += 1;
         match self.keeps_expired {
             true => self.removed.push(message),
             false => self.pass(),

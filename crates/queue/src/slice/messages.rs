@@ -162,9 +162,11 @@ impl Messages {
         }
     }
 
-    /// Counts passed deadlines and drops messages sent at or before `horizon`, at most `budget`.
-    pub fn advance_to(&mut self, now: u64, horizon: Option<u64>, budget: &mut usize) {
+    /// Counts passed deadlines and drops messages sent at or before `horizon`, at most `budget`. Returns how many it dropped.
+    pub fn advance_to(&mut self, now: u64, horizon: Option<u64>, budget: &mut usize) -> u64 {
+        let before = self.len();
         either!(self, it => it.advance_to(now, horizon, budget));
+        before - self.len()
     }
 
     /// Removes messages whose time to live has ended, while there is room.

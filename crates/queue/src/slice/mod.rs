@@ -49,6 +49,8 @@ pub(crate) struct Slice {
     pub used_at: u64,
     /// Progress of the move task that the descriptor orders.
     pub moving: Option<TaskProgress>,
+    /// Messages that retention has dropped since the partition last took this count. It is not stored.
+    pub expired: u64,
 }
 
 /// Progress of a move task in a slice.
@@ -69,6 +71,7 @@ impl Slice {
             option_state: None,
             used_at: now,
             moving: None,
+            expired: 0,
         };
         slice.apply_options();
         slice
@@ -279,7 +282,8 @@ impl Slice {
     pub fn advance_within(&mut self, now: u64, budget: &mut usize) {
         let horizon = now.checked_sub(self.descriptor.retention_ms);
         let Some(state) = &mut self.option_state else {
-            return self.messages.advance_to(now, horizon, budget);
+            self.expired += self.messages.advance_to(now, horizon, budget);
+            return;
         };
         state.prioritized.retain(|it| it.len() > 0);
         let timed_out: Vec<(u64, PackedName)> = match state.options.backoff {
@@ -289,8 +293,11 @@ impl Slice {
                 .collect(),
             None => Vec::new(),
         };
-        self.by_priority_mut()
-            .for_each(|it| it.advance_to(now, horizon, budget));
+        let expired: u64 = self
+            .by_priority_mut()
+            .map(|messages| messages.advance_to(now, horizon, budget))
+            .sum();
+        self.expired += expired;
         for (_, name) in timed_out {
             self.back_off(name, now);
         }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::{Delivery, Descriptor, Effects, Operation, QueueId, Reply, Sent};
 use tokio::time::Instant;
 
@@ -107,6 +108,12 @@ impl LeaderTask {
     }
 
     pub(super) fn follow_up(&mut self, effects: Effects) {
+        for (queue, reason, messages) in effects.expired {
+            // Usage and audit records are meant to expire.
+            if self.owner_of(queue) != TenantId::SYSTEM {
+                self.expirations.add(reason, messages);
+            }
+        }
         for queue in effects.receivable {
             if !self.long_polls.has_queue(queue) {
                 continue;
