@@ -67,8 +67,10 @@ pub use journal::{
     JournalError, JournalId, JournalPosition, PositionMap, RestoredJournal,
 };
 pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
+pub use limits::fair_queue::{FairQueue, NoTurn, Turn};
 pub use limits::refusals::{Refusals, Shortage};
 pub use limits::rejections::LimitRejections;
+pub use limits::scheduler::{BYTES_PER_COST, Work};
 pub use limits::tenants::rates::{LimitExceeded, RequestClass, TenantLoad};
 pub use metadata::catalogue::Catalogue;
 pub use metadata::catalogue_store::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};

@@ -6,11 +6,10 @@ use std::pin::Pin;
 use hikyaku_aws::action::{ActionTable, ApiAction};
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::{Input, Protocol, Reply, ServiceError};
-use hikyaku_cluster::RequestClass;
+use hikyaku_cluster::{RequestClass, Work};
 use hikyaku_metadata::TenantId;
 
 use crate::context::RequestContext;
-use crate::limits::scheduler::Work;
 
 /// The context of a request to the service `S`.
 pub(crate) type ContextOf<'a, S> =

@@ -1,7 +1,10 @@
-//! What this node has room for: memory for message bodies and for state, and the sends refused without it.
+//! What this node has room for: memory for bodies and state, turns for work, and the sends refused without room.
 
+pub mod activity;
 pub mod body_memory;
+pub mod fair_queue;
 pub mod memory_budget;
 pub mod refusals;
 pub mod rejections;
+pub mod scheduler;
 pub mod tenants;

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use hikyaku_aws::protocol::Protocol;
+use hikyaku_cluster::Turn;
 use http::header::{CONNECTION, HeaderValue};
 use http::request::Parts;
 use tokio::sync::watch;
@@ -14,7 +15,6 @@ use crate::http::cors;
 use crate::http::responses::text;
 use crate::http::route::Route;
 use crate::limits::connections::CountedConnection;
-use crate::limits::fair_queue::Turn;
 use crate::metering::PendingCharges;
 use crate::pipeline::Pipeline;
 

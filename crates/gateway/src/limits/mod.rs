@@ -5,29 +5,26 @@
 //! | [`connections`] | on accept | another connection is evicted, or this one is closed |
 //! | [`pre_auth_memory`] | while an unauthenticated request is read | the connection is closed |
 //! | memory for bodies | before the body is read | throttling error |
-//! | [`fair_queue`] | before a large body is hashed, or before parsing | the request waits |
+//! | [`FairQueue`] | before a large body is hashed, or before parsing | the request waits |
 //! | [`request_rates`] | after authentication, before parsing | throttling error |
 //! | [`tenant_limits`] | connections after authentication, rates after authorisation | throttling error |
 //! | [`quotas`] | by the action, once its values are validated | the service's quota error |
 
 pub(crate) mod connections;
-pub(crate) mod fair_queue;
 pub(crate) mod pre_auth_memory;
 pub(crate) mod quotas;
 mod request_rates;
-pub(crate) mod scheduler;
 pub(crate) mod tenant_limits;
 
 use std::sync::Arc;
 
 use hikyaku_aws::error::{AwsError, CommonCode};
-use hikyaku_cluster::{BodyHolder, BodyMemory, BodyPermit};
+use hikyaku_cluster::{BodyHolder, BodyMemory, BodyPermit, FairQueue};
 use hikyaku_metadata::TenantId;
 use hikyaku_prometheus::write_metrics;
 use tokio::time::Instant;
 
 use self::connections::ConnectionLimits;
-use self::fair_queue::FairQueue;
 use self::pre_auth_memory::PreAuthMemory;
 use self::request_rates::{RequestRates, TooManyRequests};
 use crate::config::GatewayLimits;
@@ -49,7 +46,7 @@ impl Limiter {
             connections: Arc::new(ConnectionLimits::new(limits)),
             pre_auth_memory: PreAuthMemory::new(limits.unproved_bytes),
             bodies: BodyMemory::new(limits.bodies_bytes, limits.wire_bytes()),
-            fair_queue: Arc::new(FairQueue::new()),
+            fair_queue: Arc::default(),
             request_rates: RequestRates::new(limits.tenant_requests_per_second),
         }
     }

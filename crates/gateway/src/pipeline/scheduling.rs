@@ -1,13 +1,12 @@
 //! Whose fair share a request counts towards, and when it waits for its turn.
 
 use hikyaku_aws::error::AwsError;
-use hikyaku_cluster::BodyHolder;
+use hikyaku_cluster::{BodyHolder, Work};
 use hikyaku_delivery::cpu_bound;
 use hikyaku_metadata::TenantId;
 
 use super::Pipeline;
 use crate::auth::authenticate::{Caller, CheckedHead};
-use crate::limits::scheduler::Work;
 
 /// The names of the throttling error in all services.
 const THROTTLING_ERRORS: [&str; 3] = ["RequestThrottled", "Throttled", "ThrottlingException"];
@@ -52,7 +51,8 @@ impl Pipeline<'_> {
         let (queue, weight) = (&self.gateway.limiter.fair_queue, || {
             self.gateway.weight_of(tenant)
         });
-        self.turn.take(queue, tenant, weight, work).await
+        let taken = self.turn.take(queue, tenant, weight, work).await;
+        taken.map_err(|_| AwsError::throttled())
     }
 
     /// Waits for the turn to run an action, unless the request has it already.

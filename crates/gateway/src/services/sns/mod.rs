@@ -14,14 +14,13 @@ pub(crate) mod topics;
 
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::{Input, Protocol};
-use hikyaku_cluster::RequestClass;
+use hikyaku_cluster::{RequestClass, Work};
 use hikyaku_metadata::TenantId;
 use hikyaku_sns::action::{API_VERSION, Action};
 use hikyaku_sns::error::SnsError;
 use hikyaku_sns::request::{Request, Target};
 
 use self::call::{Call, Resources};
-use crate::limits::scheduler::Work;
 use crate::service::{Running, Service};
 
 /// The notification service.

@@ -7,7 +7,7 @@ pub(crate) mod call;
 pub(crate) mod errors;
 
 use hikyaku_aws::protocol::Input;
-use hikyaku_cluster::RequestClass;
+use hikyaku_cluster::{RequestClass, Work};
 use hikyaku_metadata::TenantId;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
@@ -15,7 +15,6 @@ use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::request::{Envelope, Request};
 
 use self::call::{Call, GrantedQueue};
-use crate::limits::scheduler::Work;
 use crate::service::{Running, Service};
 
 /// The queue service.

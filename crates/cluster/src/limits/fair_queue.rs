@@ -8,16 +8,13 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hikyaku_aws::error::AwsError;
 use hikyaku_metadata::TenantId;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::activity::Activity;
 use super::scheduler::{Grant, Scheduler, Work};
-
-/// How long a tenant counts as active after a request.
-const ACTIVE_FOR: Duration = Duration::from_secs(10);
 
 /// How long a request waits for a turn before it is throttled: well below the read timeouts of the AWS SDKs.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -35,21 +32,23 @@ const TURN_EXTENSION_MAX: Duration = Duration::from_millis(250);
 const THROTTLING_DELAY: Duration = Duration::from_millis(50);
 
 /// The admission queue of a gateway.
-pub(crate) struct FairQueue(Mutex<State>);
+pub struct FairQueue(Mutex<State>);
 
 struct State {
     scheduler: Scheduler<oneshot::Sender<Grant>>,
-    /// The tenant of the latest request, and its time.
-    latest: Option<(TenantId, Instant)>,
-    /// Until when a tenant other than that one counts as active.
-    contended_until: Option<Instant>,
+    activity: Activity,
     waiting: usize,
     waited: Duration,
 }
 
 /// The turn of one request. It is empty until it is taken, and stays empty while only one tenant is active.
 #[derive(Default)]
-pub(crate) struct Turn(Mutex<Option<Taken>>);
+pub struct Turn(Mutex<Option<Taken>>);
+
+/// A request would wait too long for its turn, and is to be throttled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the tenant is above its fair share")]
+pub struct NoTurn;
 
 struct Taken {
     queue: Arc<FairQueue>,
@@ -76,17 +75,6 @@ enum Arrival<'a> {
 }
 
 impl State {
-    fn note_activity(&mut self, tenant: TenantId, now: Instant) {
-        if let Some((_, at)) = self.latest.filter(|(latest, _)| *latest != tenant) {
-            self.contended_until = Some(at + ACTIVE_FOR);
-        }
-        self.latest = Some((tenant, now));
-    }
-
-    fn is_contended(&self, now: Instant) -> bool {
-        self.contended_until.is_some_and(|until| now < until)
-    }
-
     /// Starts as many waiting requests as there is room for.
     fn dispatch(&mut self) {
         while let Some((waiter, grant)) = self.scheduler.start_next() {
@@ -97,33 +85,34 @@ impl State {
     }
 }
 
-impl FairQueue {
+impl Default for FairQueue {
     /// An empty queue, sized for the current runtime.
-    pub(crate) fn new() -> Self {
+    fn default() -> Self {
         let threads = Handle::try_current().map_or(1, |it| it.metrics().num_workers());
         Self(Mutex::new(State {
             scheduler: Scheduler::new(threads),
-            latest: None,
-            contended_until: None,
+            activity: Activity::default(),
             waiting: 0,
             waited: Duration::ZERO,
         }))
     }
+}
 
+impl FairQueue {
     /// The number of waiting requests, and the time that all earlier ones have waited.
-    pub(crate) fn waits(&self) -> (usize, Duration) {
+    pub fn waits(&self) -> (usize, Duration) {
         let state = self.state();
         (state.waiting, state.waited)
     }
 
     /// Counts a tenant as active.
-    pub(crate) fn note_activity(&self, tenant: TenantId) {
-        self.state().note_activity(tenant, Instant::now());
+    pub fn note_activity(&self, tenant: TenantId) {
+        self.state().activity.note(tenant, Instant::now());
     }
 
     /// Delays a throttling error while several tenants are active.
-    pub(crate) async fn delay_throttled(&self) {
-        if self.state().is_contended(Instant::now()) {
+    pub async fn delay_throttled(&self) {
+        if self.state().activity.is_contended(Instant::now()) {
             Box::pin(sleep(THROTTLING_DELAY)).await;
         }
     }
@@ -133,9 +122,9 @@ impl FairQueue {
         let mut state = self.state();
         // An unverified request may be from the only active tenant.
         if tenant != TenantId::NONE {
-            state.note_activity(tenant, now);
+            state.activity.note(tenant, now);
         }
-        if !state.is_contended(now) {
+        if !state.activity.is_contended(now) {
             return Arrival::Uncontended;
         }
         if let Some(grant) = state.scheduler.try_start(tenant, weight(), work) {
@@ -161,15 +150,15 @@ impl FairQueue {
 }
 
 impl Turn {
-    /// Ends an earlier turn and waits for a new one. Returns the throttling error if that takes too long.
+    /// Ends an earlier turn and waits for a new one. Fails if that takes too long.
     /// [`TenantId::NONE`] stands for all requests whose tenant is not known.
-    pub(crate) async fn take(
+    pub async fn take(
         &self,
         queue: &Arc<FairQueue>,
         tenant: TenantId,
         weight: impl FnOnce() -> u32,
         work: Work,
-    ) -> Result<(), AwsError> {
+    ) -> Result<(), NoTurn> {
         self.end(0);
         let grant = match queue.arrive(tenant, weight, work) {
             Arrival::Uncontended => return Ok(()),
@@ -178,7 +167,7 @@ impl Turn {
                 // Boxed, so that the futures of other requests do not grow by a timer.
                 let granted = Box::pin(timeout(WAIT_MAX, &mut waiting.granted)).await;
                 let grant = granted.ok().and_then(Result::ok);
-                grant.ok_or_else(AwsError::throttled)?
+                grant.ok_or(NoTurn)?
             }
         };
         *self.taken() = Some(Taken {
@@ -192,12 +181,12 @@ impl Turn {
     }
 
     /// Whether a turn was taken and has not ended.
-    pub(crate) fn is_taken(&self) -> bool {
+    pub fn is_taken(&self) -> bool {
         self.taken().is_some()
     }
 
     /// Runs a request, and lets its turn lapse if it takes long.
-    pub(crate) async fn run<F: Future>(
+    pub async fn run<F: Future>(
         &self,
         mut request: Pin<&mut F>,
         is_long_poll: impl FnOnce() -> bool,
@@ -219,7 +208,7 @@ impl Turn {
     }
 
     /// Ends the turn, and charges its tenant for a response of this size.
-    pub(crate) fn end(&self, response_bytes: usize) {
+    pub fn end(&self, response_bytes: usize) {
         if let Some(mut taken) = self.taken().take() {
             taken.response_bytes = response_bytes;
             drop(taken);
@@ -281,17 +270,18 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
+    use crate::limits::activity::ACTIVE_FOR;
 
     const LARGE: Work = Work::Other { bytes: 1 << 20 };
 
     /// A queue at which another tenant is active.
     fn contended() -> Arc<FairQueue> {
-        let queue = Arc::new(FairQueue::new());
+        let queue = Arc::new(FairQueue::default());
         queue.note_activity(TenantId::SYSTEM);
         queue
     }
 
-    async fn take(queue: &Arc<FairQueue>, work: Work) -> Result<Turn, AwsError> {
+    async fn take(queue: &Arc<FairQueue>, work: Work) -> Result<Turn, NoTurn> {
         let turn = Turn::default();
         turn.take(queue, TenantId::DEFAULT, || 1, work).await?;
         Ok(turn)
@@ -311,7 +301,7 @@ mod tests {
         let queue = contended();
         let _held = take(&queue, LARGE).await.unwrap();
         let error = take(&queue, LARGE).await.err().unwrap();
-        assert_eq!(error.code, AwsError::throttled().code);
+        assert_eq!(error, NoTurn);
         assert_eq!(queue.waits(), (0, WAIT_MAX));
     }
 

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hikyaku_metadata::TenantId;
 
 /// The bytes of a request or response that take about as much CPU time as a small request, whose cost is 1.
-pub(crate) const BYTES_PER_COST: usize = 8 << 10;
+pub const BYTES_PER_COST: usize = 8 << 10;
 
 /// The cost of a metadata write, which every node and router applies.
 const METADATA_WRITE_COST: u64 = 32;
@@ -43,27 +43,30 @@ const SWEEP_MIN: usize = 1_024;
 
 /// The kinds of request that are scheduled differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Work {
+pub enum Work {
     /// Its response may be large; the tenant's recent ones serve as an estimate.
     Receive,
     /// It changes the metadata. A tenant has one in progress at a time.
     MetadataWrite,
-    /// Any other request, with the size of its body.
-    Other { bytes: usize },
+    /// Any other request.
+    Other {
+        /// The size of its body.
+        bytes: usize,
+    },
 }
 
 /// The slots of a request in progress, to be passed to [`Scheduler::release`].
 #[derive(Debug)]
-pub(crate) struct Grant {
-    pub(crate) tenant: TenantId,
-    pub(crate) work: Work,
+pub struct Grant {
+    pub tenant: TenantId,
+    pub work: Work,
     /// The expected cost, including that of the response.
-    pub(crate) cost: u64,
+    pub cost: u64,
     slots: u64,
 }
 
 /// The requests that wait or are in progress. `W` identifies a waiting request to the caller.
-pub(crate) struct Scheduler<W> {
+pub struct Scheduler<W> {
     window: u64,
     used_slots: u64,
     /// The latest virtual time at which a request started.
@@ -124,7 +127,7 @@ impl<W> Flow<W> {
 
 impl<W> Scheduler<W> {
     /// A scheduler for a process with this many runtime threads.
-    pub(crate) fn new(threads: usize) -> Self {
+    pub fn new(threads: usize) -> Self {
         Self {
             window: SLOTS_PER_THREAD * threads.max(2) as u64,
             used_slots: 0,
@@ -137,7 +140,7 @@ impl<W> Scheduler<W> {
     }
 
     /// Starts a request that need not wait. Otherwise the caller passes it to [`Self::enqueue`].
-    pub(crate) fn try_start(&mut self, tenant: TenantId, weight: u32, work: Work) -> Option<Grant> {
+    pub fn try_start(&mut self, tenant: TenantId, weight: u32, work: Work) -> Option<Grant> {
         self.sweep();
         let flow = self.flows.entry(tenant).or_insert_with(|| Flow {
             weight,
@@ -163,7 +166,7 @@ impl<W> Scheduler<W> {
     }
 
     /// Adds a request that [`Self::try_start`] has just declined. Returns a ticket for [`Self::cancel`].
-    pub(crate) fn enqueue(&mut self, tenant: TenantId, work: Work, waiter: W) -> u64 {
+    pub fn enqueue(&mut self, tenant: TenantId, work: Work, waiter: W) -> u64 {
         self.next_ticket += 1;
         let ticket = self.next_ticket;
         self.update(tenant, |flow| flow.waiting.insert(ticket, (work, waiter)));
@@ -171,12 +174,12 @@ impl<W> Scheduler<W> {
     }
 
     /// Removes a request, if it still waits.
-    pub(crate) fn cancel(&mut self, tenant: TenantId, ticket: u64) {
+    pub fn cancel(&mut self, tenant: TenantId, ticket: u64) {
         self.update(tenant, |flow| flow.waiting.remove(&ticket));
     }
 
     /// Starts the next waiting request, if there is room for it. Smaller ones do not overtake it, or it could starve.
-    pub(crate) fn start_next(&mut self) -> Option<(W, Grant)> {
+    pub fn start_next(&mut self) -> Option<(W, Grant)> {
         let (_, tenant) = *self.ready.first()?;
         let flow = &self.flows[&tenant];
         if self.used_slots + flow.slots(flow.next_work()?) > self.window {
@@ -187,7 +190,7 @@ impl<W> Scheduler<W> {
     }
 
     /// Frees the slots of a request.
-    pub(crate) fn release(&mut self, grant: Grant) {
+    pub fn release(&mut self, grant: Grant) {
         self.used_slots -= grant.slots;
         self.update(grant.tenant, |flow| {
             flow.used_slots -= grant.slots;
@@ -200,7 +203,7 @@ impl<W> Scheduler<W> {
     }
 
     /// Charges a tenant for a response, after its request was released.
-    pub(crate) fn charge_response(&mut self, tenant: TenantId, work: Work, bytes: usize) {
+    pub fn charge_response(&mut self, tenant: TenantId, work: Work, bytes: usize) {
         let cost = cost_of_bytes(bytes);
         if cost == 0 {
             return;
