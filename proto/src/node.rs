@@ -394,6 +394,9 @@ pub struct DemandResponse {
     /// in the order of the request; empty: the node is not the leader
     #[prost(message, repeated, tag = "1")]
     pub tenants: ::prost::alloc::vec::Vec<TenantShares>,
+    /// up to two tenants with recent requests on any node
+    #[prost(string, repeated, tag = "2")]
+    pub active_tenants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TenantShares {

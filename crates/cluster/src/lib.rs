@@ -66,6 +66,7 @@ pub use journal::{
     InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,
     JournalError, JournalId, JournalPosition, PositionMap, RestoredJournal,
 };
+pub use limits::background::BackgroundLoad;
 pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 pub use limits::fair_queue::{FairQueue, NoTurn, Turn};
 pub use limits::refusals::{Refusals, Shortage};

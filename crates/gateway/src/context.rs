@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::Regions;
 use hikyaku_aws::protocol::{Answer, Protocol};
-use hikyaku_cluster::{BodyPermit, Node};
+use hikyaku_cluster::{BodyPermit, Node, Turn};
 use hikyaku_delivery::Topics;
 use hikyaku_delivery::policies::PolicyCache;
 use tokio::sync::watch;
@@ -59,6 +59,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) metrics: &'a Metrics,
     /// What the request is billed for.
     pub(crate) tally: &'a Tally,
+    /// Its turn among the requests of all tenants.
+    pub(crate) turn: &'a Turn,
     /// The connection of the request; an admin operation has none.
     pub(crate) connection: Option<&'a CountedConnection>,
     /// Becomes true when the server shuts down or the connection is evicted.
@@ -90,6 +92,7 @@ impl<'a> RequestContext<'a, (), ()> {
             region: self.region,
             metrics: self.metrics,
             tally: self.tally,
+            turn: self.turn,
             connection: self.connection,
             stop: self.stop,
             permits: self.permits,

@@ -382,6 +382,7 @@ impl Pipeline<'_> {
             region: signed_region.unwrap_or(regions.configured),
             metrics: &gateway.metrics,
             tally,
+            turn: &self.turn,
             connection: Some(self.connection),
             stop: self.stop,
             permits: Mutex::default(),

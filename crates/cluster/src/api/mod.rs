@@ -1,5 +1,6 @@
 //! The methods of [`Node`](crate::Node) that the gateway and the admin port call.
 
+mod background;
 pub mod backup;
 pub mod encryption;
 mod finalize;

@@ -17,7 +17,7 @@ use super::activity::Activity;
 use super::scheduler::{Grant, Scheduler, Work};
 
 /// How long a request waits for a turn before it is throttled: well below the read timeouts of the AWS SDKs.
-const WAIT_MAX: Duration = Duration::from_secs(10);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// How long a turn lasts, apart from the time for its cost: longer than a commit on a busy cluster.
 const TURN: Duration = Duration::from_millis(20);
@@ -31,7 +31,7 @@ const TURN_EXTENSION_MAX: Duration = Duration::from_millis(250);
 /// The delay of a throttling error. It slows a client that retries at once, since each rejection costs a signature check.
 const THROTTLING_DELAY: Duration = Duration::from_millis(50);
 
-/// The admission queue of a gateway.
+/// The admission queue of a gateway's requests, or of a node's background work.
 pub struct FairQueue(Mutex<State>);
 
 struct State {
@@ -69,7 +69,6 @@ struct Waiting<'a> {
 }
 
 enum Arrival<'a> {
-    Uncontended,
     Started(Grant),
     Waiting(Waiting<'a>),
 }
@@ -117,7 +116,18 @@ impl FairQueue {
         }
     }
 
-    fn arrive(&self, tenant: TenantId, weight: impl FnOnce() -> u32, work: Work) -> Arrival<'_> {
+    /// The slots that are in use, and the most that can be.
+    pub(super) fn slots(&self) -> (u64, u64) {
+        self.state().scheduler.slots()
+    }
+
+    /// `None` while only one tenant is active.
+    fn arrive(
+        &self,
+        tenant: TenantId,
+        weight: impl FnOnce() -> u32,
+        work: Work,
+    ) -> Option<Arrival<'_>> {
         let now = Instant::now();
         let mut state = self.state();
         // An unverified request may be from the only active tenant.
@@ -125,9 +135,19 @@ impl FairQueue {
             state.activity.note(tenant, now);
         }
         if !state.activity.is_contended(now) {
-            return Arrival::Uncontended;
+            return None;
         }
-        if let Some(grant) = state.scheduler.try_start(tenant, weight(), work) {
+        Some(self.start_or_enqueue(&mut state, tenant, weight(), work))
+    }
+
+    fn start_or_enqueue(
+        &self,
+        state: &mut State,
+        tenant: TenantId,
+        weight: u32,
+        work: Work,
+    ) -> Arrival<'_> {
+        if let Some(grant) = state.scheduler.try_start(tenant, weight, work) {
             return Arrival::Started(grant);
         }
         let (waiter, granted) = oneshot::channel();
@@ -138,7 +158,7 @@ impl FairQueue {
             queue: self,
             tenant,
             ticket,
-            since: now,
+            since: Instant::now(),
             granted,
         })
     }
@@ -161,23 +181,46 @@ impl Turn {
     ) -> Result<(), NoTurn> {
         self.end(0);
         let grant = match queue.arrive(tenant, weight, work) {
-            Arrival::Uncontended => return Ok(()),
-            Arrival::Started(grant) => grant,
-            Arrival::Waiting(mut waiting) => {
+            None => return Ok(()),
+            Some(Arrival::Started(grant)) => grant,
+            Some(Arrival::Waiting(mut waiting)) => {
                 // Boxed, so that the futures of other requests do not grow by a timer.
                 let granted = Box::pin(timeout(WAIT_MAX, &mut waiting.granted)).await;
                 let grant = granted.ok().and_then(Result::ok);
                 grant.ok_or(NoTurn)?
             }
         };
+        self.hold(queue, grant);
+        Ok(())
+    }
+
+    /// Waits for a turn however long that takes, whether or not the queue has seen another tenant.
+    pub(super) async fn wait(
+        &self,
+        queue: &Arc<FairQueue>,
+        tenant: TenantId,
+        weight: u32,
+        work: Work,
+    ) {
+        let arrival = queue.start_or_enqueue(&mut queue.state(), tenant, weight, work);
+        let grant = match arrival {
+            Arrival::Started(grant) => grant,
+            Arrival::Waiting(mut waiting) => {
+                let granted = (&mut waiting.granted).await;
+                granted.expect("a request stays in the queue until it starts")
+            }
+        };
+        self.hold(queue, grant);
+    }
+
+    fn hold(&self, queue: &Arc<FairQueue>, grant: Grant) {
         *self.taken() = Some(Taken {
             queue: Arc::clone(queue),
-            tenant,
-            work,
+            tenant: grant.tenant,
+            work: grant.work,
             grant: Some(grant),
             response_bytes: 0,
         });
-        Ok(())
     }
 
     /// Whether a turn was taken and has not ended.
@@ -219,7 +262,8 @@ impl Turn {
         Some(self.taken().as_ref()?.grant.as_ref()?.cost)
     }
 
-    fn lapse(&self) {
+    /// Frees the slots for other requests. The response is still charged.
+    pub fn lapse(&self) {
         if let Some(taken) = self.taken().as_mut() {
             taken.release();
         }

@@ -1,6 +1,7 @@
 //! What this node has room for: memory for bodies and state, turns for work, and the sends refused without room.
 
 pub mod activity;
+pub mod background;
 pub mod body_memory;
 pub mod fair_queue;
 pub mod memory_budget;

@@ -139,6 +139,11 @@ impl<W> Scheduler<W> {
         }
     }
 
+    /// The slots that are in use, and the most that can be.
+    pub fn slots(&self) -> (u64, u64) {
+        (self.used_slots, 2 * self.window)
+    }
+
     /// Starts a request that need not wait. Otherwise the caller passes it to [`Self::enqueue`].
     pub fn try_start(&mut self, tenant: TenantId, weight: u32, work: Work) -> Option<Grant> {
         self.sweep();

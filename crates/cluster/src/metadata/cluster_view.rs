@@ -6,6 +6,7 @@ use hikyaku_raft::Peers;
 
 use crate::encryption::data_keys::DataKeys;
 use crate::health::Conditions;
+use crate::limits::background::Background;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::held_snapshots::HeldSnapshots;
@@ -27,6 +28,8 @@ pub struct ClusterView {
     pub keys: Arc<DataKeys>,
     /// The faults that this process has detected.
     pub conditions: Arc<Conditions>,
+    /// Shares background work between tenants.
+    pub background: Background,
     /// The snapshots that backups are reading.
     pub snapshots: HeldSnapshots,
 }

@@ -92,6 +92,7 @@ impl Node {
         let router = Arc::new(router);
         let view = Arc::new(ClusterView {
             snapshots: Default::default(),
+            background: Default::default(),
             node: settings.node,
             peers: parts.peers.clone(),
             router: Arc::clone(&router),
@@ -269,6 +270,8 @@ impl Node {
         let key_use = Arc::clone(&self.key_use).run(Arc::clone(&view.control));
         tasks.spawn(until(stop.subscribe(), key_use));
         tasks.spawn(until(stop.subscribe(), Arc::clone(&self.demand).run()));
+        let activity = Arc::clone(&self.demand).poll_activity();
+        tasks.spawn(until(stop.subscribe(), activity));
         let monitor = monitor_keys(Arc::clone(&view.keys), Arc::clone(&view.conditions));
         tasks.spawn(until(stop.subscribe(), monitor));
         let connectivity = maintain_connectivity(Arc::clone(view));

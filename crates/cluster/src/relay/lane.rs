@@ -2,12 +2,13 @@
 
 mod abandon;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_backoff::Backoff;
-use hikyaku_metadata::{AcceptTransfers, QueueRecord};
+use hikyaku_metadata::{AcceptTransfers, QueueRecord, TenantId};
 use hikyaku_queue::{
     Deliver, Destination, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
 };
@@ -82,7 +83,7 @@ impl Lane<'_> {
             let Some((first, _)) = batch.first().copied() else {
                 return;
             };
-            let stall = match self.attempt(destination, batch).await {
+            let stall = match self.attempt_in_turn(destination, batch).await {
                 Ok(()) => return,
                 Err(Stall::Call(CallError::QueueGone)) => match self.abandon(destination).await {
                     Ok(()) => return,
@@ -117,6 +118,34 @@ impl Lane<'_> {
                 .take_while(|it| budget.take(weight(it)));
             items.map(|it| (*it, machine.0.sequence_of(it))).collect()
         })
+    }
+
+    /// The turn is that of the queue's owner, as at the destination's leader. An outbox can have the items of several
+    /// publishers, and in the turns of a busy one the others would wait.
+    async fn attempt_in_turn(
+        self,
+        to: Destination,
+        mut batch: Vec<(Item, u64)>,
+    ) -> Result<(), Stall> {
+        let catalogue = &self.view.catalogue;
+        let owner = catalogue
+            .get(to.queue)
+            .map_or(TenantId::NONE, |queue| queue.tenant);
+        let bytes = batch.iter().map(|(item, _)| weight(item)).sum();
+        let owner_weight = catalogue.limits_of(owner).weight();
+        let turn = self.view.background.turn(owner, owner_weight, bytes).await;
+        if turn.is_taken() {
+            // Items may have been discarded during the wait.
+            let charged = batch.len();
+            batch = self.next_batch(to);
+            batch.truncate(charged);
+        }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        turn.run(pin!(self.attempt(to, batch)), || false).await?;
+        self.view.background.note_progress(owner);
+        Ok(())
     }
 
     async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {

@@ -3,6 +3,8 @@
 //! Each outbox is a *lane* with one batch in progress, so its items arrive in order and a stalled lane delays no other.
 //! What a destination has taken is a fact that no failover changes. It is kept in memory, and committed as one trim for
 //! many batches at once. A new leader starts at the front, and the destination skips what it has.
+//!
+//! Each attempt at a batch takes a turn of [`crate::limits::background`]. A lane holds none between attempts.
 
 pub mod admission;
 mod lane;

@@ -67,7 +67,7 @@ impl FanOut {
     }
 
     /// Where the copies of a message will be stored.
-    pub(super) fn targets_of(&self, position: usize) -> impl Iterator<Item = &Target> {
+    pub fn targets_of(&self, position: usize) -> impl Iterator<Item = &Target> {
         let routes = self.routes_of(position);
         routes.filter_map(|route| route.target.as_ref().ok().or(route.dead_letter.as_ref()))
     }

@@ -5,6 +5,7 @@ use std::sync::Mutex;
 
 use hikyaku_admin_api::QueueRequest;
 use hikyaku_aws::protocol::{Input, Protocol};
+use hikyaku_cluster::Turn;
 use hikyaku_metadata::TenantId;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
@@ -77,6 +78,7 @@ impl Gateway {
             region: &self.config.region,
             metrics: &self.metrics,
             tally: &tally,
+            turn: &Turn::default(),
             stop: &stop,
             permits: Mutex::default(),
         };

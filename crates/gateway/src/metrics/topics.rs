@@ -15,6 +15,7 @@ pub(super) fn write(page: &mut String, node: &Node) {
         ("failed", counts.deliveries.failed),
         ("dead_lettered", counts.deliveries.dead_lettered),
     ];
+    let background = node.background_load();
     write_metrics! { page;
         gauge hikyaku_topics "Topics in the cluster." => topics;
         gauge hikyaku_subscriptions "Subscriptions in the cluster." => subscriptions;
@@ -25,6 +26,9 @@ pub(super) fn write(page: &mut String, node: &Node) {
         counter hikyaku_topic_throttled_total "Publishes rejected because the backlog of a subscription is full." => counts.throttled;
         counter hikyaku_topic_deliveries_total[outcome] "Published messages by their outcome for each subscription." => deliveries;
         counter hikyaku_topic_dropped_total "Denied and failed deliveries that had no dead-letter queue." => counts.dropped;
+        gauge hikyaku_background_jobs "Batches of deliveries and steps of replays that wait for their tenant's turn." => background.waiting;
+        counter hikyaku_background_wait_seconds_total "Time that deliveries and replays have waited for their tenant's turn." =>
+            background.waited.as_secs_f64();
     }
 }
 

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::rates::{RATES, RateLimit, Report, SENT_BYTES, Shares, TenantLoad};
 use super::shared_bucket::SharedBucket;
+use crate::limits::activity::Activity;
 
 /// A report counts this long, which allows for one lost report at the slow interval.
 const REPORT_LIFETIME: Duration = Duration::from_secs(5);
@@ -23,6 +24,7 @@ pub struct Ledger(Mutex<State>);
 #[derive(Default)]
 struct State {
     tenants: BTreeMap<TenantId, Account>,
+    activity: Activity,
     swept_at: Option<Instant>,
 }
 
@@ -45,6 +47,9 @@ impl Ledger {
             state.swept_at = Some(now);
             state.tenants.retain(|_, account| !account.is_idle(now));
         }
+        if report.rates.iter().any(|demand| demand.admitted > 0) {
+            state.activity.note(report.tenant, now);
+        }
         let Account { reports, buckets } = state.tenants.entry(report.tenant).or_default();
         reports.retain(|_, (_, expiry)| now < *expiry);
         reports.insert(node, (*report, now + REPORT_LIFETIME));
@@ -64,6 +69,11 @@ impl Ledger {
             rates: std::array::from_fn(share),
             connections_elsewhere: all().map(|it| it.connections).sum::<u64>() - report.connections,
         }
+    }
+
+    /// Up to two tenants with recent requests on any node.
+    pub fn active_tenants(&self, now: Instant) -> Vec<TenantId> {
+        self.lock().activity.tenants(now).collect()
     }
 
     /// The sum of the current reports of a tenant.

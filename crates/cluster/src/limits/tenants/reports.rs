@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::ledger::Ledger;
 use super::limiter::TenantLimiter;
@@ -79,10 +79,22 @@ impl DemandReports {
         }
     }
 
+    /// Sends empty reports while background work needs to know the active tenants: the node may have no clients.
+    pub async fn poll_activity(self: Arc<Self>) {
+        loop {
+            self.view.background.needs_activity.notified().await;
+            self.send(&[]).await;
+            sleep(REPORT_INTERVAL).await;
+        }
+    }
+
     async fn send(&self, reports: &[Report]) -> Option<Vec<Shares>> {
         let (node, leader) = (self.view.node, self.view.control.route().leader().node?);
         if leader == node {
-            return self.record(node, reports);
+            let shares = self.record(node, reports)?;
+            let active = self.ledger.active_tenants(Instant::now());
+            self.view.background.inform(active);
+            return Some(shares);
         }
         let tenants = reports.iter().map(report_to_wire).collect();
         let request = wire::DemandRequest { node, tenants };
@@ -90,14 +102,11 @@ impl DemandReports {
         let response = peers.report_demand(leader, request, RESPONSE_TIMEOUT).await;
         let response = response
             .inspect_err(|error| tracing::debug!(leader, %error, "failed to report demand"));
-        Some(
-            response
-                .ok()?
-                .tenants
-                .iter()
-                .map(shares_from_wire)
-                .collect(),
-        )
+        let response = response.ok()?;
+        let active = response.active_tenants.iter();
+        let active = active.filter_map(|tenant| TenantId::parse(tenant).ok());
+        self.view.background.inform(active);
+        Some(response.tenants.iter().map(shares_from_wire).collect())
     }
 
     /// `None` unless this node leads the metadata.
@@ -115,7 +124,9 @@ impl DemandReports {
     pub fn respond(&self, request: &wire::DemandRequest) -> wire::DemandResponse {
         let reports: Option<Vec<Report>> = request.tenants.iter().map(report_from_wire).collect();
         let shares = reports.and_then(|reports| self.record(request.node, &reports));
+        let active = self.ledger.active_tenants(Instant::now());
         wire::DemandResponse {
+            active_tenants: active.iter().map(ToString::to_string).collect(),
             tenants: shares.iter().flatten().map(shares_to_wire).collect(),
         }
     }

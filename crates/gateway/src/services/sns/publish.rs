@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::{PublishError, draw_uuids};
 use hikyaku_delivery::records::facts_of;
 use hikyaku_delivery::{FanOut, Plan, cpu_bound};
@@ -18,6 +19,7 @@ use hikyaku_sns::publication::{Occasion, Publication};
 use hikyaku_sns::request::WireMessage;
 use hikyaku_sns::response::{FailedEntry, Published, PublishedBatch};
 use hikyaku_sqs::message::stored::MessageId;
+use tokio::time::timeout;
 
 use super::call::Call;
 use super::errors::{of_call, unavailable};
@@ -26,6 +28,9 @@ use super::storage_quota;
 /// For fair shares, in units of a small request: what a signed message costs, and how many subscriptions cost one.
 const SIGNED_COST: usize = 16;
 const SUBSCRIPTIONS_PER_COST: usize = 16;
+
+/// For pacing, a copy counts once more for each so many bytes.
+const BYTES_PER_COPY: usize = 1 << 10;
 
 /// Condition tests of filters, some nanoseconds each: how many cost as much as a small request, how many may run on the
 /// runtime's own threads, and the most for one command.
@@ -141,6 +146,7 @@ async fn publish_to(
     call: &Call<'_>,
 ) -> Result<Vec<Sent>, SnsError> {
     let (node, topics, topic_arn) = (call.node, call.topics, arn.to_string());
+    let mut is_paced = false;
     for is_current in [false, true] {
         if is_current {
             call.refresh().await?;
@@ -152,6 +158,9 @@ async fn publish_to(
         let fan_out = match_subscriptions(&plan, &topic_arn, messages, call).await?;
         if fan_out.has_unresolved_queue && !is_current {
             continue;
+        }
+        if !std::mem::replace(&mut is_paced, true) {
+            pace(&plan, &fan_out, messages, call).await?;
         }
         let sizes = storage_quota::admit(&plan.topic, &topic_arn, &fan_out, messages, call).await?;
         let (mut heads, bodies) = encode(&plan, &fan_out, &topic_arn, messages, call).await?;
@@ -191,6 +200,29 @@ async fn publish_to(
         }
     }
     Err(unavailable())
+}
+
+/// Waits until the topic's owner may add these deliveries. The first of each message is free, like a send.
+async fn pace(
+    plan: &Plan,
+    fan_out: &FanOut,
+    messages: &[&Message<'_>],
+    call: &Call<'_>,
+) -> Result<(), AwsError> {
+    let copies_of = |position: usize| {
+        let further = fan_out.targets_of(position).skip(1).count();
+        further * (1 + messages[position].size_bytes / BYTES_PER_COPY)
+    };
+    let copies: usize = (0..messages.len()).map(copies_of).sum();
+    let copies = u32::try_from(copies).unwrap_or(u32::MAX);
+    let paced = call.node.pace_copies(plan.topic.tenant, copies);
+    let delay = paced.map_err(|_| AwsError::throttled())?;
+    if !delay.is_zero() {
+        call.turn.lapse();
+        // A graceful shutdown ends the wait.
+        Box::pin(timeout(delay, call.stopping())).await.ok();
+    }
+    Ok(())
 }
 
 async fn match_subscriptions(

@@ -1,0 +1,66 @@
+use std::future::pending;
+use std::pin::pin;
+
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+use tokio::time::{sleep, timeout};
+
+use super::*;
+use crate::limits::activity::ACTIVE_FOR;
+
+const NOISY: TenantId = TenantId::DEFAULT;
+const QUIET: TenantId = TenantId::SYSTEM;
+
+fn with_active(tenants: &[TenantId]) -> Background {
+    let background = Background::default();
+    background.inform(tenants.iter().copied());
+    background
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_is_alone_only_while_the_leader_says_so() {
+    let background = with_active(&[QUIET]);
+    assert!(background.is_contended(NOISY));
+
+    sleep(ACTIVE_FOR).await;
+    assert!(background.is_contended(NOISY));
+
+    background.inform([NOISY]);
+    assert!(!background.turn(NOISY, 1, 1 << 20).await.is_taken());
+    for _ in 0..2 {
+        assert_eq!(background.pace(NOISY, u32::MAX), Ok(Duration::ZERO));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stalled_jobs_delay_no_other_tenant_and_give_up_their_slots() {
+    let background = with_active(&[NOISY, QUIET]);
+    let mut stalled = pin!(join_all((0..30).map(|_| async {
+        let turn = background.turn(NOISY, 1, 20 << 10).await;
+        turn.run(pin!(pending::<()>()), || false).await;
+    })));
+    assert!(stalled.as_mut().now_or_never().is_none());
+    assert_eq!(background.load().waiting, 22);
+
+    assert!(background.turn(QUIET, 1, 0).now_or_never().is_some());
+
+    assert!(timeout(Duration::from_secs(1), &mut stalled).await.is_err());
+    let load = background.load();
+    assert_eq!((load.waiting, load.used_slots), (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn publishes_are_delayed_by_their_tenants_copies_and_then_throttled() {
+    let background = with_active(&[NOISY, QUIET]);
+    let per_second = 2 * COPIES_PER_THREAD;
+    for second in 0..=WAIT_MAX.as_secs() {
+        let delay = Duration::from_secs(second).saturating_sub(COPIES_BURST);
+        assert_eq!(background.pace(NOISY, per_second), Ok(delay));
+    }
+    assert_eq!(background.pace(NOISY, per_second), Err(NoTurn));
+    assert_eq!(background.pace(NOISY, 0), Ok(Duration::ZERO));
+    assert_eq!(background.pace(QUIET, per_second), Ok(Duration::ZERO));
+
+    sleep(Duration::from_secs(1)).await;
+    assert!(background.pace(NOISY, per_second).is_ok());
+}
