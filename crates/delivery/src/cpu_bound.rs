@@ -19,11 +19,6 @@ pub fn run<T>(bytes: usize, job: impl FnOnce() -> T) -> T {
     }
 }
 
-/// Runs a job that takes milliseconds whatever its size, such as an RSA signature.
-pub fn run_long<T>(job: impl FnOnce() -> T) -> T {
-    run(usize::MAX, job)
-}
-
 /// Like [`run`], for every step of a future.
 pub fn drive<F: Future>(bytes: usize, mut job: Pin<&mut F>) -> impl Future<Output = F::Output> {
     poll_fn(move |context| run(bytes, || job.as_mut().poll(context)))

@@ -1,46 +1,104 @@
-//! Bounds the long computations of one kind that run at once: signatures, or filters on large messages. Each runs on a
-//! thread outside the runtime, so a flood of publishes would otherwise starve Raft.
+//! Shares the processor between long computations of one kind: signatures, or filters.
 //!
-//! No tenant has more requests in line than there are slots, so tenants take turns.
+//! A job runs in time slices, each in a slot and on a thread outside the runtime. Between two slices its task runs, so
+//! timers fire and the job can be cancelled. No tenant has more jobs in line than there are slots, so tenants take turns.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
+use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep};
 
-/// One slot for each thread of the runtime.
+use crate::cpu_bound;
+
+/// A slice ends with the first step that completes after this time.
+const SLICE: Duration = Duration::from_millis(3);
+
+/// While other tenants are active, a job pauses between slices for this part of the last one's time. Threads that wake
+/// on a busy core would otherwise wait for the kernel to preempt the job.
+const PAUSE_RATIO: f64 = 0.5;
+
+/// One slot for each thread of the runtime. While other tenants are active, a tenant gets half of them.
 #[derive(Default)]
 pub struct CpuSlots {
-    shared: OnceLock<Arc<Semaphore>>,
-    /// The tenants that have a request in line, or had one lately.
+    shared: OnceLock<Semaphore>,
+    /// The tenants that have a job in line, or had one lately.
     tenants: Mutex<HashMap<TenantId, Arc<Semaphore>>>,
 }
 
-/// The right to compute, until it is dropped.
-pub struct CpuSlot {
-    _permits: [OwnedSemaphorePermit; 2],
-}
-
 impl CpuSlots {
-    /// Waits for a slot.
-    pub async fn take(&self, tenant: TenantId) -> CpuSlot {
-        let slots = || Arc::new(Semaphore::new(Handle::current().metrics().num_workers()));
-        let own = {
-            let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
-            if !tenants.contains_key(&tenant) {
-                tenants.retain(|_, it| Arc::strong_count(it) > 1);
+    /// Calls `step` with each index below `steps`, and returns the results.
+    pub async fn run<T>(
+        &self,
+        node: &Node,
+        tenant: TenantId,
+        steps: usize,
+        step: impl FnMut(usize) -> T,
+    ) -> Vec<T> {
+        self.run_in_slices(tenant, node.is_contended(tenant), SLICE, steps, step)
+            .await
+    }
+
+    /// Runs a job that cannot be divided.
+    pub async fn run_once<T>(
+        &self,
+        node: &Node,
+        tenant: TenantId,
+        mut job: impl FnMut() -> T,
+    ) -> T {
+        let mut results = self.run(node, tenant, 1, |_| job()).await;
+        results.pop().expect("a step has a result")
+    }
+
+    async fn run_in_slices<T>(
+        &self,
+        tenant: TenantId,
+        is_contended: bool,
+        slice: Duration,
+        steps: usize,
+        mut step: impl FnMut(usize) -> T,
+    ) -> Vec<T> {
+        let slots = Handle::current().metrics().num_workers();
+        let shared = self.shared.get_or_init(|| Semaphore::new(slots));
+        let own = self.slots_of(tenant, slots);
+        let permits = if is_contended && slots > 1 { 2 } else { 1 };
+        // Held throughout, which bounds the memory of the jobs that have begun.
+        let _own = own.acquire_many(permits).await;
+        let mut results = Vec::with_capacity(steps);
+        loop {
+            let slot = shared.acquire().await;
+            let started = Instant::now();
+            cpu_bound::run(usize::MAX, || {
+                for index in results.len()..steps {
+                    results.push(step(index));
+                    if started.elapsed() >= slice {
+                        break;
+                    }
+                }
+            });
+            drop(slot);
+            if results.len() == steps {
+                return results;
             }
-            Arc::clone(tenants.entry(tenant).or_insert_with(slots))
-        };
-        let own = own.acquire_owned().await;
-        let shared = Arc::clone(self.shared.get_or_init(slots))
-            .acquire_owned()
-            .await;
-        CpuSlot {
-            _permits: [own, shared].map(|it| it.expect("the semaphores are never closed")),
+            match is_contended {
+                true => sleep(started.elapsed().mul_f64(PAUSE_RATIO)).await,
+                false => yield_now().await,
+            }
         }
+    }
+
+    fn slots_of(&self, tenant: TenantId, slots: usize) -> Arc<Semaphore> {
+        let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
+        if !tenants.contains_key(&tenant) {
+            tenants.retain(|_, own| Arc::strong_count(own) > 1);
+        }
+        let own = tenants.entry(tenant);
+        Arc::clone(own.or_insert_with(|| Arc::new(Semaphore::new(slots))))
     }
 }
 
@@ -50,16 +108,28 @@ mod tests {
 
     use super::*;
 
+    /// The jobs by the order of their steps. Each has two steps, in a slice each.
+    async fn order_of(tenants: &[TenantId], is_contended: bool) -> Vec<usize> {
+        let (slots, order) = (CpuSlots::default(), &Mutex::new(Vec::new()));
+        let jobs = tenants.iter().enumerate().map(|(job, tenant)| {
+            let step = move |_| order.lock().unwrap().push(job);
+            slots.run_in_slices(*tenant, is_contended, Duration::ZERO, 2, step)
+        });
+        join_all(jobs).await;
+        order.lock().unwrap().clone()
+    }
+
     #[tokio::test]
-    async fn a_tenant_does_not_wait_for_the_whole_line_of_another() {
-        let (slots, order) = (CpuSlots::default(), Mutex::new(Vec::new()));
+    async fn a_tenant_waits_for_one_slice_of_another_and_not_for_its_jobs() {
         let (busy, quiet) = (TenantId::DEFAULT, TenantId::from_random(1));
-        let sign = async |tenant| {
-            let _slot = slots.take(tenant).await;
-            tokio::task::yield_now().await;
-            order.lock().unwrap().push(tenant);
-        };
-        join_all([busy, busy, busy, busy, quiet].map(sign)).await;
-        assert_eq!(*order.lock().unwrap(), [busy, quiet, busy, busy, busy]);
+        let order = order_of(&[busy, busy, busy, quiet], false).await;
+        assert_eq!(order, [0, 3, 0, 1, 3, 1, 2, 2]);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_tenant_gets_all_slots_only_while_it_is_alone() {
+        let jobs = [TenantId::DEFAULT; 2];
+        assert_eq!(order_of(&jobs, false).await, [0, 1, 0, 1]);
+        assert_eq!(order_of(&jobs, true).await, [0, 0, 1, 1]);
     }
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use hikyaku_cluster::Node;
-use hikyaku_metadata::QueueRecord;
+use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_queue::{Destination, Failure, Route, Subscriber, Target};
 use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::filter::FilterInput;
 use hikyaku_sns::message::Message;
 use hikyaku_sns::publication::Format;
 
+use super::Topics;
 use super::plans::Planned;
 use super::queue_access::{NamedQueue, QueueAccess};
 
@@ -43,20 +44,31 @@ impl FanOut {
         topic_arn: &str,
         messages: &[&Message<'_>],
     ) -> Self {
-        let mut matcher = Matcher {
-            node,
-            queues,
-            topic_arn,
-            messages,
-            inputs: Default::default(),
-            raw_faults: Default::default(),
-            has_unresolved_queue: false,
-        };
+        let mut matcher = Matcher::new(node, queues, topic_arn, messages);
         Self {
             subscribers: subscriptions
                 .iter()
                 .map(|it| matcher.subscriber(it))
                 .collect(),
+            has_unresolved_queue: matcher.has_unresolved_queue,
+        }
+    }
+
+    /// Like [`Self::new`], in a tenant's share of the filter slots.
+    pub async fn in_slots(
+        node: &Node,
+        topics: &Topics,
+        tenant: TenantId,
+        subscriptions: &[Planned],
+        topic_arn: &str,
+        messages: &[&Message<'_>],
+    ) -> Self {
+        let mut matcher = Matcher::new(node, &topics.queues, topic_arn, messages);
+        let step = |index: usize| matcher.subscriber(&subscriptions[index]);
+        let slots = &topics.filter_slots;
+        let subscribers = slots.run(node, tenant, subscriptions.len(), step).await;
+        Self {
+            subscribers,
             has_unresolved_queue: matcher.has_unresolved_queue,
         }
     }
@@ -87,7 +99,24 @@ impl FanOut {
     }
 }
 
-impl Matcher<'_> {
+impl<'a> Matcher<'a> {
+    fn new(
+        node: &'a Node,
+        queues: &'a QueueAccess,
+        topic_arn: &'a str,
+        messages: &'a [&'a Message<'a>],
+    ) -> Self {
+        Self {
+            node,
+            queues,
+            topic_arn,
+            messages,
+            inputs: Default::default(),
+            raw_faults: Default::default(),
+            has_unresolved_queue: false,
+        }
+    }
+
     fn subscriber(&mut self, subscription: &Planned) -> Subscriber {
         let mut subscriber = Subscriber {
             id: subscription.record.key.id,

@@ -33,6 +33,8 @@ pub struct Topics {
     pub queues: QueueAccess,
     /// Signs envelopes.
     pub signing_keys: SigningKeys,
+    /// For signatures.
+    pub signing_slots: CpuSlots,
     /// For publishes whose filters take long.
     pub filter_slots: CpuSlots,
     /// Posts to HTTP subscriptions.
@@ -74,6 +76,7 @@ impl Topics {
     pub fn new(config: &TopicConfig, policies: Arc<PolicyCache>, any_region: bool) -> Self {
         Self {
             plans: Plans::default(),
+            signing_slots: CpuSlots::default(),
             filter_slots: CpuSlots::default(),
             queues: QueueAccess {
                 policies,

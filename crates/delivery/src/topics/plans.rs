@@ -60,9 +60,7 @@ struct Cached {
 impl Plans {
     /// The plan of a topic, as of this node's copy of the catalogue; `None` if the topic is deleted.
     pub fn of(&self, catalogue: &Catalogue, topic: QueueId) -> Option<Arc<Plan>> {
-        let current = catalogue.get(topic)?;
-        let cached = self.lock().plans.get(&topic).cloned();
-        if let Some(plan) = cached.filter(|it| Arc::ptr_eq(&it.topic, &current)) {
+        if let Some(plan) = self.cached(catalogue, topic) {
             return Some(plan);
         }
         let (record, subscriptions) = catalogue.topic_with_subscriptions(topic)?;
@@ -76,6 +74,13 @@ impl Plans {
             cached.bytes -= replaced.bytes;
         }
         Some(plan)
+    }
+
+    /// The same, unless the topic's filters would have to be parsed.
+    pub fn cached(&self, catalogue: &Catalogue, topic: QueueId) -> Option<Arc<Plan>> {
+        let current = catalogue.get(topic)?;
+        let cached = self.lock().plans.get(&topic).cloned();
+        cached.filter(|plan| Arc::ptr_eq(&plan.topic, &current))
     }
 
     fn lock(&self) -> MutexGuard<'_, Cached> {

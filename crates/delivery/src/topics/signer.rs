@@ -7,11 +7,10 @@ use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::Node;
-use hikyaku_metadata::{AddCertificate, CertificateRecord, TenantId};
+use hikyaku_metadata::{AddCertificate, CertificateRecord};
 use hikyaku_sns::envelope::{Signature, Signer, certificate_url};
 use tokio::sync::Mutex;
 
-use super::cpu_slots::{CpuSlot, CpuSlots};
 use super::signing_key::SigningKey;
 use crate::ports::{EnvelopeKey, Ports};
 
@@ -25,7 +24,6 @@ const KEY_LIFE_MS: u64 = 180 * DAY_MS;
 pub struct SigningKeys {
     supplied: Option<fn() -> Box<dyn EnvelopeKey>>,
     current: Arc<Mutex<Option<Arc<Key>>>>,
-    slots: CpuSlots,
 }
 
 struct Key {
@@ -34,12 +32,11 @@ struct Key {
     key: Box<dyn EnvelopeKey>,
 }
 
-/// Signs the envelopes of one request. Others may wait until it is dropped.
+/// Signs the envelopes of one request. A signature takes milliseconds, so it belongs in a signing slot.
 pub struct EnvelopeSigner {
     key: Arc<Key>,
     uses_sha256: bool,
     certificate_url: String,
-    _slot: CpuSlot,
 }
 
 impl SigningKeys {
@@ -54,7 +51,6 @@ impl SigningKeys {
     pub async fn signer(
         &self,
         node: &Node,
-        tenant: TenantId,
         base_url: &str,
         uses_sha256: bool,
     ) -> Result<EnvelopeSigner, AwsError> {
@@ -63,7 +59,6 @@ impl SigningKeys {
             certificate_url: certificate_url(base_url, &key.id),
             key,
             uses_sha256,
-            _slot: self.slots.take(tenant).await,
         })
     }
 

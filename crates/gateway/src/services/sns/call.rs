@@ -78,7 +78,7 @@ impl Call<'_> {
             .unwrap_or(self.base_url);
         self.topics
             .signing_keys
-            .signer(self.node, self.tenant.id, base_url, uses_sha256)
+            .signer(self.node, base_url, uses_sha256)
             .await
     }
 }

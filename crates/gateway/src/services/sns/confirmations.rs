@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::{SendFailure, draw_uuid};
 use hikyaku_delivery::records::{attributes_of, delivery_policy_of};
-use hikyaku_delivery::{NamedQueue, cpu_bound, outgoing};
+use hikyaku_delivery::{NamedQueue, outgoing};
 use hikyaku_metadata::{
     ChangeSubscription, SubscriptionChange, SubscriptionRecord, SubscriptionState,
 };
@@ -106,6 +106,10 @@ pub(super) async fn send_token(
     let signer = call
         .signer(attributes_of(topic).signs_with_sha256())
         .await?;
+    let slots = &call.topics.signing_slots;
+    let envelope = slots
+        .run_once(node, call.tenant.id, || confirmation.envelope(&signer))
+        .await;
     let request = WebhookRequest {
         message_type: confirmation.message_type().into(),
         id,
@@ -114,7 +118,7 @@ pub(super) async fn send_token(
         delivery_policy: Some(delivery_policy_of(topic, record).to_json().into()),
         message_group: queue.is_fifo().then(|| id.to_string().into()),
         trace_header: None,
-        body: cpu_bound::run_long(move || confirmation.envelope(&signer)).into(),
+        body: envelope.into(),
     };
     let mut stored = match named {
         Some(_) => request.into_message(id),

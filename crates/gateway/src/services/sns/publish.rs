@@ -4,13 +4,14 @@
 //! delivery would fail for a queue that may have just been created or allowed, they are matched again behind a barrier.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::{PublishError, draw_uuids};
 use hikyaku_delivery::records::facts_of;
-use hikyaku_delivery::{FanOut, Plan, cpu_bound};
+use hikyaku_delivery::{FanOut, Plan};
 use hikyaku_queue::{self as queue, PartitionId, Publish, SendMessage, Sent};
 use hikyaku_sns::arn::TopicArn;
 use hikyaku_sns::error::{ErrorCode, SnsError};
@@ -35,8 +36,11 @@ const BYTES_PER_COPY: usize = 1 << 10;
 /// Condition tests of filters, some nanoseconds each: how many cost as much as a small request, how many may run on the
 /// runtime's own threads, and the most for one command.
 const TESTS_PER_COST: u64 = 50_000;
-const QUICK_TESTS: u64 = 1_000_000;
+const QUICK_TESTS: u64 = 50_000;
 const TESTS_MAX: u64 = 500_000_000;
+
+/// The most pairs of a subscription and a message that are matched on the runtime's own threads.
+const QUICK_DELIVERIES: usize = 1_000;
 
 pub(super) async fn single(
     topic: TopicArn,
@@ -151,10 +155,7 @@ async fn publish_to(
         if is_current {
             call.refresh().await?;
         }
-        let plan = topics
-            .plans
-            .of(node.catalogue(), call.topic()?.descriptor.id);
-        let plan = plan.ok_or_else(|| SnsError::no_topic(call.action))?;
+        let plan = plan(call).await?;
         let fan_out = match_subscriptions(&plan, &topic_arn, messages, call).await?;
         if fan_out.has_unresolved_queue && !is_current {
             continue;
@@ -202,6 +203,18 @@ async fn publish_to(
     Err(unavailable())
 }
 
+/// The plan of the call's topic. A new one parses every filter, which can take long.
+async fn plan(call: &Call<'_>) -> Result<Arc<Plan>, SnsError> {
+    let (node, topics, topic) = (call.node, call.topics, call.topic()?.descriptor.id);
+    if let Some(plan) = topics.plans.cached(node.catalogue(), topic) {
+        return Ok(plan);
+    }
+    call.turn.lapse();
+    let parse = || topics.plans.of(node.catalogue(), topic);
+    let plan = Box::pin(topics.filter_slots.run_once(node, call.tenant.id, parse)).await;
+    plan.ok_or_else(|| SnsError::no_topic(call.action))
+}
+
 /// Waits until the topic's owner may add these deliveries. The first of each message is free, like a send.
 async fn pace(
     plan: &Plan,
@@ -237,22 +250,23 @@ async fn match_subscriptions(
             "Message too long for the topic's filter policies: {tests} comparisons may be needed, and the limit is {TESTS_MAX}"
         )));
     }
-    let matching = || {
-        FanOut::new(
-            call.node,
-            &call.topics.queues,
-            &plan.subscriptions,
+    let (node, topics, subscriptions) = (call.node, call.topics, &plan.subscriptions);
+    let deliveries = subscriptions.len() * messages.len();
+    let fan_out = if tests > QUICK_TESTS || deliveries > QUICK_DELIVERIES {
+        call.turn.lapse();
+        let tenant = call.tenant.id;
+        Box::pin(FanOut::in_slots(
+            node,
+            topics,
+            tenant,
+            subscriptions,
             topic_arn,
             messages,
-        )
-    };
-    let fan_out = if tests > QUICK_TESTS {
-        let _slot = Box::pin(call.topics.filter_slots.take(call.tenant.id)).await;
-        cpu_bound::run_long(matching)
+        ))
+        .await
     } else {
-        matching()
+        FanOut::new(node, &topics.queues, subscriptions, topic_arn, messages)
     };
-    let deliveries = fan_out.subscribers.len() * messages.len();
     call.tally
         .add_cost(deliveries / SUBSCRIPTIONS_PER_COST + (tests / TESTS_PER_COST) as usize);
     Ok(fan_out)
@@ -279,31 +293,30 @@ async fn encode(
         timestamp_ms: call.node.clock().wall_ms(),
         trace_header: call.trace_header,
     };
-    let ids = draw_uuids(call.node.entropy(), messages.len());
-    let encoded = messages
-        .iter()
-        .zip(ids)
-        .enumerate()
-        .map(|(position, (message, id))| {
-            let mut publication = Publication::new(MessageId(id), message, occasion);
-            if let Some(signer) = &signer {
-                call.tally.add_cost(SIGNED_COST);
-                fan_out
-                    .envelopes_of(position)
-                    .for_each(|protocol| publication.sign(protocol, signer));
-            }
-            let head = SendMessage {
-                id: queue::MessageId(id),
-                size_bytes: u32::try_from(message.size_bytes).expect("a message is at most 1 MiB"),
-                delay_ms: None,
-                message_group: message.message_group.filter(|_| is_fifo).map(str::to_owned),
-                deduplication_id: message.deduplication_id.clone(),
-                options: queue::MessageOptions::default(),
-            };
-            (head, Bytes::from(publication.encode()))
-        });
-    Ok(match needs_signer {
-        true => cpu_bound::run_long(|| encoded.unzip()),
-        false => encoded.unzip(),
-    })
+    let ids: Vec<_> = draw_uuids(call.node.entropy(), messages.len()).collect();
+    let encode_one = |position: usize| {
+        let (message, id) = (messages[position], ids[position]);
+        let mut publication = Publication::new(MessageId(id), message, occasion);
+        if let Some(signer) = &signer {
+            call.tally.add_cost(SIGNED_COST);
+            fan_out
+                .envelopes_of(position)
+                .for_each(|protocol| publication.sign(protocol, signer));
+        }
+        let head = SendMessage {
+            id: queue::MessageId(id),
+            size_bytes: u32::try_from(message.size_bytes).expect("a message is at most 1 MiB"),
+            delay_ms: None,
+            message_group: message.message_group.filter(|_| is_fifo).map(str::to_owned),
+            deduplication_id: message.deduplication_id.clone(),
+            options: queue::MessageOptions::default(),
+        };
+        (head, Bytes::from(publication.encode()))
+    };
+    let slots = &call.topics.signing_slots;
+    let encoded = match needs_signer {
+        true => Box::pin(slots.run(call.node, call.tenant.id, messages.len(), encode_one)).await,
+        false => (0..messages.len()).map(encode_one).collect(),
+    };
+    Ok(encoded.into_iter().unzip())
 }
