@@ -31,6 +31,7 @@ const METRICS = {
   sent: { title: "Messages sent", unit: "messages", of: (it) => it.messages_sent },
   received: { title: "Messages received", unit: "messages", of: (it) => it.messages_received },
   deleted: { title: "Messages deleted", unit: "messages", of: (it) => it.messages_deleted },
+  deliveries: { title: "Deliveries", unit: "deliveries", of: (record) => record.deliveries },
   in: { title: "Bytes in", unit: "", isBytes: true, of: (it) => it.bytes_in },
   out: { title: "Bytes out", unit: "", isBytes: true, of: (it) => it.bytes_out },
   storage: {

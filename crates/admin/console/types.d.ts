@@ -239,6 +239,8 @@ export interface UsageRecord {
   bytes_in: number;
   bytes_out: number;
   estimated_byte_hours: number;
+  deliveries: number;
+  delivery_bytes: number;
 }
 
 export interface AuditRecord {

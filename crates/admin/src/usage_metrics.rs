@@ -10,7 +10,7 @@ use hikyaku_prometheus::write_family;
 /// A family of series: the middle of its name, its help, and its value.
 type Family = (&'static str, &'static str, fn(&UsageTotals) -> u64);
 
-const FAMILIES: [Family; 8] = [
+const FAMILIES: [Family; 10] = [
     ("requests", "Billed requests.", |it| it.requests),
     (
         "standard_units",
@@ -40,6 +40,16 @@ const FAMILIES: [Family; 8] = [
         "received_bytes",
         "Size of the bodies and attributes of delivered messages, in bytes.",
         |it| it.quantities.bytes_out,
+    ),
+    (
+        "deliveries",
+        "Copies delivered by topics and replays.",
+        |totals| totals.quantities.deliveries,
+    ),
+    (
+        "delivery_bytes",
+        "Size of the copies delivered by topics and replays, in bytes.",
+        |totals| totals.quantities.delivery_bytes,
     ),
 ];
 

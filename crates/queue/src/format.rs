@@ -71,6 +71,7 @@ features! {
     10 Encryption: "Tenants have data keys, and message bodies can be encrypted.",
     11 OrderedDeadLetters: "The backlog of a deleted queue reaches a FIFO dead-letter queue in the order of each group.",
     11 ExclusiveReplays: "Of two concurrent requests to start or cancel the replay of a queue, one fails.",
+    11 DeliveryUsage: "Usage records count the deliveries of topics and replays.",
 }
 
 impl FormatLevel {

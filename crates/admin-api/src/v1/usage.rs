@@ -83,4 +83,10 @@ pub struct UsageRecord {
     pub bytes_out: u64,
     /// Stored bytes multiplied by the hours for which they were stored. An estimate from samples.
     pub estimated_byte_hours: u64,
+    /// Copies of messages that topics and replays delivered to queues, or stored for HTTP subscriptions.
+    #[serde(default)]
+    pub deliveries: u64,
+    /// Bytes of those copies, with their envelopes.
+    #[serde(default)]
+    pub delivery_bytes: u64,
 }

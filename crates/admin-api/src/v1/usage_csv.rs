@@ -9,7 +9,7 @@ use super::usage::UsageRecord;
 /// A column's name, and the function that returns its cell.
 type Column = (&'static str, fn(&UsageRecord) -> String);
 
-const COLUMNS: [Column; 18] = [
+const COLUMNS: [Column; 20] = [
     ("id", |record| text(&record.id)),
     ("tenant", |record| text(&record.tenant)),
     ("tenant_name", |record| {
@@ -38,6 +38,8 @@ const COLUMNS: [Column; 18] = [
         json(&record.requests_by_action)
     }),
     ("labels", |record| json(&record.labels)),
+    ("deliveries", |record| record.deliveries.to_string()),
+    ("delivery_bytes", |record| record.delivery_bytes.to_string()),
 ];
 
 /// Returns one CSV line per record, after a line of column names if `header` is set. Maps are written as JSON objects.
@@ -97,10 +99,13 @@ mod tests {
             bytes_in: 7,
             bytes_out: 8,
             estimated_byte_hours: 9,
+            deliveries: 10,
+            delivery_bytes: 11,
         };
         let header = "id,tenant,tenant_name,queue,start,end,complete,requests,standard_units,fifo_units,messages_sent,\
-            messages_received,messages_deleted,bytes_in,bytes_out,estimated_byte_hours,requests_by_action,labels\n";
-        let row = r#"a,000000000007,acme,,2026-01-01T00:00:00Z,2026-01-01T01:00:00Z,true,1,2,3,4,5,6,7,8,9,"{""SendMessage"":1}","{""note"":""a,\""b\""""}""#;
+            messages_received,messages_deleted,bytes_in,bytes_out,estimated_byte_hours,requests_by_action,labels,\
+            deliveries,delivery_bytes\n";
+        let row = r#"a,000000000007,acme,,2026-01-01T00:00:00Z,2026-01-01T01:00:00Z,true,1,2,3,4,5,6,7,8,9,"{""SendMessage"":1}","{""note"":""a,\""b\""""}",10,11"#;
 
         assert_eq!(usage_csv(&[], true), header);
         assert_eq!(usage_csv(&[record], false), format!("{row}\n"));

@@ -11,6 +11,7 @@ use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::held_snapshots::HeldSnapshots;
 use crate::router::Router;
+use crate::usage::meter::Meter;
 
 /// Shared by the tasks of a node.
 pub struct ClusterView {
@@ -30,6 +31,8 @@ pub struct ClusterView {
     pub conditions: Arc<Conditions>,
     /// Shares background work between tenants.
     pub background: Background,
+    /// The usage that this process has counted.
+    pub meter: Arc<Meter>,
     /// The snapshots that backups are reading.
     pub snapshots: HeldSnapshots,
 }

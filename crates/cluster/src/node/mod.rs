@@ -78,7 +78,6 @@ pub struct Node {
     demand: Arc<DemandReports>,
     limit_rejections: LimitRejections,
     time_keeper: Option<Arc<TimeKeeper>>,
-    meter: Arc<Meter>,
     usage_history: tokio::sync::Mutex<History>,
     stop: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
@@ -163,7 +162,7 @@ impl Node {
 
     /// Counts the billed requests of this process.
     pub fn meter(&self) -> &Arc<Meter> {
-        &self.meter
+        &self.view.meter
     }
 
     /// The cluster's usage, as far as this process has read it. The lock lets one reader at a time advance it.

@@ -106,6 +106,7 @@ impl Node {
                 Arc::clone(&parts.entropy),
             )),
             conditions: Arc::default(),
+            meter: Arc::default(),
         });
         let dissemination = Arc::new(Dissemination {
             view: Arc::clone(&view),
@@ -150,7 +151,6 @@ impl Node {
             stored_bytes: StoredBytes::default(),
             audit_buffer: Arc::default(),
             time_keeper,
-            meter: Arc::default(),
             usage_history: tokio::sync::Mutex::default(),
             stop,
             tasks: Mutex::default(),

@@ -15,6 +15,7 @@ use hikyaku_queue::{
 use tokio::time::Instant;
 
 use super::admission::Quota;
+use super::metering::meter;
 use super::shared::{RelaySettings, Relays, WINDOW_BYTES};
 use crate::encryption::error::KeyError;
 use crate::metadata::cluster_view::ClusterView;
@@ -195,7 +196,9 @@ impl Lane<'_> {
             ..Request::new(to.partition, to.queue, deliver)
         };
         match self.view.router.call(&request).await?.reply {
-            Reply::Delivered { .. } => {
+            Reply::Delivered { inserted } => {
+                let inserted = inserted as usize;
+                meter(self.view, &queue, &batch, &request.operation, inserted);
                 self.note_taken(to, &batch);
                 Ok(())
             }

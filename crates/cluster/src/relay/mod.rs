@@ -8,6 +8,7 @@
 
 pub mod admission;
 mod lane;
+mod metering;
 pub mod shared;
 
 use std::collections::BTreeSet;

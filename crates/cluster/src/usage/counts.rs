@@ -51,6 +51,10 @@ pub struct Quantities {
     pub bytes_out: u64,
     /// Stored bytes multiplied by minutes, from samples.
     pub byte_minutes: u64,
+    /// Copies that topics and replays have put into queues and the buffers of HTTP subscriptions.
+    pub deliveries: u64,
+    /// Bytes of those copies, with their envelopes.
+    pub delivery_bytes: u64,
 }
 
 impl UsageKey {
@@ -84,7 +88,7 @@ impl Usage {
 }
 
 impl Quantities {
-    /// The fields, in the order in which they are stored.
+    /// The fields of a main row, in the order in which they are stored.
     pub(super) fn fields(&mut self) -> [&mut u64; 8] {
         [
             &mut self.standard_units,
@@ -102,5 +106,7 @@ impl Quantities {
         for (sum, more) in self.fields().into_iter().zip(more.fields()) {
             *sum = sum.saturating_add(*more);
         }
+        self.deliveries = self.deliveries.saturating_add(more.deliveries);
+        self.delivery_bytes = self.delivery_bytes.saturating_add(more.delivery_bytes);
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! An entry begins with a version and a kind. Numbers are LEB128 varints; texts and lists begin with their length. Equal
 //! entries have equal bytes.
+//!
+//! The deliveries of a row are the first two quantities of an *extension row*, which precedes it and has the same key.
+//! Releases before 0.10.0 keep only the last row of a key, so their routers still read everything else.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +12,7 @@ use bytes::Bytes;
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::DecodeError;
 
-use super::counts::{Rows, Usage, UsageKey};
+use super::counts::{Quantities, Rows, Usage, UsageKey};
 use crate::journal::position::JournalPosition;
 
 const VERSION: u64 = 1;
@@ -21,7 +24,7 @@ const MANIFEST: u64 = 3;
 /// The longest text, in bytes. Names of queues, actions and positions are shorter.
 const TEXT_BYTES_MAX: usize = 128;
 
-/// The most rows in an entry: about 20 KiB, and 200 KiB at worst.
+/// The most rows in an entry: about 20 KiB, and 300 KiB at worst.
 const ROWS_MAX: usize = 500;
 
 /// An entry of a usage journal.
@@ -161,6 +164,16 @@ impl UsageEntry {
     }
 }
 
+/// The quantities of a row's extension row, if it needs one.
+fn extension_of(usage: &Usage) -> Option<[u64; 8]> {
+    let Quantities {
+        deliveries,
+        delivery_bytes,
+        ..
+    } = usage.quantities;
+    (deliveries > 0 || delivery_bytes > 0).then_some([deliveries, delivery_bytes, 0, 0, 0, 0, 0, 0])
+}
+
 struct Writer(Vec<u8>);
 
 impl Writer {
@@ -211,8 +224,13 @@ impl Writer {
         let actions: Vec<&str> = actions.into_iter().collect();
         self.length(actions.len());
         actions.iter().for_each(|action| self.text(action));
-        self.length(rows.len());
+        self.length(rows.len() + rows.values().filter_map(extension_of).count());
         for (key, usage) in rows {
+            if let Some(extension) = extension_of(usage) {
+                self.key(key);
+                self.length(0);
+                extension.into_iter().for_each(|field| self.number(field));
+            }
             self.key(key);
             self.length(usage.requests.len());
             for (action, count) in &usage.requests {
@@ -291,7 +309,18 @@ impl<'a> Reader<'a> {
 
     fn rows(&mut self) -> Result<Rows, DecodeError> {
         let actions: Vec<&str> = self.list(Self::text)?;
-        self.list(|reader| Ok((reader.key()?, reader.usage(&actions)?)))
+        let stored: Vec<(UsageKey, Usage)> =
+            self.list(|reader| Ok((reader.key()?, reader.usage(&actions)?)))?;
+        let mut rows = Rows::new();
+        for (key, mut usage) in stored {
+            if let Some(extension) = rows.get_mut(&key) {
+                let [deliveries, delivery_bytes, ..] = extension.quantities.fields();
+                usage.quantities.deliveries = *deliveries;
+                usage.quantities.delivery_bytes = *delivery_bytes;
+            }
+            rows.insert(key, usage);
+        }
+        Ok(rows)
     }
 
     fn usage(&mut self, actions: &[&str]) -> Result<Usage, DecodeError> {

@@ -63,7 +63,22 @@ impl Meter {
             Some(_) | None => quantities.standard_units = units,
         }
         let queue = charge.queue.as_ref().map_or("", |queue| &queue.name);
-        lock(&self.unreported).add(charge.tenant, queue, charge.action, quantities);
+        lock(&self.unreported).add(charge.tenant, queue, Some(charge.action), quantities);
+    }
+
+    /// Counts delivered copies, and their bytes, for a topic or queue.
+    pub(crate) fn record_deliveries(
+        &self,
+        payer: &QueueRecord,
+        deliveries: u64,
+        delivery_bytes: u64,
+    ) {
+        let quantities = Quantities {
+            deliveries,
+            delivery_bytes,
+            ..Quantities::default()
+        };
+        lock(&self.unreported).add(payer.tenant, &payer.name, None, quantities);
     }
 
     /// The totals of each tenant. Those of too many tenants are summed under [`TenantId::NONE`].
@@ -88,7 +103,13 @@ impl Meter {
 }
 
 impl Unreported {
-    fn add(&mut self, tenant: TenantId, queue: &str, action: &'static str, more: Quantities) {
+    fn add(
+        &mut self,
+        tenant: TenantId,
+        queue: &str,
+        action: Option<&'static str>,
+        more: Quantities,
+    ) {
         let queues = self.tenants.entry(tenant).or_default();
         let usage = match queues.get_mut(queue) {
             Some(usage) => usage,
@@ -99,7 +120,9 @@ impl Unreported {
                 queues.entry(queue.to_owned()).or_default()
             }
         };
-        usage.add_requests(action.into(), 1);
+        if let Some(action) = action {
+            usage.add_requests(action.into(), 1);
+        }
         usage.quantities.add(more);
     }
 }
@@ -166,7 +189,7 @@ mod tests {
         };
 
         for queue in ["a", "b", "c", "a"] {
-            unreported.add(TenantId::DEFAULT, queue, "A", Quantities::default());
+            unreported.add(TenantId::DEFAULT, queue, Some("A"), Quantities::default());
         }
 
         let rows = unreported.tenants[&TenantId::DEFAULT].iter();

@@ -457,3 +457,16 @@ fn the_bytes_of_version_1_are_pinned() {
         assert!(UsageEntry::decode(&bytes[..bytes.len() - 1]).is_err());
     }
 }
+
+#[test]
+fn deliveries_are_stored_in_a_row_that_older_releases_overwrite() {
+    let mut usage = sends(5);
+    (usage.quantities.deliveries, usage.quantities.delivery_bytes) = (9, 11);
+    let rows = Rows::from([(key(2, "q"), usage)]);
+    let chunk = UsageEntry::Chunk(Chunk { hour: 10, rows });
+    let pinned: &[u8] = b"\x01\x02\x0a\x01\x04Send\x02\
+        \x02\x01q\x00\x09\x0b\x00\x00\x00\x00\x00\x00\
+        \x02\x01q\x01\x00\x05\x01\x02\x03\x04\x05\x06\x07\x08";
+    assert_eq!(chunk.encode(), pinned);
+    assert_eq!(UsageEntry::decode(pinned), Ok(chunk));
+}

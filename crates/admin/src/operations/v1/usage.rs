@@ -122,6 +122,8 @@ fn to_json(node: &Node, row: UsageRow, by_queue: bool) -> v1::UsageRecord {
         bytes_in: quantities.bytes_in,
         bytes_out: quantities.bytes_out,
         estimated_byte_hours: quantities.byte_minutes / 60,
+        deliveries: quantities.deliveries,
+        delivery_bytes: quantities.delivery_bytes,
     }
 }
 

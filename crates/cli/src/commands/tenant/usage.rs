@@ -92,6 +92,7 @@ impl Record for v1::UsageRecord {
             "BYTES OUT",
             "EST. BYTE-HOURS",
             "COMPLETE",
+            "DELIVERIES",
         ])
         .named_by("TENANT")
         .csv_name("NAME", "tenant_name")
@@ -113,6 +114,7 @@ impl Record for v1::UsageRecord {
                 Cell::Bytes(record.bytes_out),
                 record.estimated_byte_hours.to_string().into(),
                 record.complete.to_string().into(),
+                record.deliveries.to_string().into(),
             ]);
         }
         table
