@@ -62,3 +62,27 @@ async fn nodes_and_a_router_share_a_rate_limit_and_know_the_load() {
         node.stop().await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn nodes_without_clients_learn_whether_another_tenant_is_active() {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let router = router(&wires).await;
+    let other = TenantId::from_random(1);
+    for (active, expected) in [(TENANT, false), (other, true), (TENANT, false)] {
+        let admitted = router.admit_request(active, RequestClass::Send, 10);
+        admitted.expect("there is no limit");
+        within_deadline("every node knows", async {
+            while nodes
+                .iter()
+                .any(|node| node.is_contended(TENANT) != expected)
+            {
+                sleep(Duration::from_millis(100)).await;
+            }
+        })
+        .await;
+    }
+    for node in nodes.into_iter().chain([router]) {
+        node.stop().await;
+    }
+}

@@ -3,6 +3,7 @@
 mod access;
 mod archive;
 mod backlog;
+mod fair_shares;
 pub mod fixture;
 mod limits;
 mod observability;
