@@ -24,6 +24,8 @@ pub use topics::render::{outgoing, render};
 pub use topics::restored::describe;
 pub use topics::signer::EnvelopeSigner;
 pub use topics::{TopicConfig, Topics, records};
+pub use webhooks::budget::WebhookUsage;
+pub use webhooks::config::WebhookConfig;
 pub use webhooks::endpoint::Endpoint;
 
 /// Delivers to HTTP subscriptions and runs replays until the future is dropped. It is boxed so that it is compiled in

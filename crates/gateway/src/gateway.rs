@@ -5,12 +5,13 @@ mod readiness;
 mod routing;
 mod serving;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
 
 use hikyaku_cluster::{Node, RelaySettings};
 use hikyaku_delivery::policies::PolicyCache;
-use hikyaku_delivery::{Topics, describe, render};
+use hikyaku_delivery::{Topics, WebhookUsage, describe, render};
 use hikyaku_metadata::{DEFAULT_WEIGHT, TenantId};
 use rustls::ServerConfig;
 use tokio::sync::{Notify, watch};
@@ -18,7 +19,7 @@ use tokio::sync::{Notify, watch};
 use crate::auth::authenticate::Access;
 use crate::config::GatewayConfig;
 use crate::limits::Limiter;
-use crate::metrics::{Metrics, MetricsSource};
+use crate::metrics::{Metrics, MetricsSource, write_webhooks};
 use crate::services::ServiceId;
 use crate::startup_gate::StartupGate;
 
@@ -130,6 +131,11 @@ impl Gateway {
         })
     }
 
+    /// What the HTTP subscriptions of each tenant hold on this node.
+    pub fn webhook_usage(&self) -> BTreeMap<TenantId, WebhookUsage> {
+        self.topics.webhook_usage()
+    }
+
     /// Adds metrics of another part of the server to `/metrics`.
     pub fn add_metrics(&self, source: MetricsSource) {
         let mut sources = self.sources.write().expect("no panic under this lock");
@@ -195,6 +201,7 @@ impl Gateway {
         let sources = self.sources.read().expect("no panic under this lock");
         let mut page = self.metrics.page(node, is_ready, connections);
         self.limiter.write_metrics(&mut page);
+        write_webhooks(&mut page, &self.topics);
         for source in sources.iter() {
             source(&mut page);
         }

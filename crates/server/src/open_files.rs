@@ -1,13 +1,28 @@
-//! The limit on open files of the process, which connections and the log share.
+//! The limit on open files of the process, which clients, HTTP subscriptions and the log share.
 //!
 //! Without a free file descriptor the log could not open a segment, and must not fail. So the number of connections is
 //! limited to what the rest of the process does not need.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+/// The descriptors whose use depends on tenants.
+#[derive(Clone, Copy)]
+pub(crate) struct Descriptors {
+    /// For connections of clients.
+    pub(crate) connections: usize,
+    /// For the connections and DNS lookups of HTTP subscriptions.
+    pub(crate) webhooks: usize,
+}
+
 /// Descriptors that are reserved for segments, checkpoints, the catalogue and connections of other nodes and of
 /// operators. The log keeps a bounded number of its files open, however large it is.
 const RESERVED: usize = 1_024;
+
+/// The reserve under a low limit: the log's open files, and as many again.
+const RESERVED_MIN: usize = 256;
+
+/// The most descriptors that HTTP subscriptions get at the expense of clients.
+const WEBHOOKS_GUARANTEED: usize = 1_024;
 
 /// `OPEN_MAX` of macOS, whose hard limit is "unlimited" although the kernel does not grant that. Linux always has one.
 const WITHOUT_HARD_LIMIT: u64 = 10_240;
@@ -34,26 +49,45 @@ pub(crate) fn raise() -> usize {
     })
 }
 
-/// The number of connections that fits a limit of open files, at most `wanted`.
-pub(crate) fn connections(wanted: usize, open_files: usize) -> usize {
-    let reserved = RESERVED.min(open_files / 2);
-    wanted.min(open_files - reserved)
+impl Descriptors {
+    /// Lowers both numbers until they and the reserve fit a limit of open files.
+    pub(crate) fn within(self, open_files: usize) -> Self {
+        let reserved = (open_files / 2).clamp(RESERVED_MIN, RESERVED);
+        let available = open_files.saturating_sub(reserved).max(open_files / 4);
+        let guaranteed = WEBHOOKS_GUARANTEED.min(available / 4);
+        let connections = self.connections.min(available - guaranteed);
+        Self {
+            connections,
+            webhooks: self.webhooks.min(available - connections),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::connections;
+    use super::Descriptors;
 
     #[test]
     fn connections_leave_room_for_the_log() {
-        for (wanted, open_files, expected) in [
-            (20_000, usize::MAX, 20_000),
-            (20_000, 1 << 20, 20_000),
-            (20_000, 20_000, 18_976),
-            (20_000, 1_024, 512),
-            (100, 1_024, 100),
+        for (connections, open_files, expected) in [
+            (20_000, usize::MAX, (20_000, 4_096)),
+            (20_000, 1 << 20, (20_000, 4_096)),
+            (20_000, 20_000, (17_952, 1_024)),
+            (20_000, 1_024, (384, 128)),
+            (20_000, 512, (192, 64)),
+            (20_000, 256, (48, 16)),
+            (100, 1_024, (100, 412)),
         ] {
-            assert_eq!(connections(wanted, open_files), expected, "{open_files}");
+            let wanted = Descriptors {
+                connections,
+                webhooks: 4_096,
+            };
+            let granted = wanted.within(open_files);
+            assert_eq!(
+                (granted.connections, granted.webhooks),
+                expected,
+                "{open_files}"
+            );
         }
     }
 }

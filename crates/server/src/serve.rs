@@ -4,10 +4,10 @@
 //! writes are on disk. After SIGHUP a daemon reads its files again; a process in a terminal stops, unless it was started
 //! with SIGHUP ignored, as `nohup` does.
 
-use crate::config::{ConfigError, Limits, Loaded, Origin};
+use crate::config::{ConfigError, Limits, Loaded, Origin, TopicsConfig};
 use crate::error::RunError;
 use crate::fault_signals;
-use crate::open_files;
+use crate::open_files::{self, Descriptors};
 use crate::run::run_reloading;
 use crate::startup::StartupHook;
 use crate::telemetry;
@@ -70,7 +70,7 @@ pub fn serve_with(
             info!(key = key.name, value, %origin, "lowered a default to fit the available resources");
         }
     }
-    limit_connections(&mut loaded.config.limits);
+    limit_connections(&mut loaded.config.limits, &mut loaded.config.topics);
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if let Some(threads) = threads(&loaded.config.limits) {
         runtime.worker_threads(threads);
@@ -117,10 +117,18 @@ fn threads(limits: &Limits) -> Option<usize> {
     Some((processors / 2).max(1))
 }
 
-/// Lowers the limit of connections if the process may not open enough files.
-fn limit_connections(limits: &mut Limits) {
+/// Lowers the limits of clients and HTTP subscriptions if the process may not open enough files.
+fn limit_connections(limits: &mut Limits, topics: &mut TopicsConfig) {
     let open_files = open_files::raise();
-    let connections = open_files::connections(limits.connections, open_files);
+    let wanted = Descriptors {
+        connections: limits.connections,
+        webhooks: topics.webhook_descriptors,
+    };
+    let Descriptors {
+        connections,
+        webhooks,
+    } = wanted.within(open_files);
+    topics.webhook_descriptors = webhooks;
     if connections < limits.connections {
         let wanted = limits.connections;
         warn!(

@@ -39,6 +39,8 @@ pub struct BodyMemory {
     budget: Arc<Budget>,
     /// Whose share the permits count towards.
     holder: Option<BodyHolder>,
+    /// The most bytes of bodies in one response of a partition.
+    response_bytes_max: usize,
 }
 
 /// A tenant as the holder of a share.
@@ -181,6 +183,7 @@ impl BodyMemory {
         Self {
             budget,
             holder: None,
+            response_bytes_max: usize::MAX,
         }
     }
 
@@ -188,9 +191,21 @@ impl BodyMemory {
     #[must_use]
     pub fn of(&self, holder: BodyHolder) -> Self {
         Self {
-            budget: Arc::clone(&self.budget),
             holder: Some(holder),
+            ..self.clone()
         }
+    }
+
+    /// The same budget, for a receive that takes at most so many bytes from a partition.
+    pub(crate) fn at_most(self, response_bytes_max: usize) -> Self {
+        Self {
+            response_bytes_max,
+            ..self
+        }
+    }
+
+    pub(crate) const fn response_bytes_max(&self) -> usize {
+        self.response_bytes_max
     }
 
     /// For a node that serves no clients.
@@ -263,7 +278,7 @@ impl BodyPermit {
 impl Expected<'_> {
     /// How many bytes this answer may bring, so that all expected answers find room.
     pub(crate) fn bytes(&self) -> usize {
-        let BodyMemory { budget, holder } = self.0;
+        let BodyMemory { budget, holder, .. } = self.0;
         let room = |part: &Part, answers: usize| {
             let (free, allowed) = part.room(&part.usage(), *holder);
             (free / answers).min(allowed)
@@ -274,7 +289,7 @@ impl Expected<'_> {
         );
         let least = LEAST_EXPECTED_BYTES.min(room(&budget.small, 1));
         // Zero would mean that the limit is unknown.
-        share.max(least).max(1)
+        share.max(least).min(self.0.response_bytes_max).max(1)
     }
 }
 
@@ -286,7 +301,7 @@ impl Drop for Expected<'_> {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        let BodyMemory { budget, holder } = &self.memory;
+        let BodyMemory { budget, holder, .. } = &self.memory;
         let part = if self.is_in_small {
             &budget.small
         } else {

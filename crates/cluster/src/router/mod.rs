@@ -481,7 +481,9 @@ async fn local_attempt(
             unconfirmed: Some(unconfirmed),
             ..
         }) => {
-            let read = handle.read_bodies(unconfirmed, memory, usize::MAX).await;
+            let read = handle
+                .read_bodies(unconfirmed, memory, memory.response_bytes_max())
+                .await;
             let found = read.map(|delivered| Found { reply, delivered });
             Attempt::Done(found.map_err(|NoRoom { bytes }| CallError::NoRoom { bytes }))
         }

@@ -11,9 +11,11 @@ pub(crate) mod restored;
 pub(crate) mod signer;
 mod signing_key;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_aws::network::Network;
+use hikyaku_metadata::TenantId;
 
 use self::cpu_slots::CpuSlots;
 use self::plans::Plans;
@@ -21,7 +23,9 @@ use self::queue_access::QueueAccess;
 use self::signer::SigningKeys;
 use crate::policies::PolicyCache;
 use crate::ports::Ports;
+use crate::webhooks::budget::{Budget, WebhookUsage};
 use crate::webhooks::client::Client;
+use crate::webhooks::config::WebhookConfig;
 
 /// The state that all requests for topics share.
 pub struct Topics {
@@ -39,6 +43,7 @@ pub struct Topics {
     pub filter_slots: CpuSlots,
     /// Posts to HTTP subscriptions.
     pub client: Client,
+    pub(crate) webhook_budget: Budget,
 }
 
 /// The settings of topics and their deliveries.
@@ -56,6 +61,8 @@ pub struct TopicConfig {
     pub backlog_messages: u32,
     /// Whether a publish waits briefly until its messages are in the subscribed queues.
     pub await_delivery: bool,
+    /// What HTTP subscriptions may hold.
+    pub webhooks: WebhookConfig,
 }
 
 impl Default for TopicConfig {
@@ -67,6 +74,7 @@ impl Default for TopicConfig {
             allowed_networks: Vec::new(),
             backlog_messages: 1_000_000,
             await_delivery: false,
+            webhooks: WebhookConfig::default(),
         }
     }
 }
@@ -84,9 +92,15 @@ impl Topics {
                 any_region,
             },
             signing_keys: SigningKeys::new(&config.ports),
-            client: Client::new(config.allowed_networks.clone())
+            client: Client::new(config.allowed_networks.clone(), config.webhooks)
                 .with_dialer(Arc::clone(&config.ports.dialer)),
+            webhook_budget: Budget::new(config.webhooks.requests(), config.webhooks.body_bytes),
             config: config.clone(),
         }
+    }
+
+    /// The tenants whose HTTP subscriptions hold a part of the budget, or wait for one.
+    pub fn webhook_usage(&self) -> BTreeMap<TenantId, WebhookUsage> {
+        self.webhook_budget.usage()
     }
 }

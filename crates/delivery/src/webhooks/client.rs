@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_aws::network::Network;
+use hikyaku_metadata::TenantId;
 use hikyaku_net::{HttpConnection, tls};
 use http::header::{self, HeaderName};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
@@ -31,7 +32,9 @@ use tokio_rustls::TlsConnector;
 use self::pool::Pool;
 use self::resolver::Resolver;
 use super::addresses::is_allowed;
-use super::endpoint::{Endpoint, Origin};
+use super::budget::{Claim, Class};
+use super::config::WebhookConfig;
+use super::endpoint::Endpoint;
 use crate::ports::{Dialer, TcpDialer};
 
 /// The client for all subscriptions of a process.
@@ -71,12 +74,12 @@ const FIXED_HEADERS: [(&str, &str); 3] = [
 
 impl Client {
     /// A client that may connect to public addresses and to the `allowed` networks.
-    pub(crate) fn new(allowed: Vec<Network>) -> Self {
+    pub(crate) fn new(allowed: Vec<Network>, config: WebhookConfig) -> Self {
         Self {
             allowed,
             dialer: Arc::new(TcpDialer),
-            resolver: Resolver::new(),
-            pool: Pool::default(),
+            resolver: Resolver::new(config.lookups()),
+            pool: Pool::new(config.idle_connections()),
             tls: OnceCell::new(),
         }
     }
@@ -87,27 +90,36 @@ impl Client {
     }
 
     /// Whether the host resolves to a forbidden address. A name that does not resolve in time is not internal.
-    pub async fn is_internal(&self, endpoint: &Endpoint) -> bool {
-        let lookup = timeout(CHECK_TIMEOUT, self.resolver.resolve(&endpoint.origin.host));
+    /// The lookup counts towards the share of this tenant, which has this weight.
+    pub async fn is_internal(&self, endpoint: &Endpoint, tenant: TenantId, weight: u32) -> bool {
+        let claim = Claim {
+            tenant,
+            weight,
+            origin: endpoint.origin.clone(),
+            class: Class::Additional,
+        };
+        let lookup = timeout(CHECK_TIMEOUT, self.resolver.resolve(&claim));
         let addresses = lookup.await.unwrap_or_default();
         addresses.iter().any(|it| !is_allowed(*it, &self.allowed))
     }
 
     /// Makes one attempt, which succeeds with a 2xx status. `headers` are `Content-Type` and `x-amz-sns-*`.
-    pub(crate) async fn post(
+    /// The caller holds a slot for `claim`, whose origin is the endpoint's.
+    pub(super) async fn post(
         &self,
+        claim: &Claim,
         endpoint: &Endpoint,
         headers: &[(&'static str, String)],
         body: Bytes,
     ) -> Result<(), PostError> {
         let deadline = Instant::now() + ATTEMPT_TIMEOUT;
         let mut request = build_request(endpoint, headers, body)?;
-        let mut response = self.send(&endpoint.origin, &request, deadline).await?;
+        let mut response = self.send(claim, &request, deadline).await?;
         if response.status() == StatusCode::UNAUTHORIZED
             && let Some(value) = authentication::respond(endpoint, response.headers())
         {
             request.headers_mut().insert(header::AUTHORIZATION, value);
-            response = self.send(&endpoint.origin, &request, deadline).await?;
+            response = self.send(claim, &request, deadline).await?;
         }
         let status = response.status();
         if status.is_success() {
@@ -122,40 +134,41 @@ impl Client {
     /// Returns the head of the response, and keeps the connection if it can be reused.
     async fn send(
         &self,
-        origin: &Origin,
+        claim: &Claim,
         request: &Request<Full<Bytes>>,
         deadline: Instant,
     ) -> Result<Response<()>, PostError> {
-        let exchanged = timeout_at(deadline, self.exchange(origin, request)).await;
+        let exchanged = timeout_at(deadline, self.exchange(claim, request)).await;
         let (mut connection, response) = exchanged.map_err(|_| {
             PostError::retryable(format!("no response in {} s", ATTEMPT_TIMEOUT.as_secs()))
         })??;
         let (head, body) = response.into_parts();
         if timeout(DRAIN_TIMEOUT, drain(&mut connection, body)).await == Ok(Some(())) {
-            self.pool.put(origin, connection);
+            self.pool.put(claim, connection);
         }
         Ok(Response::from_parts(head, ()))
     }
 
     async fn exchange(
         &self,
-        origin: &Origin,
+        claim: &Claim,
         request: &Request<Full<Bytes>>,
     ) -> Result<(HttpConnection, Response<Incoming>), PostError> {
         // The server may have closed an idle connection, with or without a 408. That is not a failed attempt.
-        if let Some(mut idle) = self.pool.take(origin)
+        if let Some(mut idle) = self.pool.take(&claim.origin)
             && let Ok(response) = idle.send(request.clone()).await
             && response.status() != StatusCode::REQUEST_TIMEOUT
         {
             return Ok((idle, response));
         }
-        let mut connection = self.connect(origin).await?;
+        let mut connection = self.connect(claim).await?;
         let response = connection.send(request.clone()).await;
         Ok((connection, response.map_err(|error| error.cause)?))
     }
 
-    async fn connect(&self, origin: &Origin) -> Result<HttpConnection, PostError> {
-        let mut addresses = self.resolver.resolve(&origin.host).await;
+    async fn connect(&self, claim: &Claim) -> Result<HttpConnection, PostError> {
+        let origin = &claim.origin;
+        let mut addresses = self.resolver.resolve(claim).await;
         if addresses.is_empty() {
             return Err(PostError::retryable("the host name does not resolve"));
         }

@@ -18,7 +18,7 @@ pub struct Endpoint {
 }
 
 /// The server of an endpoint. Endpoints with the same origin share connections.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Origin {
     pub(super) is_tls: bool,
     /// A lower-case name, or an address without brackets.

@@ -4,7 +4,9 @@
 //! receives, posts and deletes; a retry is a visibility timeout.
 
 pub(crate) mod addresses;
+pub(crate) mod budget;
 pub(crate) mod client;
+pub(crate) mod config;
 pub(crate) mod endpoint;
 mod pusher;
 pub(crate) mod supervisor;

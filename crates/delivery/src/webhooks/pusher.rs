@@ -1,45 +1,36 @@
 //! Posts the buffered messages of one HTTP subscription to its endpoint, under its delivery policy.
 
+mod intake;
+
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_cluster::{Node, ReceiveRequest, Received, draw_uuid};
+use hikyaku_cluster::{Node, Received, draw_uuid};
 use hikyaku_metadata::{QueueRecord, SubscriptionKey, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::Report;
 use hikyaku_sns::delivery_policy::DeliveryPolicy;
 use hikyaku_sns::webhook::WebhookRequest;
 use hikyaku_sqs::message::body::first_forbidden;
 use hikyaku_sqs::message::stored::MessageId;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep};
 
+use self::intake::RequestPermit;
+use super::budget::Claim;
 use super::client::PostError;
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, Origin};
 use crate::topics::Topics;
 use crate::topics::queue_access::NamedQueue;
 use crate::topics::records::delivery_policy_of;
 use crate::topics::render::outgoing;
 
-/// The requests to one endpoint at a time, beyond the first. They count towards those that all subscriptions share.
-const EXTRA_REQUESTS: usize = 31;
-
-/// The most messages of one receive.
-const BATCH: usize = 10;
-
-/// How long a receive waits while it holds the subscription's own slot, and while it holds a shared one.
-const LONG_WAIT: Duration = Duration::from_secs(20);
-const SHORT_WAIT: Duration = Duration::from_millis(200);
-
-/// Longer than a request with authentication, and its dead letter, can take; in ms.
-const VISIBILITY_TIMEOUT_MS: u64 = 60_000;
+/// An endpoint whose latest attempt took this long counts as slow.
+const SLOW_ATTEMPT: Duration = Duration::from_secs(5);
 
 /// The pause after the cluster failed to respond.
 const PAUSE: Duration = Duration::from_secs(1);
-
-/// How far a throttled pusher may catch up, so that the time of its receives does not lower the rate.
-const THROTTLE_SLACK: Duration = Duration::from_millis(50);
 
 /// The delay after a dead-letter queue did not take a message. It is long, since the endpoint gets another attempt first.
 const DEAD_LETTER_DELAY: Duration = Duration::from_secs(30);
@@ -50,18 +41,18 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 /// The age at which a message fails without another attempt, in ms: 23 days, as at AWS.
 const AGE_MAX_MS: u64 = 23 * 86_400_000;
 
-/// The right to have one request in progress.
-type Slot = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
-
 /// The pusher of one subscription.
 pub(super) struct Pusher {
     node: Arc<Node>,
     topics: Arc<Topics>,
     key: SubscriptionKey,
     buffer: Arc<QueueRecord>,
-    own: Arc<Semaphore>,
-    extra: Arc<Semaphore>,
-    shared: Arc<Semaphore>,
+    origin: Origin,
+    /// The number of its [`RequestPermit`]s.
+    in_progress: watch::Sender<usize>,
+    is_slow: AtomicBool,
+    /// Why the latest attempt failed, if it did.
+    last_failure: Mutex<Option<String>>,
     unreported: Mutex<Report>,
     has_outcome: Notify,
 }
@@ -77,18 +68,20 @@ impl Pusher {
     pub(super) fn new(
         node: Arc<Node>,
         topics: Arc<Topics>,
-        key: SubscriptionKey,
+        subscription: &SubscriptionRecord,
         buffer: Arc<QueueRecord>,
-        shared: Arc<Semaphore>,
     ) -> Arc<Self> {
+        let key = subscription.key;
+        let endpoint = Endpoint::parse(subscription.endpoint.as_str());
         Arc::new(Self {
             node,
             topics,
             key,
             buffer,
-            own: Arc::new(Semaphore::new(1)),
-            extra: Arc::new(Semaphore::new(EXTRA_REQUESTS)),
-            shared,
+            origin: endpoint.map(|endpoint| endpoint.origin).unwrap_or_default(),
+            in_progress: watch::Sender::new(0),
+            is_slow: AtomicBool::new(false),
+            last_failure: Mutex::default(),
             unreported: Mutex::new(Report::new(key.id)),
             has_outcome: Notify::new(),
         })
@@ -97,71 +90,6 @@ impl Pusher {
     /// Runs until it is aborted.
     pub(super) async fn run(self: Arc<Self>) {
         futures_util::future::join(Arc::clone(&self).receive_all(), self.report_all()).await;
-    }
-
-    async fn receive_all(self: Arc<Self>) {
-        let mut deliveries = JoinSet::new();
-        let (mut has_backlog, mut next_at) = (false, Instant::now());
-        loop {
-            while deliveries.try_join_next().is_some() {}
-            sleep_until(next_at).await;
-            let mut slots = vec![self.slot().await];
-            if has_backlog {
-                let batch = self.rate().map_or(BATCH, batch_at);
-                slots.extend(std::iter::from_fn(|| self.extra_slot()).take(batch - 1));
-            }
-            // Shared slots are scarce, so a batch of them is never held while waiting.
-            let wait = match slots[..] {
-                [(_, None)] => LONG_WAIT,
-                [(_, Some(_))] => SHORT_WAIT,
-                _ => Duration::ZERO,
-            };
-            let request = ReceiveRequest {
-                max: slots.len() as u8,
-                visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
-                attempt_id: None,
-                wait,
-                consumer: None,
-            };
-            let Ok(received) = self.node.receive(&self.buffer, request).await else {
-                next_at = Instant::now() + PAUSE;
-                continue;
-            };
-            has_backlog = received.len() == slots.len();
-            if let Some(rate) = self.rate() {
-                let due_at = next_at.max(Instant::now() - THROTTLE_SLACK);
-                next_at = due_at + Duration::from_secs(received.len() as u64) / rate;
-            }
-            for (message, slot) in received.into_iter().zip(slots) {
-                deliveries.spawn(Arc::clone(&self).deliver(message, slot));
-            }
-        }
-    }
-
-    /// The subscription's own slot, which no other can take, or a shared one.
-    async fn slot(&self) -> Slot {
-        let acquire = |from: &Arc<Semaphore>| {
-            let permit = Arc::clone(from).acquire_owned();
-            async { permit.await.expect("the semaphores are never closed") }
-        };
-        tokio::select! {
-            biased;
-            own = acquire(&self.own) => (own, None),
-            extra = async { (acquire(&self.extra).await, Some(acquire(&self.shared).await)) } => extra,
-        }
-    }
-
-    fn extra_slot(&self) -> Option<Slot> {
-        let extra = Arc::clone(&self.extra).try_acquire_owned().ok()?;
-        Some((
-            extra,
-            Some(Arc::clone(&self.shared).try_acquire_owned().ok()?),
-        ))
-    }
-
-    /// The throttle policy's limit, in requests per second.
-    fn rate(&self) -> Option<u32> {
-        self.settings()?.policy.max_receives_per_second()
     }
 
     /// `None` once the subscription has ended.
@@ -178,10 +106,10 @@ impl Pusher {
         })
     }
 
-    async fn deliver(self: Arc<Self>, message: Received, slot: Slot) {
-        let retry_after = self.attempt(&message).await;
+    async fn deliver(self: Arc<Self>, message: Received, permit: RequestPermit) {
+        let retry_after = self.attempt(&message, &permit.slot.claim).await;
         let handle = message.receipt_handle.clone();
-        drop((message, slot));
+        drop((message, permit));
         // After a failure of either call, the message returns with its visibility timeout.
         match retry_after {
             Some(delay) => drop(
@@ -194,7 +122,7 @@ impl Pusher {
     }
 
     /// Returns when to try again; `None` if the message is done with.
-    async fn attempt(&self, message: &Received) -> Option<Duration> {
+    async fn attempt(&self, message: &Received, claim: &Claim) -> Option<Duration> {
         let mut settings = self.settings()?;
         let Some(request) = WebhookRequest::decode(&message.body) else {
             self.note(
@@ -217,7 +145,7 @@ impl Pusher {
                 return None;
             }
         }
-        let Err(error) = self.post(&settings, &request, message).await else {
+        let Err(error) = self.post(&settings, &request, message, claim).await else {
             self.note(|it| it.delivered += u32::from(is_notification), None);
             return None;
         };
@@ -247,6 +175,7 @@ impl Pusher {
         settings: &Settings,
         request: &WebhookRequest<'_>,
         message: &Received,
+        claim: &Claim,
     ) -> Result<(), PostError> {
         let lasting = |reason: &str| PostError {
             is_retryable: false,
@@ -266,7 +195,16 @@ impl Pusher {
         let mut headers = request.headers(self.key.id.0);
         headers.push(("content-type", settings.policy.content_type().to_owned()));
         let body: Bytes = message.body.slice_ref(request.body.as_bytes());
-        self.topics.client.post(&endpoint, &headers, body).await
+        let started = Instant::now();
+        let posted = self
+            .topics
+            .client
+            .post(claim, &endpoint, &headers, body)
+            .await;
+        self.is_slow
+            .store(started.elapsed() >= SLOW_ATTEMPT, Ordering::Relaxed);
+        *self.last_failure() = posted.as_ref().err().map(|error| error.reason.clone());
+        posted
     }
 
     /// Whether the message is now in the dead-letter queue; `None` if that has to be tried again.
@@ -304,6 +242,19 @@ impl Pusher {
         self.has_outcome.notify_one();
     }
 
+    /// Records why messages wait, without hiding the endpoint's own error.
+    fn note_delay(&self, cause: &str) {
+        let reason = match self.last_failure().as_deref() {
+            Some(failure) => format!("delayed: {cause}; the last attempt failed: {failure}"),
+            None => format!("delayed: {cause}"),
+        };
+        self.note(|_| {}, Some(&reason));
+    }
+
+    fn last_failure(&self) -> MutexGuard<'_, Option<String>> {
+        self.last_failure.lock().expect("no panic under this lock")
+    }
+
     fn unreported(&self) -> MutexGuard<'_, Report> {
         self.unreported.lock().expect("no panic under this lock")
     }
@@ -325,9 +276,4 @@ impl Pusher {
             }
         }
     }
-}
-
-/// The size of a batch under a limit of requests per second: those of a tenth of a second.
-fn batch_at(rate: u32) -> usize {
-    (rate as usize / 10).clamp(1, BATCH)
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use hikyaku_cluster::Node;
 use hikyaku_queue::SubscriptionId;
-use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::pusher::Pusher;
@@ -15,13 +14,9 @@ use crate::topics::Topics;
 /// How soon a change of leadership is noticed. Without HTTP subscriptions there is no timer.
 const LEADERSHIP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The requests in progress on this node, beyond the one that each subscription can always have.
-const SHARED_REQUESTS: usize = 256;
-
 /// Runs until it is dropped, which stops the pushers. What they had received becomes visible again.
 pub(crate) async fn supervise(node: Arc<Node>, topics: Arc<Topics>) {
     let (catalogue, router) = (node.catalogue(), node.router());
-    let shared = Arc::new(Semaphore::new(SHARED_REQUESTS));
     let mut synced = catalogue.watch_synced();
     let (mut tasks, mut running) = (
         JoinSet::new(),
@@ -47,15 +42,8 @@ pub(crate) async fn supervise(node: Arc<Node>, topics: Arc<Topics>) {
                     continue;
                 };
                 let id = subscription.key.id;
-                let pusher = || {
-                    Pusher::new(
-                        Arc::clone(&node),
-                        Arc::clone(&topics),
-                        subscription.key,
-                        buffer,
-                        Arc::clone(&shared),
-                    )
-                };
+                let pusher =
+                    || Pusher::new(Arc::clone(&node), Arc::clone(&topics), subscription, buffer);
                 let task = before.remove(&id).filter(|it| !it.is_finished());
                 running.insert(id, task.unwrap_or_else(|| tasks.spawn(pusher().run())));
             }

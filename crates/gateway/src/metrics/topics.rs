@@ -1,6 +1,7 @@
 //! The metrics of topics. `DescribeTopic` has the same counts by subscription.
 
 use hikyaku_cluster::Node;
+use hikyaku_delivery::{Topics, WebhookUsage};
 use hikyaku_metadata::QueueRole;
 use hikyaku_prometheus::write_metrics;
 
@@ -29,6 +30,19 @@ pub(super) fn write(page: &mut String, node: &Node) {
         gauge hikyaku_background_jobs "Batches of deliveries and steps of replays that wait for their tenant's turn." => background.waiting;
         counter hikyaku_background_wait_seconds_total "Time that deliveries and replays have waited for their tenant's turn." =>
             background.waited.as_secs_f64();
+    }
+}
+
+pub(crate) fn write_webhooks(page: &mut String, topics: &Topics) {
+    let by_tenant = topics.webhook_usage();
+    let total = |field: fn(&WebhookUsage) -> usize| by_tenant.values().map(field).sum::<usize>();
+    write_metrics! { page;
+        gauge hikyaku_webhook_requests "Requests to HTTP subscriptions in progress." => total(|usage| usage.requests);
+        gauge hikyaku_webhook_requests_max "Limit for requests to HTTP subscriptions, derived from the open file limit." =>
+            topics.config.webhooks.requests();
+        gauge hikyaku_webhook_body_bytes "Body memory held by requests to HTTP subscriptions." => total(|usage| usage.body_bytes);
+        gauge hikyaku_webhook_waiting_subscriptions "HTTP subscriptions that wait for their tenant's share of requests or memory." =>
+            total(|usage| usage.waiting);
     }
 }
 

@@ -1,10 +1,13 @@
 //! The configuration of topics and their deliveries.
 
 use hikyaku_aws::network::Network;
-use hikyaku_delivery::TopicConfig;
 use hikyaku_delivery::ports::Ports;
+use hikyaku_delivery::{TopicConfig, WebhookConfig};
 
 use super::clients::PublicUrl;
+
+/// The part of the body memory that HTTP subscriptions may hold: one in so many.
+const WEBHOOK_BODIES_PART: usize = 4;
 
 /// The keys of the section `topics`.
 #[derive(Clone, Debug)]
@@ -19,6 +22,8 @@ pub struct TopicsConfig {
     pub backlog_messages: u32,
     /// Whether a publish waits briefly until its messages are in the subscribed queues.
     pub await_delivery: bool,
+    /// File descriptors for HTTP subscriptions. It is not a key, but follows from the open file limit.
+    pub webhook_descriptors: usize,
 }
 
 impl Default for TopicsConfig {
@@ -30,12 +35,13 @@ impl Default for TopicsConfig {
             allowed_networks: defaults.allowed_networks,
             backlog_messages: defaults.backlog_messages,
             await_delivery: defaults.await_delivery,
+            webhook_descriptors: defaults.webhooks.descriptors,
         }
     }
 }
 
 impl TopicsConfig {
-    pub(crate) fn for_gateway(&self) -> TopicConfig {
+    pub(crate) fn for_gateway(&self, bodies_bytes: usize) -> TopicConfig {
         TopicConfig {
             ports: Ports::default(),
             certificate_url: self.certificate_url.as_ref().map(|it| it.0.clone()),
@@ -43,6 +49,10 @@ impl TopicsConfig {
             allowed_networks: self.allowed_networks.clone(),
             backlog_messages: self.backlog_messages,
             await_delivery: self.await_delivery,
+            webhooks: WebhookConfig {
+                descriptors: self.webhook_descriptors,
+                body_bytes: bodies_bytes / WEBHOOK_BODIES_PART,
+            },
         }
     }
 }

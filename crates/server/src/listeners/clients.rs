@@ -164,7 +164,7 @@ fn gateway_config(config: &Config) -> GatewayConfig {
         serves_metrics: config.metrics.on_client_port,
         shown_queues: config.metrics.queues.clone(),
         traced_ratio: (config.traces.endpoint.as_ref()).map(|_| config.traces.sample_ratio.0),
-        topics: config.topics.for_gateway(),
+        topics: config.topics.for_gateway(limits.bodies_bytes),
         limits: GatewayLimits {
             connections: limits.connections,
             connections_per_address: limits.connections_per_address,

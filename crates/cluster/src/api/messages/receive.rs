@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueKind, Reply};
@@ -58,10 +58,46 @@ impl Node {
         queue: &QueueRecord,
         request: ReceiveRequest,
     ) -> Result<Vec<Received>, ReceiveError> {
+        self.receive_at_most(queue, request, usize::MAX).await
+    }
+
+    /// Waits until a queue is likely to have a visible message, and receives nothing. `false` when the time is over.
+    pub async fn wait_for_message(
+        &self,
+        queue: &QueueRecord,
+        wait: Duration,
+    ) -> Result<bool, CallError> {
+        let (queue, until) = (&queue.descriptor, Instant::now() + wait);
+        let probes = queue.visited().map(|partition| {
+            let probe = Operation::Receive {
+                max: 0,
+                visibility_timeout_ms: None,
+                attempt_id: None,
+            };
+            let request = Request {
+                descriptor_version: queue.version,
+                wait,
+                ..Request::new(partition, queue.id, probe)
+            };
+            Box::pin(async move { self.router().call(&request).await })
+        });
+        let first = select_all(probes);
+        first.await.0?;
+        Ok(Instant::now() < until)
+    }
+
+    /// Like [`Self::receive`], with at most `bytes_max` of stored bodies from each partition. A first message that is
+    /// larger stays in the queue, uncounted, and [`CallError::NoRoom`] has its size.
+    pub async fn receive_at_most(
+        &self,
+        queue: &QueueRecord,
+        request: ReceiveRequest,
+        bytes_max: usize,
+    ) -> Result<Vec<Received>, ReceiveError> {
         let sealer = self.catalogue().sealer().ok_or(UNFOUNDED)?;
         let keys = &self.view().keys;
         keys.prepare(queue.tenant).await.map_err(CallError::from)?;
-        let delivered = self.take(queue, &request).await?;
+        let delivered = self.take(queue, &request, bytes_max).await?;
         let received = delivered.into_iter().map(|delivered| {
             let origin = delivered.delivery.origin.as_deref();
             let partition = delivered.delivery.receipt.partition;
@@ -88,6 +124,7 @@ impl Node {
         &self,
         queue: &QueueRecord,
         request: &ReceiveRequest,
+        bytes_max: usize,
     ) -> Result<Vec<Delivered>, ReceiveError> {
         let until = Instant::now() + request.wait;
         let memory = self.router().body_memory().of(BodyHolder {
@@ -95,6 +132,7 @@ impl Node {
             weight: self.catalogue().limits_of(queue.tenant).weight(),
             is_verified: true,
         });
+        let memory = memory.at_most(bytes_max);
         let mut newer: Option<Arc<QueueRecord>> = None;
         loop {
             let descriptor = &newer.as_deref().unwrap_or(queue).descriptor;
@@ -304,6 +342,9 @@ impl Receive<'_> {
             let Err(CallError::NoRoom { bytes }) = answer else {
                 return answer;
             };
+            if bytes > self.memory.response_bytes_max() {
+                return answer;
+            }
             drop(room);
             // The memory may be short on the leader's node. Each attempt costs a log entry there, and another
             // one to return the messages.

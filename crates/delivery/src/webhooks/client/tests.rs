@@ -10,7 +10,10 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::{Client, Endpoint, PostError, connector};
+use super::{
+    Claim, Class, Client, Endpoint, HttpConnection, Pool, PostError, TenantId, WebhookConfig,
+    connector,
+};
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 const BODY: &str = "body";
@@ -81,11 +84,24 @@ impl Accepted {
 }
 
 fn loopback_client() -> Client {
-    Client::new(vec!["127.0.0.0/8".parse().unwrap()])
+    Client::new(
+        vec!["127.0.0.0/8".parse().unwrap()],
+        WebhookConfig::default(),
+    )
+}
+
+fn claim(tenant: TenantId, endpoint: &Endpoint) -> Claim {
+    Claim {
+        tenant,
+        weight: 1,
+        origin: endpoint.origin.clone(),
+        class: Class::First,
+    }
 }
 
 async fn post(client: &Client, endpoint: &Endpoint) -> Result<(), PostError> {
-    client.post(endpoint, &[], Bytes::from(BODY)).await
+    let claim = claim(TenantId::DEFAULT, endpoint);
+    client.post(&claim, endpoint, &[], Bytes::from(BODY)).await
 }
 
 fn unauthorized(challenge: &str) -> String {
@@ -119,15 +135,22 @@ async fn a_connection_is_reused_and_a_stale_one_is_replaced() {
 
 #[tokio::test]
 async fn loopback_is_rejected_by_address_and_by_name_unless_allowed() {
-    let (client, server) = (Client::new(Vec::new()), Server::plain().await);
+    let (client, server) = (
+        Client::new(Vec::new(), WebhookConfig::default()),
+        Server::plain().await,
+    );
     for host in ["http://127.0.0.1", "http://localhost"] {
         let endpoint = server.endpoint(host);
-        assert!(client.is_internal(&endpoint).await);
+        assert!(client.is_internal(&endpoint, TenantId::DEFAULT, 1).await);
         let error = post(&client, &endpoint).await.unwrap_err();
         assert!(!error.is_retryable && error.reason.contains("internal"));
     }
     let endpoint = server.endpoint("http://127.0.0.1");
-    assert!(!loopback_client().is_internal(&endpoint).await);
+    assert!(
+        !loopback_client()
+            .is_internal(&endpoint, TenantId::DEFAULT, 1)
+            .await
+    );
     assert!(server.listener.into_std().unwrap().accept().is_err());
 }
 
@@ -195,4 +218,18 @@ async fn a_certificate_for_another_name_is_rejected() {
     let (is_established, posted) = tokio::join!(serve, post(&client, &endpoint));
     assert!(!is_established);
     assert!(posted.unwrap_err().reason.starts_with("TLS handshake"));
+}
+
+#[tokio::test]
+async fn a_full_pool_closes_a_connection_of_the_tenant_that_has_most() {
+    let endpoint = |url| Endpoint::parse(url).unwrap();
+    let quiet = claim(TenantId::DEFAULT, &endpoint("http://quiet.test"));
+    let busy = claim(TenantId::from_random(1), &endpoint("http://busy.test"));
+    let pool = Pool::new(3);
+    for claim in [&quiet, &busy, &busy, &busy, &busy] {
+        let (stream, _server) = tokio::io::duplex(1);
+        pool.put(claim, HttpConnection::open(Box::new(stream)).await.unwrap());
+    }
+    let kept = [quiet, busy].map(|claim| std::iter::from_fn(|| pool.take(&claim.origin)).count());
+    assert_eq!(kept, [1, 2]);
 }

@@ -72,7 +72,13 @@ async fn new_record(
     if queue.is_none() {
         let url = hikyaku_delivery::Endpoint::parse(endpoint)
             .ok_or_else(|| SnsError::invalid("Endpoint"))?;
-        if call.topics.client.is_internal(&url).await {
+        let weight = call.node.catalogue().limits_of(call.tenant.id).weight();
+        if call
+            .topics
+            .client
+            .is_internal(&url, call.tenant.id, weight)
+            .await
+        {
             return Err(SnsError::new(
                 ErrorCode::AuthorizationError,
                 "Not authorized to subscribe internal endpoints",

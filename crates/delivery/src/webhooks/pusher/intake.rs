@@ -1,0 +1,219 @@
+//! Decides when a pusher takes messages from its buffer.
+//!
+//! A receive counts as an attempt, so it comes last: once there is a message, the tenant is active, and the budget has
+//! granted a slot. An idle or waiting subscription holds no descriptor and no body.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use hikyaku_cluster::{CallError, ReceiveError, ReceiveRequest};
+use hikyaku_metadata::TenantState;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::{PAUSE, Pusher};
+use crate::webhooks::budget::{Claim, Class, Slot};
+
+/// The requests of one subscription at a time.
+const REQUESTS_MAX: usize = 32;
+
+/// The most messages of one receive.
+const BATCH: usize = 10;
+
+/// How long one probe of an empty buffer waits.
+const PROBE_WAIT: Duration = Duration::from_secs(20);
+
+/// The pause after a receive that found nothing despite its probe.
+const EMPTY_PAUSE: Duration = Duration::from_millis(20);
+
+/// Longer than a request with authentication, and its dead letter, can take; in ms.
+const VISIBILITY_TIMEOUT_MS: u64 = 60_000;
+
+/// How far a throttled pusher may catch up, so that the time of its receives does not lower the rate.
+const THROTTLE_SLACK: Duration = Duration::from_millis(50);
+
+/// The least memory that is reserved for a message, in bytes. One that does not fit costs another receive.
+const RESERVED_BYTES_MIN: usize = 64 << 10;
+
+/// How long a wait for the budget lasts before it is recorded as the subscription's last error.
+const REPORT_AFTER: Duration = Duration::from_secs(1);
+
+/// A slot that also counts among the requests of its subscription.
+pub(super) struct RequestPermit {
+    pub(super) slot: Slot,
+    in_progress: watch::Sender<usize>,
+}
+
+impl Drop for RequestPermit {
+    fn drop(&mut self) {
+        self.in_progress.send_modify(|count| *count -= 1);
+    }
+}
+
+impl Pusher {
+    pub(super) async fn receive_all(self: Arc<Self>) {
+        let mut deliveries = JoinSet::new();
+        let (mut reserved_bytes, mut next_at) = (RESERVED_BYTES_MIN, Instant::now());
+        loop {
+            while deliveries.try_join_next().is_some() {}
+            sleep_until(next_at).await;
+            match self.node.wait_for_message(&self.buffer, PROBE_WAIT).await {
+                Ok(true) => {}
+                Ok(false) => continue,
+                Err(_) => {
+                    next_at = Instant::now() + PAUSE;
+                    continue;
+                }
+            }
+            self.wait_until_active().await;
+            let permits = self.permits(reserved_bytes).await;
+            if !self.is_active() {
+                continue;
+            }
+            let request = ReceiveRequest {
+                max: permits.len() as u8,
+                visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
+                attempt_id: None,
+                wait: Duration::ZERO,
+                consumer: None,
+            };
+            let bytes_max = permits.len() * reserved_bytes;
+            let received = match self
+                .node
+                .receive_at_most(&self.buffer, request, bytes_max)
+                .await
+            {
+                Ok(received) => received,
+                Err(ReceiveError::Call(CallError::NoRoom { bytes })) if bytes > bytes_max => {
+                    reserved_bytes = reservation_for(bytes);
+                    continue;
+                }
+                Err(_) => {
+                    next_at = Instant::now() + PAUSE;
+                    continue;
+                }
+            };
+            let Some(largest) = received.iter().map(|message| message.permit.bytes()).max() else {
+                next_at = Instant::now() + EMPTY_PAUSE;
+                continue;
+            };
+            if let Some(rate) = self.rate() {
+                let due_at = next_at.max(Instant::now() - THROTTLE_SLACK);
+                next_at = due_at + Duration::from_secs(received.len() as u64) / rate;
+            }
+            // Slots grow before others shrink, so that the budget never counts less than the batch holds.
+            let mut permits = permits.into_iter();
+            let mut batch: Vec<_> = received.into_iter().zip(permits.by_ref()).collect();
+            batch.sort_by_key(|(message, _)| message.permit.bytes() <= reserved_bytes);
+            for (message, mut permit) in batch {
+                permit.slot.resize(message.permit.bytes());
+                deliveries.spawn(Arc::clone(&self).deliver(message, permit));
+            }
+            reserved_bytes = reservation_for(largest);
+        }
+    }
+
+    /// A tenant that exists only in the configuration has no record.
+    fn is_active(&self) -> bool {
+        let record = self.node.catalogue().tenant(self.buffer.tenant);
+        record.is_none_or(|record| record.state == TenantState::Active)
+    }
+
+    async fn wait_until_active(&self) {
+        let mut synced = self.node.catalogue().watch_synced();
+        if !self.is_active() {
+            self.note_delay("the subscription's owner is suspended");
+        }
+        while !self.is_active() {
+            synced
+                .changed()
+                .await
+                .expect("the catalogue has the sender");
+        }
+    }
+
+    /// Waits for one permit, and adds those for a batch that are free now.
+    async fn permits(&self, bytes: usize) -> Vec<RequestPermit> {
+        self.wait_for_fewer_requests_than(REQUESTS_MAX).await;
+        let mut acquiring = pin!(self.acquire(bytes));
+        let first = match timeout(REPORT_AFTER, acquiring.as_mut()).await {
+            Ok(slot) => slot,
+            Err(_) => {
+                self.note_delay(
+                    "the owner's share of connections or memory for HTTP deliveries is in use",
+                );
+                acquiring.await
+            }
+        };
+        let batch = self.rate().map_or(BATCH, batch_at);
+        let batch = batch.min(REQUESTS_MAX - self.requests());
+        let budget = &self.topics.webhook_budget;
+        let additional = std::iter::from_fn(|| budget.try_acquire(self.claim(true), bytes));
+        let permit = |slot| {
+            self.in_progress.send_modify(|count| *count += 1);
+            RequestPermit {
+                slot,
+                in_progress: self.in_progress.clone(),
+            }
+        };
+        std::iter::once(first)
+            .chain(additional)
+            .take(batch)
+            .map(permit)
+            .collect()
+    }
+
+    /// An additional request becomes a first one when the others have ended.
+    async fn acquire(&self, bytes: usize) -> Slot {
+        let budget = &self.topics.webhook_budget;
+        tokio::select! {
+            biased;
+            () = self.wait_for_fewer_requests_than(1) => {}
+            slot = budget.acquire(self.claim(true), bytes) => return slot,
+        }
+        budget.acquire(self.claim(false), bytes).await
+    }
+
+    fn requests(&self) -> usize {
+        *self.in_progress.borrow()
+    }
+
+    async fn wait_for_fewer_requests_than(&self, limit: usize) {
+        let mut in_progress = self.in_progress.subscribe();
+        // The pusher has the sender, so this cannot fail.
+        in_progress.wait_for(|count| *count < limit).await.ok();
+    }
+
+    fn claim(&self, is_additional: bool) -> Claim {
+        let tenant = self.buffer.tenant;
+        Claim {
+            tenant,
+            weight: self.node.catalogue().limits_of(tenant).weight(),
+            origin: self.origin.clone(),
+            class: match (self.is_slow.load(Ordering::Relaxed), is_additional) {
+                (false, false) => Class::First,
+                (false, true) => Class::Additional,
+                (true, false) => Class::SlowFirst,
+                (true, true) => Class::SlowAdditional,
+            },
+        }
+    }
+
+    /// The throttle policy's limit, in requests per second.
+    fn rate(&self) -> Option<u32> {
+        self.settings()?.policy.max_receives_per_second()
+    }
+}
+
+/// What to reserve for the messages that follow one of this size.
+fn reservation_for(bytes: usize) -> usize {
+    bytes.max(1).next_multiple_of(RESERVED_BYTES_MIN)
+}
+
+/// The size of a batch under a limit of requests per second: those of a tenth of a second.
+fn batch_at(rate: u32) -> usize {
+    (rate as usize / 10).clamp(1, BATCH)
+}
