@@ -213,7 +213,6 @@ impl<'a> Publication<'a> {
         is_fifo_queue: bool,
     ) -> StoredMessage<'_> {
         let passes_ids = is_fifo_queue == self.is_fifo();
-        let has_attributes = recipient.format.is_raw && recipient.format.protocol == Protocol::Sqs;
         StoredMessage {
             id,
             replay_of: recipient.is_replayed.then_some(self.message.id),
@@ -222,11 +221,24 @@ impl<'a> Publication<'a> {
             deduplication_id: self.message.deduplication_id.clone().filter(|_| passes_ids),
             trace_header: self.message.trace_header.clone(),
             body: self.body(recipient),
-            attributes: match has_attributes {
+            attributes: match recipient.format.is_raw {
                 true => self.message.attributes.kept(),
                 false => MessageAttributes::default(),
             },
         }
+    }
+
+    /// Like [`Self::for_queue`], but in an envelope if a queue cannot hold the message raw.
+    #[must_use]
+    pub fn for_dead_letter_queue(
+        &self,
+        mut recipient: Recipient,
+        id: MessageId,
+        is_fifo_queue: bool,
+    ) -> StoredMessage<'_> {
+        recipient.format.is_raw =
+            recipient.format.is_raw && self.fits_raw(recipient.format.protocol);
+        self.for_queue(recipient, id, is_fifo_queue)
     }
 
     /// The request that an HTTP endpoint gets.
@@ -238,10 +250,52 @@ impl<'a> Publication<'a> {
             topic_arn: self.header.topic_arn.clone(),
             is_raw: recipient.format.is_raw,
             delivery_policy: None,
+            publication: self.without_text(recipient.format).map(Cow::Owned),
             message_group: self.message.message_group.clone(),
             trace_header: self.message.trace_header.clone(),
             body: self.body(recipient),
         }
+    }
+
+    /// The publication of a raw request, with the same text for all protocols. If the request has not stored it, it has no
+    /// attributes and no signature, and the time at which the request was buffered.
+    pub(crate) fn of_raw_request(request: &'a WebhookRequest<'a>, buffered_at_ms: u64) -> Self {
+        let stored = request.publication.as_deref().and_then(Self::decode);
+        let mut message = request.clone().into_message(request.id);
+        let header = match stored {
+            Some(stored) => {
+                message.attributes = stored.message.attributes;
+                stored.header
+            }
+            None => Header {
+                topic_arn: request.topic_arn.clone(),
+                base_url: "".into(),
+                timestamp_ms: buffered_at_ms,
+                subject: None,
+                texts: Default::default(),
+                signatures: Default::default(),
+            },
+        };
+        Self { header, message }
+    }
+
+    /// The bytes of [`WebhookRequest::publication`].
+    fn without_text(&self, Format { protocol, is_raw }: Format) -> Option<Vec<u8>> {
+        if !is_raw || (self.message.attributes.is_empty() && self.fits_raw(protocol)) {
+            return None;
+        }
+        let signature = self
+            .signature(protocol)
+            .filter(|_| !self.fits_raw(protocol));
+        let mut rest = self.clone();
+        rest.header.texts = Default::default();
+        rest.header.signatures = [signature.cloned(), None, None];
+        rest.message.body = "".into();
+        Some(rest.encode())
+    }
+
+    fn fits_raw(&self, protocol: Protocol) -> bool {
+        self.message().raw_fault(protocol).is_none()
     }
 
     fn is_fifo(&self) -> bool {
@@ -271,7 +325,7 @@ impl<'a> Publication<'a> {
             envelope::write(
                 members,
                 self.signature(protocol),
-                Some(&unsubscribe),
+                Some(unsubscribe.as_str()).filter(|_| !base_url.is_empty()),
                 &self.message.attributes,
             )
         }))
@@ -332,5 +386,53 @@ mod tests {
         let members = ["Subject", "Timestamp", "SignatureVersion", "Signature"]
             .map(|it| envelope[it].as_str().unwrap());
         assert_eq!(members, ["s", "1970-01-01T00:00:01.500Z", "2", "V"]);
+    }
+
+    const RAW: Recipient = Recipient {
+        subscription: [0; 16],
+        format: Format {
+            protocol: Protocol::Http,
+            is_raw: true,
+        },
+        sequence: 0,
+        is_replayed: false,
+    };
+
+    #[test]
+    fn a_dead_letter_that_cannot_be_raw_is_the_same_envelope_with_or_without_a_buffer() {
+        for text in ["a\u{1b}b", ""] {
+            let mut publication = Publication::decode(STORED).unwrap();
+            publication.message.body = text.into();
+            let direct = publication.for_dead_letter_queue(RAW, publication.id(), false);
+            let envelope: serde_json::Value = serde_json::from_str(&direct.body).unwrap();
+            assert_eq!([&envelope["Message"], &envelope["Signature"]], [text, "V"]);
+
+            let buffered = publication.for_webhook(RAW).into_stored().encode();
+            let request = WebhookRequest::decode(&buffered).unwrap();
+            request.with_dead_letter(RAW.subscription, direct.id, 0, |message| {
+                assert_eq!(message.encode(), direct.encode())
+            });
+        }
+    }
+
+    #[test]
+    fn a_request_that_an_older_release_buffered_gets_an_unsigned_envelope() {
+        let publication = Publication::decode(STORED).unwrap();
+        let request = WebhookRequest {
+            body: "\u{1b}".into(),
+            publication: None,
+            ..publication.for_webhook(RAW)
+        };
+        let body = request.with_dead_letter(RAW.subscription, request.id, 0, |message| {
+            message.body.to_string()
+        });
+        let expected = serde_json::json!({
+            "Type": "Notification", "MessageId": request.id, "TopicArn": "T", "Message": "\u{1b}",
+            "Timestamp": "1970-01-01T00:00:00.000Z",
+        });
+        assert_eq!(
+            serde_json::from_str::<serde_json::Value>(&body).unwrap(),
+            expected
+        );
     }
 }

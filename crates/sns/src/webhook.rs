@@ -1,14 +1,17 @@
 //! An HTTP request that waits in the buffer of its subscription.
 //!
 //! It is stored as a [`StoredMessage`]: the id is the notification's, the body is the request's, and the attributes are
-//! its `x-amz-sns-*` headers, by the rest of their names, and its delivery policy.
+//! its `x-amz-sns-*` headers, by the rest of their names, its delivery policy and its publication. Every release ignores
+//! attributes that it does not know.
 
 use std::borrow::Cow;
 
 use hikyaku_sqs::message::attributes::{AttributeValue, MessageAttribute, MessageAttributes};
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 
+use crate::endpoint::Protocol;
 use crate::policy::SERVICE_PRINCIPAL;
+use crate::publication::{Format, Publication, Recipient};
 
 /// The `Type` of a published message.
 pub(crate) const NOTIFICATION: &str = "Notification";
@@ -30,6 +33,8 @@ pub struct WebhookRequest<'a> {
     pub trace_header: Option<Cow<'a, str>>,
     /// For a confirmation, the delivery policy at the time of its request. Notifications follow the current one.
     pub delivery_policy: Option<Cow<'a, str>>,
+    /// The encoded [`Publication`] without its text, if the request is raw and its dead letter needs more than the body.
+    pub publication: Option<Cow<'a, [u8]>>,
     /// The body.
     pub body: Cow<'a, str>,
 }
@@ -76,9 +81,34 @@ impl<'a> WebhookRequest<'a> {
         }
     }
 
+    /// Passes its dead letter, with this id, to `using`. That of a raw request has the published attributes, and is in an
+    /// envelope if a queue cannot hold it raw.
+    pub fn with_dead_letter<T>(
+        &self,
+        subscription: [u8; 16],
+        id: MessageId,
+        buffered_at_ms: u64,
+        using: impl FnOnce(&StoredMessage<'_>) -> T,
+    ) -> T {
+        if !self.is_raw {
+            return using(&self.clone().into_message(id));
+        }
+        let recipient = Recipient {
+            subscription,
+            format: Format {
+                protocol: Protocol::Http,
+                is_raw: true,
+            },
+            sequence: 0,
+            is_replayed: false,
+        };
+        let publication = Publication::of_raw_request(self, buffered_at_ms);
+        using(&publication.for_dead_letter_queue(recipient, id, false))
+    }
+
     /// The message to store in a buffer.
     #[must_use]
-    pub fn into_stored(self) -> StoredMessage<'a> {
+    pub fn into_stored(mut self) -> StoredMessage<'a> {
         let headers = [
             ("message-type", self.message_type.clone()),
             ("rawdelivery", self.is_raw.to_string().into()),
@@ -96,10 +126,15 @@ impl<'a> WebhookRequest<'a> {
                 data_type: "String".into(),
                 value: AttributeValue::Text(value),
             });
+        let publication = self.publication.take().map(|bytes| MessageAttribute {
+            name: "publication".into(),
+            data_type: "Binary".into(),
+            value: AttributeValue::Binary(bytes),
+        });
         let id = self.id;
         StoredMessage {
             replay_of: None,
-            attributes: MessageAttributes::try_new(attributes.collect())
+            attributes: MessageAttributes::try_new(attributes.chain(publication).collect())
                 .expect("the names are distinct"),
             ..self.into_message(id)
         }
@@ -114,7 +149,17 @@ impl<'a> WebhookRequest<'a> {
             AttributeValue::Text(text) => Some(text.clone()),
             AttributeValue::Binary(_) => None,
         };
+        let publication = stored
+            .attributes
+            .iter()
+            .find_map(|attribute| match &attribute.value {
+                AttributeValue::Binary(bytes) if attribute.name == "publication" => {
+                    Some(bytes.clone())
+                }
+                AttributeValue::Binary(_) | AttributeValue::Text(_) => None,
+            });
         Some(Self {
+            publication,
             message_type: header("message-type")?,
             topic_arn: header("topic-arn")?,
             is_raw: header("rawdelivery")? == "true",

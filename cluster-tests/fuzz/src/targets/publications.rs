@@ -120,6 +120,12 @@ fn recipient(format: Format) -> Recipient {
 fn stored_request(request: &WebhookRequest<'_>) -> Vec<u8> {
     let bytes = request.clone().into_stored().encode();
     assert_eq!(WebhookRequest::decode(&bytes).as_ref(), Some(request));
+    request.with_dead_letter([0; 16], ID, 0, |message| {
+        assert_eq!(
+            StoredMessage::decode(&message.encode()).as_ref(),
+            Ok(message)
+        );
+    });
     bytes
 }
 

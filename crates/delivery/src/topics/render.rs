@@ -30,7 +30,12 @@ pub fn render(
     let id = queue::MessageId(publication.id().0).delivered(item.number);
     let stored = match item.purpose {
         Purpose::Buffer => publication.for_webhook(recipient).into_stored(),
-        _ => publication.for_queue(recipient, MessageId(id.0), queue.is_fifo()),
+        Purpose::DeadLetter => {
+            publication.for_dead_letter_queue(recipient, MessageId(id.0), queue.is_fifo())
+        }
+        Purpose::Queue | Purpose::Replay => {
+            publication.for_queue(recipient, MessageId(id.0), queue.is_fifo())
+        }
     };
     let (message, body) = encode(item, &stored, queue);
     Some((SendMessage { id, ..message }, body))

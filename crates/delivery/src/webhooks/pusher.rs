@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_cluster::{Node, Received, draw_uuid};
+use hikyaku_cluster::{Node, Outgoing, Received, draw_uuid};
 use hikyaku_metadata::{QueueRecord, SubscriptionKey, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::Report;
 use hikyaku_sns::delivery_policy::DeliveryPolicy;
 use hikyaku_sns::webhook::WebhookRequest;
-use hikyaku_sqs::message::body::first_forbidden;
+use hikyaku_sqs::message::options::of_delivered;
 use hikyaku_sqs::message::stored::MessageId;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
@@ -157,7 +157,10 @@ impl Pusher {
             self.note(|_| {}, Some(&error.reason));
             return delay;
         }
-        let Some(is_kept) = self.dead_letter(&settings, request).await else {
+        let Some(is_kept) = self
+            .dead_letter(&settings, &request, message.sent_at_ms)
+            .await
+        else {
             let reason = format!("{}; the dead-letter queue is unavailable", error.reason);
             self.note(|_| {}, Some(&reason));
             return Some(DEAD_LETTER_DELAY);
@@ -208,9 +211,14 @@ impl Pusher {
     }
 
     /// Whether the message is now in the dead-letter queue; `None` if that has to be tried again.
-    async fn dead_letter(&self, settings: &Settings, request: WebhookRequest<'_>) -> Option<bool> {
+    async fn dead_letter(
+        &self,
+        settings: &Settings,
+        request: &WebhookRequest<'_>,
+        buffered_at_ms: u64,
+    ) -> Option<bool> {
         let named = NamedQueue::dead_letter(&settings.topic, &settings.subscription);
-        let Some(named) = named.filter(|_| first_forbidden(&request.body).is_none()) else {
+        let Some(named) = named else {
             return Some(false);
         };
         let resolve = || {
@@ -224,7 +232,12 @@ impl Pusher {
         let Ok(queue) = resolve() else {
             return Some(false);
         };
-        let message = outgoing(&request.into_message(MessageId(draw_uuid(self.node.entropy()))));
+        let id = MessageId(draw_uuid(self.node.entropy()));
+        let message =
+            request.with_dead_letter(self.key.id.0, id, buffered_at_ms, |stored| Outgoing {
+                options: of_delivered(&stored.attributes, queue.options()),
+                ..outgoing(stored)
+            });
         self.node
             .send(&queue, vec![message])
             .await

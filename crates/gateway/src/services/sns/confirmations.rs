@@ -115,6 +115,7 @@ pub(super) async fn send_token(
         id,
         topic_arn: topic_arn.into(),
         is_raw: false,
+        publication: None,
         delivery_policy: Some(delivery_policy_of(topic, record).to_json().into()),
         message_group: queue.is_fifo().then(|| id.to_string().into()),
         trace_header: None,
