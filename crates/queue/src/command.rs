@@ -140,6 +140,13 @@ pub enum Operation {
     ReadReplays,
     /// Adds messages of a backup.
     Restore(Restore),
+    /// Gives up outbox items as if their queue had been deleted.
+    Discard {
+        /// The outbox.
+        destination: Destination,
+        /// The numbers of the items, in ascending order.
+        items: Vec<u64>,
+    },
     /// Replaces [`Operation::Abandon`] from [`Feature::OrderedDeadLetters`] on.
     Redirect(Redirect),
 }
@@ -152,6 +159,7 @@ impl Operation {
             Self::Publish(_)
                 | Self::Deliver(_)
                 | Self::Redirect(_)
+                | Self::Discard { .. }
                 | Self::Trim { .. }
                 | Self::Abandon { .. }
                 | Self::Report(_)
@@ -165,6 +173,7 @@ impl Operation {
         match self {
             Self::Redirect(_) => Feature::OrderedDeadLetters.level(),
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
+            Self::Discard { .. } => Feature::DiscardBacklog.level(),
             Self::Restore(_) => Feature::Restore.level(),
             Self::Send { messages } if messages.iter().any(SendMessage::has_options) => of_options,
             Self::Deliver(it) if it.messages.iter().any(|(_, it)| it.has_options()) => of_options,
@@ -191,6 +200,7 @@ impl Operation {
             }
             Self::Restore(restore) => 320 * restore.messages.len(),
             Self::Redirect(redirect) => 24 * redirect.dead_letters.len(),
+            Self::Discard { items, .. } => 10 * items.len(),
             Self::Trim { taken } => 24 * taken.len(),
             Self::Replay(step) => 64 * step.items.len(),
             _ => 0,
@@ -269,6 +279,7 @@ variants!(Operation {
     19 => Replay(step),
     20 => ReadReplays,
     21 => Restore(restore),
+    23 => Discard { destination, items },
     24 => Redirect(redirect),
 });
 

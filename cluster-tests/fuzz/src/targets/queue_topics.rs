@@ -61,11 +61,15 @@ pub fn deliver(messages: [SendMessage; 2], first: u64) -> Operation {
 }
 
 /// What follows a publish at its topic.
-pub fn after_publish() -> [Operation; 4] {
+pub fn after_publish() -> [Operation; 5] {
     let id = SubscriptionId([2; 16]);
     [
         Operation::Trim {
             taken: vec![(DESTINATION, 1)],
+        },
+        Operation::Discard {
+            destination: DESTINATION,
+            items: vec![1, 2],
         },
         Operation::Abandon {
             destination: DESTINATION,

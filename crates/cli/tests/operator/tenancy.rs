@@ -224,3 +224,20 @@ fn invalid_flags_are_rejected_before_connecting() {
         );
     }
 }
+
+#[test]
+fn storage_lists_the_largest_holders_first() {
+    let server = multi_tenant();
+    server.ok("queue create small --tenant acme");
+    server.ok("queue create large Hikyaku.HistorySeconds=600 --tenant acme");
+    server.ok("send small abc --tenant acme");
+    server.ok("send large abcde --tenant acme");
+    assert_eq!(
+        server.ok("tenant storage acme -o csv --no-headers"),
+        "large,queue,5,5,0,0\nsmall,queue,3,0,0,0"
+    );
+    assert_eq!(
+        server.json("tenant limits acme")["usage"]["stored_bytes"],
+        13
+    );
+}

@@ -73,6 +73,13 @@ impl<'a> Quota<'a> {
         self.admit_if(size_bytes, |charge| !self.is_full(charge))
     }
 
+    /// The fraction of its inherited bytes by which the owner exceeds its limit, if the leaders report its queues as full.
+    pub fn inherited_excess(self) -> Option<f64> {
+        let charge = self.stored.reported(self.owner);
+        let excess = charge.inherited.saturating_sub(self.limit);
+        (excess > 0 && self.is_full(charge)).then(|| excess as f64 / charge.inherited as f64)
+    }
+
     fn admit_if(self, size_bytes: u32, has_room: impl FnOnce(Charge) -> bool) -> bool {
         self.stored
             .admit_if(self.owner, size_bytes.into(), has_room)

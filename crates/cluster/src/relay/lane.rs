@@ -1,6 +1,7 @@
 //! Sends the items of one outbox to its queue, a batch at a time.
 
 mod abandon;
+mod discard;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -96,6 +97,9 @@ impl Lane<'_> {
             if Instant::now() >= report_at && !matches!(stall, Stall::BufferFull) {
                 report_at = Instant::now() + REPORT_INTERVAL;
                 self.report(&first, stall).await;
+            }
+            if matches!(stall, Stall::Quota) {
+                self.discard_excess(destination).await;
             }
             tokio::time::sleep(backoff.next_pause()).await;
         }
@@ -224,7 +228,7 @@ impl Lane<'_> {
         Ok(self.view.catalogue.get(queue).ok_or(CallError::QueueGone)?)
     }
 
-    pub(super) async fn quota(&self, queue: &QueueRecord) -> Option<Quota<'_>> {
+    async fn quota(&self, queue: &QueueRecord) -> Option<Quota<'_>> {
         Quota::of(queue, self.relays, &self.view.router, &self.view.catalogue).await
     }
 

@@ -67,6 +67,7 @@ pub(crate) fn apply(
         | Operation::Publish(_)
         | Operation::Deliver(_)
         | Operation::Redirect(_)
+        | Operation::Discard { .. }
         | Operation::Trim { .. }
         | Operation::Abandon { .. }
         | Operation::Report(_)

@@ -9,6 +9,7 @@
 mod abandon;
 mod checkpoint;
 pub(crate) mod commands;
+mod discard;
 pub(crate) mod flows;
 pub(crate) mod statistics;
 

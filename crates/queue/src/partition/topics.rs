@@ -52,6 +52,10 @@ impl Partition {
                 let (failed, dropped) = self.outboxes.redirect(redirect, self.moment().day_ms);
                 Reply::Abandoned { failed, dropped }
             }
+            Operation::Discard { destination, items } => {
+                self.outboxes.discard(*destination, items, self.id);
+                Reply::Recorded
+            }
             Operation::Abandon { destination, taken } => {
                 self.outboxes.trim(*destination, *taken);
                 let (failed, dropped) = self.outboxes.abandon(*destination, self.moment().day_ms);

@@ -448,3 +448,42 @@ proptest! {
         prop_assert_eq!(inserted, published);
     }
 }
+
+#[test]
+fn discarded_items_leave_the_middle_of_an_outbox_once_and_only_at_their_level() {
+    let mut source = hosting(TOPIC, QueueKind::Standard);
+    let messages = ["a", "bb", "ccc", "dddd"].map(message).to_vec();
+    source.apply(0, Operation::Publish(publish(messages, None)));
+    let before = waiting(&source, QUEUE);
+    let discard = Operation::Discard {
+        destination: to(QUEUE),
+        items: vec![before[1].number, before[2].number],
+    };
+    assert_eq!(source.apply(0, discard.clone()), Reply::Late);
+    let raise = encode_head_with_level(0, 0, Feature::DiscardBacklog.level(), &[]);
+    source.partition.apply_entry(10, &raise).unwrap();
+    source.resume(10);
+
+    for _ in 0..2 {
+        assert_eq!(source.apply(0, discard.clone()), Reply::Recorded);
+        assert_eq!(waiting(&source, QUEUE), [before[0], before[3]]);
+        let flows = source.partition.waiting_bytes();
+        let bytes: Vec<_> = flows
+            .map(|(flow, bytes)| (flow.destination.queue, bytes))
+            .collect();
+        assert_eq!(bytes, [(QUEUE, 5), (QueueId(u64::MAX), 5)]);
+        source.reopen();
+    }
+    let command = Command {
+        request_id: RequestId(1),
+        not_after: 0,
+        queue: QueueId(0),
+        descriptor_version: 0,
+        operation: Operation::Discard {
+            destination: to(TOPIC),
+            items: vec![5, 6],
+        },
+    };
+    assert!(command.encode().ends_with(&[23, 20, 3, 2, 5, 6]));
+    assert_eq!(Command::decode(&command.encode()).unwrap(), command);
+}

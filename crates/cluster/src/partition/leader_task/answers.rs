@@ -43,6 +43,7 @@ impl LeaderTask {
             Operation::Publish(_)
             | Operation::Redirect(_)
             | Operation::Abandon { .. }
+            | Operation::Discard { .. }
             | Operation::Replay(_) => self.relay.notify_one(),
             Operation::PutDescriptor(_) => self.wake_relay_if_needed(),
             _ => {}

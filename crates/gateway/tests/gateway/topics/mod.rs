@@ -7,3 +7,4 @@ mod fair_shares;
 pub mod fixture;
 mod limits;
 mod observability;
+mod storage;
