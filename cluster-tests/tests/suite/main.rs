@@ -15,6 +15,7 @@ mod encryption;
 mod ends;
 mod import_circles;
 mod kill;
+mod open_files;
 mod operator;
 mod pages;
 mod peer_tls;

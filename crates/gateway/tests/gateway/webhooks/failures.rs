@@ -1,11 +1,12 @@
 //! Retries, lasting failures and dead letters.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::fixture::{Fixture, immediate_retries};
+use super::fixture::{Fixture, TOPIC, immediate_retries};
 
 #[tokio::test]
 async fn server_errors_throttling_and_lost_connections_are_retried_with_the_same_bytes() {
@@ -91,4 +92,40 @@ async fn a_failure_without_a_dead_letter_queue_is_dropped_and_counted() {
     }
     let metrics = fixture.0.client().await.get("/metrics").await.body;
     assert!(metrics.contains("\nhikyaku_topic_dropped_total 2\n"));
+}
+
+#[tokio::test]
+async fn a_raw_dead_letter_keeps_its_attributes_and_gets_an_envelope_if_it_needs_one() {
+    let fixture = Fixture::start().await;
+    let attributes = json!({
+        "RawMessageDelivery": "true",
+        "RedrivePolicy": { "deadLetterTargetArn": fixture.queue("dead").await },
+    });
+    let (mut receiver, arn) = fixture.confirmed(attributes).await;
+    let mut dead_letter_of = async |text: &str, attribute_count: usize| {
+        let attributes = (0..attribute_count).map(|number| (format!("a{number}"), "v"));
+        let attributes: BTreeMap<_, _> = attributes.collect();
+        let members =
+            json!({ "TopicArn": TOPIC, "Message": text, "MessageAttributes": attributes });
+        fixture.sns("Publish", members).await;
+        assert_eq!(receiver.respond(400).await.body, text);
+        fixture.receive("dead").await
+    };
+
+    let raw = dead_letter_of("plain", 10).await;
+    assert_eq!(raw["Body"], "plain");
+    assert_eq!(raw["MessageAttributes"]["a9"]["StringValue"], "v");
+    for (text, attribute_count) in [("a\u{1b}b", 1), ("plain", 255)] {
+        let dead = dead_letter_of(text, attribute_count).await;
+        let envelope: Value = serde_json::from_str(dead["Body"].as_str().unwrap()).unwrap();
+        assert_eq!(envelope["Message"], text);
+        assert_eq!(
+            envelope["MessageAttributes"].as_object().unwrap().len(),
+            attribute_count
+        );
+        assert!(envelope["Signature"].is_string(), "{envelope}");
+    }
+    fixture
+        .described(&arn, json!({ "Failed": 3, "DeadLettered": 3 }))
+        .await;
 }

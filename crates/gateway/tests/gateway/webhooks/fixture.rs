@@ -9,9 +9,10 @@ use tokio::time::Instant;
 
 use super::receiver::{PATIENCE, Receiver};
 use crate::contract::outcome::Outcome;
+use crate::contract::runner::room_for_large_messages;
 use crate::contract::sns::{state, wire};
 use crate::harness::{Answer, Setup, TestServer};
-use crate::signers::{ALICE, FixedClock, HOST, form_request, now, send};
+use crate::signers::{ALICE, BOB, FixedClock, HOST, form_request, now, send};
 
 pub const TOPIC: &str = "arn:aws:sns:us-east-1:000000000000:events";
 
@@ -27,8 +28,9 @@ impl Fixture {
 
     pub async fn start_with(config: GatewayConfig) -> Self {
         let setup = Setup {
-            access: Access::of_keys([ALICE.key()], None, Arc::new(FixedClock)),
+            access: Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock)),
             config,
+            log: room_for_large_messages(),
             ..Setup::default()
         };
         let fixture = Self(TestServer::start_as(setup).await);
