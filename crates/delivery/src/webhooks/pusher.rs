@@ -238,6 +238,12 @@ impl Pusher {
                 options: of_delivered(&stored.attributes, queue.options()),
                 ..outgoing(stored)
             });
+        // Within one tenant, the bytes only move out of the buffer.
+        if queue.tenant != self.buffer.tenant
+            && !self.node.admit_delivery(&queue, message.size_bytes).await
+        {
+            return None;
+        }
         self.node
             .send(&queue, vec![message])
             .await

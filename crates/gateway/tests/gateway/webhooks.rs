@@ -8,3 +8,4 @@ mod failures;
 mod fixture;
 mod receiver;
 mod signatures;
+mod storage;

@@ -1,0 +1,41 @@
+//! The dead letters of an HTTP subscription and the storage limit of their queue's owner.
+
+use std::time::Duration;
+
+use hikyaku_gateway::GatewayConfig;
+use hikyaku_metadata::Limit;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::fixture::Fixture;
+use super::receiver::PATIENCE;
+use crate::signers::{ALICE, BOB};
+use crate::topics;
+
+#[tokio::test]
+async fn a_dead_letter_stays_in_the_buffer_while_another_tenant_has_no_room_for_it() {
+    let mut config = GatewayConfig::default();
+    config.topics.allowed_networks = vec!["127.0.0.0/8".parse().unwrap()];
+    let tenants = topics::fixture::Fixture::start_with(config).await;
+    let topic = tenants.topic(ALICE, "events").await;
+    let dead = tenants.queue(BOB, "dead", &topic).await;
+    tenants.set_limit(BOB, Limit::StoredBytes, Some(1)).await;
+    let fixture = Fixture(tenants.0);
+    let redrive = json!({ "RedrivePolicy": { "deadLetterTargetArn": dead } });
+    let (mut receiver, arn) = fixture.confirmed(redrive).await;
+    fixture.publish("fills the queue").await;
+    receiver.respond(400).await;
+    let before = fixture.described(&arn, json!({ "DeadLettered": 1 })).await;
+
+    fixture.publish("waits").await;
+    receiver.respond(400).await;
+    let deadline = Instant::now() + PATIENCE;
+    let counts = json!({ "DeadLettered": 1, "Backlog": 1 });
+    while fixture.described(&arn, counts.clone()).await["LastError"] == before["LastError"] {
+        assert!(
+            Instant::now() < deadline,
+            "the second failure is not reported"
+        );
+        sleep(Duration::from_millis(20)).await;
+    }
+}
