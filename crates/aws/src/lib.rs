@@ -12,6 +12,7 @@
 
 pub mod action;
 pub mod arn;
+pub mod distinct_keys;
 pub mod error;
 pub mod hex;
 pub mod network;

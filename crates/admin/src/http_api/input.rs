@@ -7,7 +7,7 @@ use tonic::Status;
 use utoipa::{IntoParams, ToSchema};
 
 use super::output::Schemas;
-use crate::operations::request::{invalid, not_parsed, parse_json};
+use crate::operations::request::{deserialize_json, invalid, not_parsed, parse_json};
 
 /// The decoded parameters of a query string.
 pub(super) type Parameters = Vec<(String, String)>;
@@ -46,7 +46,7 @@ impl Input for () {
 impl<T: DeserializeOwned + Serialize + ToSchema> Input for Json<T> {
     fn parse(query: &Parameters, body: &[u8]) -> Result<Self, Status> {
         <()>::parse(query, body)?;
-        let Value::Object(given) = parse_json(body)? else {
+        let Value::Object(given) = deserialize_json(body)? else {
             return Err(invalid("body", "expected a JSON object"));
         };
         let parsed: T = parse_json(body)?;

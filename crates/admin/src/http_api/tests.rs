@@ -67,6 +67,8 @@ async fn bad_input_gets_an_error_that_names_the_field() {
         ("PATCH /v1/tenants/a", r#"{"state":{"active":null}}"#, 400, "state"),
         ("POST /v1/tenants?plan=free", r#"{"name":"a"}"#, 400, "plan"),
         ("POST /v1/tenants", &large, 413, "body"),
+        ("POST /v1/tenants/a/keys", r#"{"policy":{"Statement":[],"Statement":[]}}"#, 400, "policy"),
+        ("PATCH /v1/keys/a", r#"{"policy":{"Statement":{"Effect":"Deny","Effect":"Allow"}}}"#, 400, "policy.Statement"),
         ("POST /v1/tokens", r#"{"name":"a","role":"root"}"#, 400, "role"),
         ("GET /v1/tenants?limit=x", "", 400, "limit"),
         ("GET /v1/tenants?limit=0", "", 400, "limit"),

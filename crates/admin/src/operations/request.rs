@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use hikyaku_admin_api::v1::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page, time};
+use hikyaku_aws::distinct_keys::DistinctKeys;
 use hikyaku_cluster::{ControlError, ControlUnavailable, Node};
 use hikyaku_metadata::TenantId;
 use serde::de::DeserializeOwned;
@@ -132,8 +133,15 @@ pub(crate) fn invalid_cursor() -> Status {
     invalid("cursor", "must be the next_cursor of a page of this list")
 }
 
-/// Parses JSON. An error names the field.
+/// Parses a request. A repeated key is rejected at any depth: in a policy, it could replace a `Deny`.
 pub(crate) fn parse_json<T: DeserializeOwned>(input: &[u8]) -> Result<T, Status> {
+    let parsed = deserialize_json(input)?;
+    deserialize_json::<DistinctKeys>(input)?;
+    Ok(parsed)
+}
+
+/// Deserializes JSON. An error names the field.
+pub(crate) fn deserialize_json<T: DeserializeOwned>(input: &[u8]) -> Result<T, Status> {
     let mut deserializer = serde_json::Deserializer::from_slice(input);
     let parsed = serde_path_to_error::deserialize(&mut deserializer);
     let parsed = parsed.map_err(|error| not_parsed("body", &error))?;

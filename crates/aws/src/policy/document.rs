@@ -5,9 +5,7 @@
 //! [`ResourcePolicy::submitted`].
 
 use std::collections::BTreeSet;
-use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
 use super::action::{ActionPattern, PolicyAction};
@@ -20,6 +18,7 @@ use super::request::PolicyRequest;
 use super::text::PolicyText;
 use super::wire::{WireDocument, WireStatement};
 use crate::arn::{AccountId, in_any_region};
+use crate::distinct_keys::DistinctKeys;
 use crate::protocol::json::json_depth;
 
 /// How deep the JSON may nest; a condition's values are at six.
@@ -398,66 +397,5 @@ fn texts(element: &'static str, value: &Value) -> Result<Vec<String>, PolicyFaul
     match value {
         Value::Array(items) if !items.is_empty() => items.iter().map(text).collect(),
         one => Ok(vec![text(one)?]),
-    }
-}
-
-/// A JSON text in which no object has a key twice: readers could disagree on which of the two values
-/// counts.
-struct DistinctKeys;
-
-impl<'de> Deserialize<'de> for DistinctKeys {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Walk;
-
-        impl<'de> Visitor<'de> for Walk {
-            type Value = DistinctKeys;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("JSON")
-            }
-
-            fn visit_bool<E>(self, _: bool) -> Result<DistinctKeys, E> {
-                Ok(DistinctKeys)
-            }
-
-            fn visit_i64<E>(self, _: i64) -> Result<DistinctKeys, E> {
-                Ok(DistinctKeys)
-            }
-
-            fn visit_u64<E>(self, _: u64) -> Result<DistinctKeys, E> {
-                Ok(DistinctKeys)
-            }
-
-            fn visit_f64<E>(self, _: f64) -> Result<DistinctKeys, E> {
-                Ok(DistinctKeys)
-            }
-
-            fn visit_str<E>(self, _: &str) -> Result<DistinctKeys, E> {
-                Ok(DistinctKeys)
-            }
-
-            fn visit_unit<E>(self) -> Result<DistinctKeys, E> {
-                Ok(DistinctKeys)
-            }
-
-            fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<DistinctKeys, A::Error> {
-                while list.next_element::<DistinctKeys>()?.is_some() {}
-                Ok(DistinctKeys)
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<DistinctKeys, A::Error> {
-                let mut seen = BTreeSet::new();
-                while let Some((key, DistinctKeys)) = map.next_entry::<String, _>()? {
-                    if let Some(twice) = seen.replace(key) {
-                        return Err(serde::de::Error::custom(format_args!(
-                            "duplicate key {twice}"
-                        )));
-                    }
-                }
-                Ok(DistinctKeys)
-            }
-        }
-
-        deserializer.deserialize_any(Walk)
     }
 }

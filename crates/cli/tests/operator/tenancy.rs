@@ -92,6 +92,11 @@ fn a_key_is_restricted_by_shortcuts_or_a_policy_file() {
     server.fails(&update, "UTF-16");
     fs::write(&file, "null").unwrap();
     server.fails(&update, "not a JSON object");
+    fs::write(&file, POLICY.replacen('{', r#"{"Statement":[],"#, 1)).unwrap();
+    server.fails(&update, "duplicate key Statement");
+    let misspelt = r#"{"Statement":{"Effect":"Deny","Action":"sqs:Prge*","Resource":"*"}}"#;
+    fs::write(&file, misspelt).unwrap();
+    server.fails(&update, "sqs:Prge*");
     fs::write(&file, format!("\u{feff}{POLICY}\r\n")).unwrap();
     server.ok(&update);
     assert_eq!(

@@ -11,6 +11,7 @@ use crate::times::{Time, epoch_ms, or_never, to_second};
 use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args, Subcommand};
 use hikyaku_admin_api::v1::{self, CONSUME_ACTIONS, SEND_ACTIONS};
+use hikyaku_aws::distinct_keys::DistinctKeys;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::AccessKeyChange;
 use hikyaku_text::{read_text, read_text_from};
@@ -227,8 +228,11 @@ fn read_policy(path: &Path) -> anyhow::Result<Map<String, Value>> {
         (path.display().to_string(), read_text(path))
     };
     let text = text.with_context(|| format!("cannot read the policy from {source}"))?;
-    serde_json::from_str(&text)
-        .with_context(|| format!("the policy in {source} is not a JSON object"))
+    let policy = serde_json::from_str(&text)
+        .with_context(|| format!("the policy in {source} is not a JSON object"))?;
+    serde_json::from_str::<DistinctKeys>(&text)
+        .with_context(|| format!("the policy in {source} is ambiguous"))?;
+    Ok(policy)
 }
 
 fn state(key: &v1::AccessKey) -> &'static str {
