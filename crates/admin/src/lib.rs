@@ -41,6 +41,7 @@ mod token;
 mod usage_metrics;
 
 pub use operation::Operation;
+pub use operations::v1::key_policy::check_key_policy;
 pub use port::{AdminPort, serve};
 pub use service::{AdminService, StartupState};
 pub use stop::{STOP_LIMIT_MAX, StopOrder, StopReport};

@@ -1,7 +1,8 @@
 //! Topic policies: the default one, the check of a submitted one, and `AddPermission` and `RemovePermission`.
 
+use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::AccountId;
-use hikyaku_aws::policy::{PolicyEditor, PolicyFault, PolicyLimits, ResourcePolicy};
+use hikyaku_aws::policy::{KnownAction, PolicyEditor, PolicyFault, PolicyLimits, ResourcePolicy};
 
 use crate::action::Action;
 use crate::arn::TopicArn;
@@ -38,7 +39,34 @@ const UNSUPPORTED_ACTIONS: [&str; 3] = [
     "PutDataProtectionPolicy",
 ];
 
+/// The actions for SMS and mobile push, which only the policy of a key may name.
+#[rustfmt::skip] // a plain list
+const MOBILE_ACTIONS: [&str; 21] = [
+    "CheckIfPhoneNumberIsOptedOut", "CreatePlatformApplication", "CreatePlatformEndpoint",
+    "CreateSMSSandboxPhoneNumber", "DeleteEndpoint", "DeletePlatformApplication", "DeleteSMSSandboxPhoneNumber",
+    "GetEndpointAttributes", "GetPlatformApplicationAttributes", "GetSMSAttributes", "GetSMSSandboxAccountStatus",
+    "ListEndpointsByPlatformApplication", "ListOriginationNumbers", "ListPhoneNumbersOptedOut",
+    "ListPlatformApplications", "ListSMSSandboxPhoneNumbers", "OptInPhoneNumber", "SetEndpointAttributes",
+    "SetPlatformApplicationAttributes", "SetSMSAttributes", "VerifySMSSandboxPhoneNumber",
+];
+
 const LABEL_MAX: usize = 100;
+
+/// The actions of SNS that policies may name, including those that are not implemented.
+#[must_use]
+pub fn known_actions() -> Vec<KnownAction> {
+    let implemented = Action::ALL.map(|action| (action.name(), action.permission()));
+    let others = UNSUPPORTED_ACTIONS.into_iter().chain(MOBILE_ACTIONS);
+    let all = implemented
+        .into_iter()
+        .chain(others.map(|name| (name, name)));
+    all.map(|(name, permission)| KnownAction {
+        service: Action::SERVICE,
+        name,
+        permission,
+    })
+    .collect()
+}
 
 /// The policy of a topic for which none was set. It grants nothing: only services have an `aws:SourceOwner`.
 #[must_use]
@@ -58,7 +86,7 @@ pub fn default_for(topic: &TopicArn) -> String {
 
 /// Checks a policy that a client sets, and returns the text to store. The error follows `Invalid parameter: `.
 pub(crate) fn submitted(text: &str) -> Result<String, String> {
-    ResourcePolicy::submitted(text, LIMITS, is_for_topics).map_err(describe)
+    ResourcePolicy::submitted(text, LIMITS, is_for_topics, &known_actions()).map_err(describe)
 }
 
 fn is_for_topics(action: &str) -> bool {

@@ -64,6 +64,12 @@ fn seeds() -> Vec<Vec<u8>> {
 
 fn judged(text: &str) -> Seen {
     let account = AccountId::try_new("000000000000").expect("twelve digits");
+    if let Ok(submitted) = IdentityPolicy::submitted(text, &hikyaku_sqs::policy::known_actions()) {
+        assert_eq!(IdentityPolicy::parse(text), Ok(submitted));
+    }
+    if let Ok(stored) = hikyaku_sqs::policy::submitted(text) {
+        ResourcePolicy::parse(&stored).expect("an accepted policy loads");
+    }
     match (ResourcePolicy::parse(text), IdentityPolicy::parse(text)) {
         (Ok(policy), key) => {
             changed(text, &policy);

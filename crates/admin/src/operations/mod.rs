@@ -11,7 +11,7 @@ mod sqs;
 mod tenants;
 #[cfg(test)]
 mod tests;
-mod v1;
+pub(crate) mod v1;
 
 use futures_util::future::BoxFuture;
 use hikyaku_admin_api::v1::{self as api, ApiOperation};

@@ -15,8 +15,9 @@ use super::limits::PolicyLimits;
 use super::pattern;
 use super::principal::NamedPrincipals;
 use super::request::PolicyRequest;
+use super::restrictions::{self, KnownAction};
 use super::text::PolicyText;
-use super::wire::{WireDocument, WireStatement};
+use super::wire::{WireDocument, WireStatement, texts};
 use crate::arn::{AccountId, in_any_region};
 use crate::distinct_keys::DistinctKeys;
 use crate::protocol::json::json_depth;
@@ -84,11 +85,12 @@ impl ResourcePolicy {
 
     /// Checks a policy that a client sets for a resource, and returns the text to store: the client's
     /// own, except that accounts given by their digits are replaced by the ARNs of their roots.
-    /// `is_valid_action` tells which action names the service accepts.
+    /// `is_valid_action` tells which action names the service accepts, and `known` which of them exist.
     pub fn submitted(
         text: &str,
         limits: PolicyLimits,
         is_valid_action: fn(&str) -> bool,
+        known: &[KnownAction],
     ) -> Result<String, PolicyFault> {
         let mut document = read(text, limits)?;
         if document.statement.is_empty() {
@@ -98,6 +100,7 @@ impl ResourcePolicy {
             return Err(PolicyFault::Action(name));
         }
         Self::parse_within(text, limits)?;
+        restrictions::check(&document, known)?;
         let kept = match document.name_roots() {
             true => document.to_text(),
             false => text.to_owned(),
@@ -150,7 +153,18 @@ impl IdentityPolicy {
 
     /// Like [`IdentityPolicy::parse`], and also rejects actions and resources that nothing can match. Such a mistake
     /// would silently disable a `Deny`.
-    pub fn submitted(text: &str, is_valid_action: fn(&str) -> bool) -> Result<Self, PolicyFault> {
+    pub fn submitted(text: &str, known: &[KnownAction]) -> Result<Self, PolicyFault> {
+        // Patterns and the actions of other services are checked only where they restrict.
+        let is_valid_action = |text: &str| {
+            let (service, name) = text.split_once(':').unwrap_or_default();
+            let mut of_service = known
+                .iter()
+                .filter(|action| action.service.eq_ignore_ascii_case(service))
+                .peekable();
+            name.contains(['*', '?'])
+                || of_service.peek().is_none()
+                || of_service.any(|action| action.name.eq_ignore_ascii_case(name))
+        };
         let document = read(text, PolicyLimits::QUEUE)?;
         if let Some(name) = invalid_action(&document, is_valid_action) {
             return Err(PolicyFault::Action(name));
@@ -168,7 +182,9 @@ impl IdentityPolicy {
                 ));
             }
         }
-        Self::parse(text)
+        let policy = Self::parse(text)?;
+        restrictions::check(&document, known)?;
+        Ok(policy)
     }
 
     /// See [`ResourcePolicy::undecidable`].
@@ -179,7 +195,7 @@ impl IdentityPolicy {
 }
 
 /// The first action that the service does not accept.
-fn invalid_action(document: &WireDocument, is_valid: fn(&str) -> bool) -> Option<String> {
+fn invalid_action(document: &WireDocument, is_valid: impl Fn(&str) -> bool) -> Option<String> {
     let statements = document.statement.iter();
     let mut actions = statements.flat_map(|it| [&it.action, &it.not_action]);
     actions.find_map(|actions| {
@@ -385,17 +401,4 @@ fn conditions(
     }
     limits.check(Limited::Conditions, conditions.len())?;
     Ok(conditions)
-}
-
-/// One text or several; numbers and truth values are taken as their texts, as AWS takes them.
-fn texts(element: &'static str, value: &Value) -> Result<Vec<String>, PolicyFault> {
-    let text = |value: &Value| match value {
-        Value::String(text) => Ok(text.clone()),
-        Value::Number(_) | Value::Bool(_) if element == "Condition" => Ok(value.to_string()),
-        other => Err(PolicyFault::value(element, other)),
-    };
-    match value {
-        Value::Array(items) if !items.is_empty() => items.iter().map(text).collect(),
-        one => Ok(vec![text(one)?]),
-    }
 }

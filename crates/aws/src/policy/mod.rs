@@ -22,6 +22,7 @@ mod pattern;
 mod principal;
 mod refusal;
 mod request;
+mod restrictions;
 mod text;
 mod wire;
 
@@ -33,3 +34,4 @@ pub use fault::{Limited, PolicyFault};
 pub use limits::PolicyLimits;
 pub use principal::Principal;
 pub use request::{ConditionContext, PolicyRequest};
+pub use restrictions::KnownAction;

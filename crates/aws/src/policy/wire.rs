@@ -4,6 +4,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
+use super::fault::PolicyFault;
 use super::principal::Principal;
 use crate::arn::AccountId;
 
@@ -88,5 +89,18 @@ pub(super) fn written(mut items: Vec<String>) -> Value {
     match items.len() {
         1 => Value::from(items.remove(0)),
         _ => Value::from(items),
+    }
+}
+
+/// One text or several; numbers and truth values are taken as their texts, as AWS takes them.
+pub(super) fn texts(element: &'static str, value: &Value) -> Result<Vec<String>, PolicyFault> {
+    let text = |value: &Value| match value {
+        Value::String(text) => Ok(text.clone()),
+        Value::Number(_) | Value::Bool(_) if element == "Condition" => Ok(value.to_string()),
+        other => Err(PolicyFault::value(element, other)),
+    };
+    match value {
+        Value::Array(items) if !items.is_empty() => items.iter().map(text).collect(),
+        one => Ok(vec![text(one)?]),
     }
 }

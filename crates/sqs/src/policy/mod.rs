@@ -5,7 +5,9 @@
 pub mod permission;
 
 use hikyaku_aws::action::ApiAction;
-use hikyaku_aws::policy::{Limited, PolicyAction, PolicyFault, PolicyLimits, ResourcePolicy};
+use hikyaku_aws::policy::{
+    KnownAction, Limited, PolicyAction, PolicyFault, PolicyLimits, ResourcePolicy,
+};
 
 use crate::action::Action;
 use crate::error::{ErrorCode, SqsError};
@@ -36,12 +38,24 @@ impl Action {
     }
 }
 
+/// The actions of SQS that policies may name.
+#[must_use]
+pub fn known_actions() -> Vec<KnownAction> {
+    let known = Action::ALL.map(|action| KnownAction {
+        service: Action::SERVICE,
+        name: action.name(),
+        permission: action.permission(),
+    });
+    known.into()
+}
+
 /// Validates a policy that a client sets on a queue, and returns the text to store.
 pub fn submitted(text: &str) -> Result<String, SqsError> {
     Ok(ResourcePolicy::submitted(
         text,
         PolicyLimits::QUEUE,
         is_for_queues,
+        &known_actions(),
     )?)
 }
 

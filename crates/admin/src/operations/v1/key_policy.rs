@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use hikyaku_admin_api::v1::{CONSUME_ACTIONS, NewKey, SEND_ACTIONS};
-use hikyaku_aws::policy::IdentityPolicy;
+use hikyaku_aws::policy::{IdentityPolicy, PolicyFault};
 use hikyaku_metadata::{CreateAccessKeyError, KEY_POLICY_BYTES_MAX, TenantId};
-use hikyaku_sns::action::Action as SnsAction;
-use hikyaku_sqs::action::Action;
 use serde_json::{Map, Value, json};
 use tonic::Status;
 
@@ -14,16 +12,6 @@ use crate::operations::request::invalid;
 
 /// The longest pattern: a queue name.
 const PATTERN_BYTES_MAX: usize = 80;
-
-/// Each SNS action that is not implemented here has one of these in its name, in lower case.
-const UNIMPLEMENTED_SNS_SUBJECTS: [&str; 6] = [
-    "receive",
-    "sms",
-    "number",
-    "platform",
-    "endpoint",
-    "dataprotection",
-];
 
 /// The policy text of a new key; `None` if it has all permissions of its tenant.
 pub(super) fn of_new_key(tenant: TenantId, key: &NewKey) -> Result<Option<Arc<str>>, Status> {
@@ -57,28 +45,17 @@ pub(super) fn checked(document: &Map<String, Value>) -> Result<Arc<str>, Status>
     if text.len() > KEY_POLICY_BYTES_MAX {
         return Err(invalid("policy", CreateAccessKeyError::PolicyTooLong));
     }
-    IdentityPolicy::submitted(&text, is_valid_action).map_err(|fault| invalid("policy", fault))?;
+    check_key_policy(&text).map_err(|fault| invalid("policy", fault))?;
     Ok(text.into())
 }
 
-/// Patterns and the actions of other services are accepted, so that a policy from AWS works unchanged.
-fn is_valid_action(text: &str) -> bool {
-    let lower = text.to_ascii_lowercase();
-    let Some((service, name)) = lower.split_once(':') else {
-        return true;
-    };
-    let is_named = |known: &str| known.eq_ignore_ascii_case(name);
-    match service {
-        _ if name.contains(['*', '?']) => true,
-        "sqs" => Action::ALL.iter().any(|it| is_named(it.name())),
-        "sns" => {
-            SnsAction::ALL.iter().any(|it| is_named(it.name()))
-                || UNIMPLEMENTED_SNS_SUBJECTS
-                    .iter()
-                    .any(|it| name.contains(it))
-        }
-        _ => true,
-    }
+/// Checks the policy of an access key for mistakes, such as a `Deny` that can match nothing.
+pub fn check_key_policy(text: &str) -> Result<(), PolicyFault> {
+    let known = [
+        hikyaku_sqs::policy::known_actions(),
+        hikyaku_sns::policy::known_actions(),
+    ];
+    IdentityPolicy::submitted(text, &known.concat()).map(drop)
 }
 
 #[cfg(test)]
@@ -126,6 +103,88 @@ mod tests {
         }
         for action in ["sns:Publsh", "sns:PurgeQueue", "sqs:Publish"] {
             assert!(deny(action, "*").unwrap_err().message().contains(action));
+        }
+    }
+
+    /// Whether a value is accepted in a Deny, in the `Not...` element of an Allow, and in an Allow.
+    fn accepted(element: &str, value: &Value) -> [bool; 3] {
+        let other = if element == "Action" {
+            "Resource"
+        } else {
+            "Action"
+        };
+        [("Deny", ""), ("Allow", "Not"), ("Allow", "")].map(|(effect, prefix)| {
+            let statement =
+                json!({ "Effect": effect, format!("{prefix}{element}"): value, other: "*" });
+            let document = json!({ "Version": "2012-10-17", "Statement": statement });
+            policy(json!({ "policy": document })).is_ok()
+        })
+    }
+
+    #[test]
+    fn a_restriction_must_name_actions_that_are_authorised() {
+        for action in [
+            "sqs:Prge*",
+            "sqss:PurgeQueue",
+            "sq:*",
+            " sqs:PurgeQueue",
+            "sqs:DeleteMessageBatch",
+            "sns:*Batch",
+        ] {
+            assert_eq!(
+                accepted("Action", &json!(action)),
+                [false, false, true],
+                "{action}"
+            );
+        }
+        let with_batch = json!(["sqs:DeleteMessageBatch", "sqs:DeleteMessage", "iam:*"]);
+        assert_eq!(accepted("Action", &with_batch), [true; 3]);
+        assert_eq!(accepted("Action", &json!("sns:ReceiveMessage")), [false; 3]);
+    }
+
+    #[test]
+    fn a_restriction_must_name_well_formed_arns() {
+        for arn in [
+            "arn:aws:sqs:orders",
+            "arn:aws:sqs:us-east-1:orders",
+            "arn:aws:sqs:::orders",
+            "arn:aws:sqs:*:acme:orders",
+            "arn:aws:sqs:us-east-1:12345678901:orders",
+            "arn:aws:SQS:*:*:orders",
+            "arn:aws:sqs:*:*:queue/orders",
+            "arn:aws:sqs:*:*:orders ",
+            "arn:aws:sqs:*:*:",
+            "arn:aws-cn:sqs:*:*:orders",
+        ] {
+            assert_eq!(
+                accepted("Resource", &json!(arn)),
+                [false, false, true],
+                "{arn}"
+            );
+        }
+        for arn in [
+            "arn:aws:sqs:*",
+            "arn:*:sns:*:*:t.fifo",
+            "arn:aws:sqs:*:*:${aws:username}-*",
+            "arn:aws:s3:::bucket/*",
+        ] {
+            assert_eq!(accepted("Resource", &json!(arn)), [true; 3], "{arn}");
+        }
+    }
+
+    #[test]
+    fn a_restricting_condition_must_have_whole_arns() {
+        for (effect, operator, arn, is_valid) in [
+            ("Deny", "ArnLike", "arn:aws:iam:*:user/a", false),
+            ("Allow", "ArnNotLike", "arn:aws:iam:*:user/a", false),
+            ("Allow", "ArnLike", "arn:aws:iam:*:user/a", true),
+            ("Deny", "ArnLike", "arn:aws:iam::*:user/a", true),
+        ] {
+            let condition = json!({ operator: { "aws:PrincipalArn": arn } });
+            let statement =
+                json!({ "Effect": effect, "Action": "*", "Resource": "*", "Condition": condition });
+            let checked = policy(json!({ "policy": { "Statement": statement } }));
+            assert_eq!(checked.is_ok(), is_valid, "{statement}");
         }
     }
 

@@ -4,7 +4,7 @@ pub(super) mod audit;
 pub(super) mod cluster;
 pub(super) mod encryption;
 mod erasure;
-mod key_policy;
+pub(crate) mod key_policy;
 pub(super) mod keys;
 pub(super) mod limits;
 pub(super) mod plans;

@@ -138,6 +138,18 @@ fn a_client_names_actions_one_by_one_and_says_something() {
 }
 
 #[test]
+fn a_deny_on_a_malformed_arn_is_rejected_but_still_loads() {
+    let allow = with("Resource", json!("arn:aws:sqs:us-east-1:orders"));
+    submitted(&allow).unwrap();
+    let deny = allow.replace("Allow", "Deny");
+    assert_eq!(
+        submitted(&deny).unwrap_err().code,
+        ErrorCode::InvalidAttributeValue
+    );
+    ResourcePolicy::parse(&deny).unwrap();
+}
+
+#[test]
 fn an_account_is_kept_by_its_root() {
     let of = |principal: Value| with("Principal", json!({ "AWS": principal }));
     let root = "arn:aws:iam::111111111111:root";

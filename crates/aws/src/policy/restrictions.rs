@@ -1,0 +1,206 @@
+//! Finds names in a new policy that can match nothing, where that would grant access.
+//!
+//! A *restriction* is an element that takes permissions away: `Action` and `Resource` in a Deny, `NotAction` and
+//! `NotResource` in an Allow, and likewise conditions on ARNs. Stored policies are never checked again.
+
+use serde_json::Value;
+
+use super::fault::PolicyFault;
+use super::pattern;
+use super::text::WITH_VARIABLES;
+use super::wire::{WireDocument, texts};
+
+/// An action that a policy may name.
+#[derive(Clone, Copy, Debug)]
+pub struct KnownAction {
+    /// The service prefix, in lower case.
+    pub service: &'static str,
+    /// Its name in the API.
+    pub name: &'static str,
+    /// The name by which it is authorised, which differs for a batch action.
+    pub permission: &'static str,
+}
+
+/// Services that policies written for AWS often restrict too. Any other prefix is taken for a misspelling.
+#[rustfmt::skip] // short names
+const OTHER_SERVICES: [&str; 24] = [
+    "account", "cloudformation", "cloudtrail", "cloudwatch", "dynamodb", "ec2", "ecr", "ecs", "eks", "events",
+    "firehose", "iam", "kinesis", "kms", "lambda", "logs", "organizations", "rds", "s3", "scheduler",
+    "secretsmanager", "ssm", "states", "sts",
+];
+
+/// The ARNs of queues and topics: `R` is a region, `D` a digit and `N` a name.
+const ARN_TEMPLATES: [&str; 2] = [
+    "arn:aws:sqs:R:DDDDDDDDDDDD:N",
+    "arn:aws:sns:R:DDDDDDDDDDDD:N",
+];
+
+const ARN_FIELDS: usize = 6;
+
+/// Fails for the first name in a restriction that can match nothing.
+pub(super) fn check(document: &WireDocument, known: &[KnownAction]) -> Result<(), PolicyFault> {
+    let has_variables = document.version.as_deref() == Some(WITH_VARIABLES);
+    for statement in &document.statement {
+        let is_deny = statement.effect == "Deny";
+        let (actions, resources) = match is_deny {
+            true => (&statement.action, &statement.resource),
+            false => (&statement.not_action, &statement.not_resource),
+        };
+        if let Some(actions) = actions {
+            check_actions(&texts("Action", actions)?, known)?;
+        }
+        if let Some(resources) = resources {
+            check_resources(&texts("Resource", resources)?, has_variables)?;
+        }
+        for (operator, keys) in statement.condition.iter().flat_map(members) {
+            if operator.contains("Arn") && is_deny != operator.contains("ArnNot") {
+                check_arn_operands(keys, has_variables)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    object.as_object().into_iter().flatten()
+}
+
+fn check_actions(names: &[String], known: &[KnownAction]) -> Result<(), PolicyFault> {
+    let patterns: Vec<_> = names.iter().map(|name| name.to_ascii_lowercase()).collect();
+    let qualified = |service: &str, name: &str| format!("{service}:{name}").to_ascii_lowercase();
+    let known: Vec<_> = known
+        .iter()
+        .map(|action| {
+            (
+                qualified(action.service, action.name),
+                qualified(action.service, action.permission),
+            )
+        })
+        .collect();
+    let is_listed = |permission: &str| {
+        patterns
+            .iter()
+            .any(|text| pattern::matches(text, permission))
+    };
+    for (name, text) in names.iter().zip(&patterns) {
+        if text
+            .split_once(':')
+            .is_some_and(|(service, _)| OTHER_SERVICES.contains(&service))
+        {
+            continue;
+        }
+        let mut matching = known
+            .iter()
+            .filter(|(action, _)| pattern::matches(text, action));
+        let Some((_, permission)) = matching.next() else {
+            return Err(PolicyFault::Action(name.clone()));
+        };
+        if !is_listed(permission) && !matching.any(|(_, other)| is_listed(other)) {
+            let reason = format!("{name} is authorised as {permission}");
+            return Err(PolicyFault::value("Action", reason));
+        }
+    }
+    Ok(())
+}
+
+/// Resource policies may have a plain name, which is no attempt at an ARN; those of keys reject it in any statement.
+fn check_resources(resources: &[String], has_variables: bool) -> Result<(), PolicyFault> {
+    for resource in resources.iter().filter(|resource| resource.contains(':')) {
+        let text = match has_variables {
+            true => variables_as_wildcards(resource),
+            false => resource.clone(),
+        };
+        let service = text.split(':').nth(2).unwrap_or_default();
+        if !OTHER_SERVICES.contains(&service)
+            && !ARN_TEMPLATES
+                .iter()
+                .any(|template| can_match(&text, template))
+        {
+            let reason = format!(
+                "{resource} matches no ARN of the form arn:aws:sqs:REGION:ACCOUNT:NAME, or with sns"
+            );
+            return Err(PolicyFault::value("Resource", reason));
+        }
+    }
+    Ok(())
+}
+
+/// ARN operators compare field by field, so a value with fewer fields never matches.
+fn check_arn_operands(keys: &Value, has_variables: bool) -> Result<(), PolicyFault> {
+    for (_, values) in members(keys) {
+        for value in texts("Condition", values)? {
+            let fields: Vec<_> = value.split(':').collect();
+            let is_arn = fields.len() >= ARN_FIELDS && pattern::matches(fields[0], "arn");
+            let is_variable = has_variables && value.contains("${");
+            if !is_arn && !is_variable {
+                let reason = format!("{value} is not an ARN of {ARN_FIELDS} fields");
+                return Err(PolicyFault::value("Condition", reason));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn variables_as_wildcards(mut rest: &str) -> String {
+    let mut replaced = String::new();
+    while let Some((plain, variable)) = rest.split_once("${")
+        && let Some((_, after)) = variable.split_once('}')
+    {
+        replaced.extend([plain, "*"]);
+        rest = after;
+    }
+    replaced + rest
+}
+
+/// Whether a pattern matches any ARN of a template.
+fn can_match(pattern: &str, template: &str) -> bool {
+    // Bit N is set if the pattern so far can match the first N symbols of the template.
+    let mut reached = 1_u64;
+    for byte in pattern.bytes() {
+        if byte == b'*' {
+            reached = u64::MAX << reached.trailing_zeros();
+            continue;
+        }
+        let is_word = byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+        let before = std::mem::take(&mut reached);
+        for (position, symbol) in template.bytes().enumerate() {
+            let (accepts, repeats) = match symbol {
+                b'R' => (is_word, true),
+                b'N' => (is_word || byte == b'.', true),
+                b'D' => (byte.is_ascii_digit(), false),
+                literal => (byte == literal, false),
+            };
+            let (start, end) = (1_u64 << position, 2_u64 << position);
+            let is_next = before & start != 0 || (repeats && before & end != 0);
+            if is_next && (accepts || byte == b'?') {
+                reached |= end;
+            }
+        }
+        if reached == 0 {
+            return false;
+        }
+    }
+    reached & (1 << template.len()) != 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ARN_TEMPLATES, can_match};
+
+    #[test]
+    fn every_pattern_that_is_made_from_an_arn_can_match() {
+        let arn = "arn:aws:sqs:eu-west-3:123456789012:orders.fifo";
+        for start in 0..arn.len() {
+            for end in start..=arn.len() {
+                for wildcards in ["*".to_owned(), "?".repeat(end - start)] {
+                    let pattern = format!("{}{wildcards}{}", &arn[..start], &arn[end..]);
+                    assert!(can_match(&pattern, ARN_TEMPLATES[0]), "{pattern}");
+                    assert!(
+                        !can_match(&format!("{pattern}/"), ARN_TEMPLATES[0]),
+                        "{pattern}"
+                    );
+                }
+            }
+        }
+    }
+}
