@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
 
-use hikyaku_cluster::{Node, RelaySettings};
+use hikyaku_cluster::{ConditionKind, Node, RelaySettings};
 use hikyaku_delivery::policies::PolicyCache;
 use hikyaku_delivery::{Topics, WebhookUsage, describe, render};
 use hikyaku_metadata::{DEFAULT_WEIGHT, TenantId};
@@ -110,13 +110,25 @@ impl Gateway {
         });
         let first = self.node.set(node).is_ok();
         assert!(first, "an endpoint has one node");
+        self.report_policy_mistakes();
         self.node_set.notify_one();
     }
 
     /// Replaces the access keys and users. Requests under way go on.
     pub fn set_access(&self, access: Access) {
-        let mut current = self.access.write().expect("no panic under this lock");
-        *current = Arc::new(access);
+        *self.access.write().expect("no panic under this lock") = Arc::new(access);
+        self.report_policy_mistakes();
+    }
+
+    fn report_policy_mistakes(&self) {
+        let Some(node) = self.node.get() else { return };
+        // Held to the end, so that a reload during startup is reported last.
+        let access = self.access.read().expect("no panic under this lock");
+        let kind = ConditionKind::PolicyMistake;
+        match access.policy_mistakes() {
+            [] => node.conditions().clear(kind),
+            mistakes => node.conditions().raise(kind, mistakes.join("; ")),
+        }
     }
 
     pub(crate) fn access(&self) -> Arc<Access> {

@@ -40,6 +40,7 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
         Kind::StaleVolume
         | Kind::DivergedReplica
         | Kind::OrphanedMessages
+        | Kind::PolicyMistake
         | Kind::KeyMissing
         | Kind::KeyServiceUnreachable
         | Kind::MemoryExhausted => false,

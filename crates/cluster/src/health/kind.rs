@@ -27,11 +27,13 @@ pub enum ConditionKind {
     KeyMissing,
     /// The key service does not respond to this process, or rejects it.
     KeyServiceUnreachable,
+    /// A policy file of a configured user has a name that matches nothing.
+    PolicyMistake,
 }
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
@@ -44,6 +46,7 @@ impl ConditionKind {
         Self::JoinStalled,
         Self::KeyMissing,
         Self::KeyServiceUnreachable,
+        Self::PolicyMistake,
     ];
 
     /// The stable name in logs, metrics, JSON and messages between nodes.
@@ -61,6 +64,7 @@ impl ConditionKind {
             Self::JoinStalled => "join_stalled",
             Self::KeyMissing => "key_missing",
             Self::KeyServiceUnreachable => "key_service_unreachable",
+            Self::PolicyMistake => "policy_mistake",
         }
     }
 
@@ -104,6 +108,9 @@ impl ConditionKind {
             Self::KeyServiceUnreachable => {
                 "check that Vault or OpenBao is running and unsealed, and that the token is valid"
             }
+            Self::PolicyMistake => {
+                "correct the policy file and send SIGHUP; until then, it may allow more than intended"
+            }
         }
     }
 
@@ -120,6 +127,7 @@ impl ConditionKind {
             | Self::QueueCreationBlocked
             | Self::SnapshotFailing
             | Self::JoinStalled
+            | Self::PolicyMistake
             | Self::KeyMissing
             | Self::KeyServiceUnreachable => false,
         }

@@ -43,6 +43,8 @@ struct Keys {
     clock: Arc<dyn Clock>,
     /// Whether requests without a signature are accepted, for queues whose policy allows them.
     anonymous: bool,
+    /// Descriptions of the mistakes in the policies of configured users.
+    policy_mistakes: Vec<String>,
 }
 
 /// An access key and its tenant.
@@ -107,6 +109,7 @@ impl Access {
             region,
             clock,
             anonymous: false,
+            policy_mistakes: Vec::new(),
         })))
     }
 
@@ -132,6 +135,24 @@ impl Access {
         user.policy = Some(policy);
         *tenant = Arc::new(user);
         Some(self)
+    }
+
+    /// Notes a mistake in a user's policy, which the gateway reports as a condition of its node.
+    #[must_use]
+    pub fn with_policy_mistake(mut self, description: String) -> Self {
+        if let Kind::Keys(keys) = &mut self.0 {
+            keys.policy_mistakes.push(description);
+        }
+        self
+    }
+
+    /// The mistakes that were noted.
+    #[must_use]
+    pub fn policy_mistakes(&self) -> &[String] {
+        match &self.0 {
+            Kind::Anyone(_) => &[],
+            Kind::Keys(keys) => &keys.policy_mistakes,
+        }
     }
 
     /// Accepts access keys of the metadata as well; the sealing keys open their secrets. Changes nothing where any

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use hikyaku_admin::check_key_policy;
 use hikyaku_aws::policy::{IdentityPolicy, PolicyFault};
 use hikyaku_aws::sigv4::key::{AccessKey, InvalidAccessKeyId};
 use hikyaku_cluster::Clock;
@@ -142,6 +143,12 @@ fn with_users(
         })?;
         let policy = IdentityPolicy::parse(&text);
         let policy = policy.map_err(|fault| AccessError::Policy { path, fault })?;
+        // Not an error: earlier releases loaded such a file, and the node has to start after an upgrade.
+        if let Err(fault) = check_key_policy(&text) {
+            let file = user.policy_file.display();
+            tracing::warn!(user = user.name, %file, %fault, "a user policy has a mistake");
+            access = access.with_policy_mistake(format!("{file}: {fault}"));
+        }
         for key in policy.undecidable(organisation) {
             tracing::warn!(
                 user = user.name,
@@ -216,6 +223,30 @@ mod tests {
         std::fs::write(&policy_file, open.replace("Allow", "Permit")).unwrap();
         let refusal = access(user("ann")).unwrap().to_string();
         assert!(refusal.ends_with("invalid Effect: Permit"), "{refusal}");
+    }
+
+    #[test]
+    fn a_policy_file_with_a_mistake_loads_and_is_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        let users = [ConfiguredUser {
+            access_key_id: "AKIAONE".to_owned(),
+            name: "ann".to_owned(),
+            policy_file: directory.path().join("policy.json"),
+        }];
+        for (action, mistakes) in [("sqs:PurgeQeue", 1), ("sqs:PurgeQueue", 0)] {
+            let text = format!(
+                r#"{{"Statement":{{"Effect":"Deny","Action":"{action}","Resource":"*"}}}}"#
+            );
+            std::fs::write(&users[0].policy_file, text).unwrap();
+            let key = AccessKey::new("AKIAONE", Zeroizing::new(SECRET.to_owned())).unwrap();
+            let access = Access::of_keys(
+                [(TenantId::DEFAULT, key)],
+                None,
+                Arc::new(SystemClock::new()),
+            );
+            let access = with_users(access, &users, false).unwrap();
+            assert_eq!(access.policy_mistakes().len(), mistakes, "{action}");
+        }
     }
 
     #[test]
