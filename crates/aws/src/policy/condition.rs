@@ -171,8 +171,10 @@ impl Condition {
     pub(super) fn undecidable(&self, organisation: bool) -> Option<&str> {
         let known = match &self.key {
             Key::Unknown(name) => is_service_key(name),
-            Key::Named(NamedKey::PrincipalOrgId | NamedKey::ResourceOrgId) => organisation,
-            Key::Named(_) | Key::RequestTag(_) | Key::ResourceTag(_) => true,
+            Key::Named(
+                NamedKey::PrincipalOrgId | NamedKey::ResourceOrgId | NamedKey::SourceOrgId,
+            ) => organisation,
+            Key::Named(_) | Key::PrincipalTag | Key::RequestTag(_) | Key::ResourceTag(_) => true,
         };
         (!known || self.test == Test::Undecidable).then_some(&*self.name)
     }

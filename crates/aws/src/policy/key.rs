@@ -17,6 +17,7 @@ const SOURCE_OWNER: &str = "aws:SourceOwner";
 /// The keys that have a value only for the requests to, or of, one service.
 const SERVICE_KEYS: [&str; 3] = [SOURCE_OWNER, "sns:Protocol", "sns:Endpoint"];
 
+const PRINCIPAL_TAG: &str = "aws:PrincipalTag/";
 const REQUEST_TAG: &str = "aws:RequestTag/";
 const RESOURCE_TAG: &str = "aws:ResourceTag/";
 
@@ -24,6 +25,8 @@ const RESOURCE_TAG: &str = "aws:ResourceTag/";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Key {
     Named(NamedKey),
+    /// Any tag of the caller. Neither access keys nor services have tags.
+    PrincipalTag,
     /// The tag of this key that the request sets.
     RequestTag(String),
     /// The tag of this key that the resource has.
@@ -41,6 +44,7 @@ pub(super) enum NamedKey {
     PrincipalArn,
     PrincipalIsAwsService,
     PrincipalOrgId,
+    PrincipalServiceName,
     PrincipalType,
     RequestedRegion,
     ResourceAccount,
@@ -49,6 +53,7 @@ pub(super) enum NamedKey {
     SourceAccount,
     SourceArn,
     SourceIp,
+    SourceOrgId,
     TagKeys,
     UserAgent,
     UserId,
@@ -77,13 +82,15 @@ pub(super) enum Found {
 }
 
 #[rustfmt::skip] // a table: one line each
-const NAMED: [(&str, NamedKey, Kind); 19] = [
+const NAMED: [(&str, NamedKey, Kind); 22] = [
     ("aws:CurrentTime", NamedKey::CurrentTime, Kind::Moment),
     ("aws:EpochTime", NamedKey::EpochTime, Kind::Moment),
     ("aws:PrincipalAccount", NamedKey::PrincipalAccount, Kind::Text),
     ("aws:PrincipalArn", NamedKey::PrincipalArn, Kind::Arn),
     ("aws:PrincipalIsAWSService", NamedKey::PrincipalIsAwsService, Kind::Flag),
     ("aws:PrincipalOrgID", NamedKey::PrincipalOrgId, Kind::Text),
+    ("aws:PrincipalServiceName", NamedKey::PrincipalServiceName, Kind::Text),
+    ("aws:PrincipalServiceNamesList", NamedKey::PrincipalServiceName, Kind::Text),
     ("aws:PrincipalType", NamedKey::PrincipalType, Kind::Text),
     ("aws:RequestedRegion", NamedKey::RequestedRegion, Kind::Text),
     ("aws:ResourceAccount", NamedKey::ResourceAccount, Kind::Text),
@@ -92,6 +99,7 @@ const NAMED: [(&str, NamedKey, Kind); 19] = [
     ("aws:SourceAccount", NamedKey::SourceAccount, Kind::Text),
     ("aws:SourceArn", NamedKey::SourceArn, Kind::Arn),
     ("aws:SourceIp", NamedKey::SourceIp, Kind::Address),
+    ("aws:SourceOrgID", NamedKey::SourceOrgId, Kind::Text),
     ("aws:TagKeys", NamedKey::TagKeys, Kind::Text),
     ("aws:UserAgent", NamedKey::UserAgent, Kind::Text),
     ("aws:userid", NamedKey::UserId, Kind::Text),
@@ -118,6 +126,9 @@ impl Key {
             let (start, tag) = name.split_at_checked(prefix.len())?;
             start.eq_ignore_ascii_case(prefix).then(|| tag.to_owned())
         };
+        if below(PRINCIPAL_TAG).is_some() {
+            return Some(Self::PrincipalTag);
+        }
         if let Some(tag) = below(REQUEST_TAG) {
             return Some(Self::RequestTag(tag));
         }
@@ -141,7 +152,7 @@ impl Key {
                 let known = NAMED.into_iter().find(|(_, known, _)| known == key);
                 known.map(|(.., kind)| kind)
             }
-            Self::RequestTag(_) | Self::ResourceTag(_) => Some(Kind::Text),
+            Self::PrincipalTag | Self::RequestTag(_) | Self::ResourceTag(_) => Some(Kind::Text),
             Self::Unknown(name) => is_service_key(name).then_some(Kind::Text),
         }
     }
@@ -154,6 +165,7 @@ impl Key {
         let context = request.context;
         match self {
             Self::Named(key) => key.of(request),
+            Self::PrincipalTag => Some(Vec::new()),
             Self::RequestTag(key) => {
                 let mut set = context.request_tags.iter();
                 let value = set.find_map(|(name, value)| tag(key, (*name, (*value)?)));
@@ -209,7 +221,9 @@ impl NamedKey {
             // No service makes requests with the credentials of a user.
             Self::ViaAwsService => Some(Found::Flag(false)),
             Self::PrincipalOrgId => signed(context.organisation?),
-            Self::ResourceOrgId => text(context.organisation?),
+            Self::PrincipalServiceName => principal.service_name().and_then(text),
+            Self::SourceOrgId if context.source_arn.is_none() => None,
+            Self::ResourceOrgId | Self::SourceOrgId => text(context.organisation?),
             Self::PrincipalType => match principal.user_name() {
                 Some(_) => text("User"),
                 None if principal.is_service() => None,
@@ -282,7 +296,7 @@ mod tests {
 
     #[test]
     fn a_key_is_written_with_its_service() {
-        for name in ["aws:sourceVpce", "aws:PrincipalTag/team", "sts:ExternalId"] {
+        for name in ["aws:sourceVpce", "aws:SourceOrgPaths", "sts:ExternalId"] {
             assert_eq!(Key::from_name(name), Some(Key::Unknown(name.to_owned())));
         }
         for name in ["", "username", ":", "aws:"] {

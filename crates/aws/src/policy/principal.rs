@@ -61,6 +61,10 @@ impl Principal {
         }
     }
 
+    pub(super) const fn service_name(&self) -> Option<&'static str> {
+        self.service
+    }
+
     pub(super) const fn is_service(&self) -> bool {
         self.service.is_some()
     }

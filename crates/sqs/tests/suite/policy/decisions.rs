@@ -376,8 +376,8 @@ fn applies(effect: &str, condition: &Value, around: &ConditionContext<'_>) -> bo
 fn what_cannot_be_judged_never_grants() {
     let around = ConditionContext::default();
     for condition in [
-        json!({ "StringEquals": { "aws:PrincipalTag/team": "a" } }),
-        json!({ "StringNotEquals": { "aws:PrincipalTag/team": "a" } }),
+        json!({ "StringEquals": { "aws:SourceVpc": "a" } }),
+        json!({ "StringNotEquals": { "aws:SourceVpc": "a" } }),
         json!({ "StringNotEqualsIfExists": { "aws:SourceVpce": "vpce-1" } }),
         json!({ "ForAllValues:StringEquals": { "aws:PrincipalOrgPaths": "o-1/*" } }),
         json!({ "Null": { "aws:MultiFactorAuthPresent": "true" } }),
@@ -406,6 +406,23 @@ fn an_organisation_that_is_configured_is_everyones() {
         let condition = json!({ operator: { "aws:PrincipalOrgID": value } });
         for effect in ["Allow", "Deny"] {
             assert_eq!(applies(effect, &condition, &around), holds, "{condition}");
+        }
+    }
+}
+
+#[test]
+fn a_user_has_neither_tags_nor_a_source_organisation() {
+    let around = ConditionContext::default();
+    for key in ["aws:PrincipalTag/team", "aws:SourceOrgID"] {
+        for (operator, holds) in [
+            ("StringEquals", false),
+            ("StringNotEquals", true),
+            ("Null", true),
+        ] {
+            let condition = json!({ operator: { key: "true" } });
+            for effect in ["Allow", "Deny"] {
+                assert_eq!(applies(effect, &condition, &around), holds, "{condition}");
+            }
         }
     }
 }
