@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use hikyaku_aws::arn::{AccountId, Arn};
+use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_aws::policy::{
     ConditionContext, Decision, PolicyAction, PolicyRequest, ResourcePolicy,
 };
+use hikyaku_metadata::{TenantId, TenantState};
 
 use crate::context::RequestContext;
 
@@ -52,4 +54,21 @@ pub(crate) fn evaluate<A, G>(
         context: &conditions,
     };
     request.decide(resource.policy, tenant.policy.as_ref())
+}
+
+/// Rejects a request for a resource of another tenant that is suspended. Call it after the policies have allowed the
+/// request, so that strangers learn nothing. The tenant's own keys fail authentication, and operators may act for it.
+pub(crate) fn check_owner_active<A, G>(
+    context: &RequestContext<'_, A, G>,
+    owner: TenantId,
+) -> Result<(), AwsError> {
+    if owner == context.tenant.id {
+        return Ok(());
+    }
+    let record = context.node.catalogue().tenant(owner);
+    if record.is_none_or(|tenant| tenant.state == TenantState::Active) {
+        return Ok(());
+    }
+    let message = "The account that owns this resource is not active.";
+    Err(AwsError::new(CommonCode::AccessDenied, message))
 }

@@ -13,15 +13,16 @@ pub(crate) fn admit_request(
     class: RequestClass,
     bytes: u64,
 ) -> Result<(), AwsError> {
+    // One bucket for all anonymous requests would let any client block the links of every tenant.
+    if owner == TenantId::NONE {
+        return Ok(());
+    }
     node.admit_request(owner, class, bytes).map_err(throttled)
 }
 
 /// Charges an invalid or unauthorised request to its caller, so that nobody can use up another tenant's rate. Returns
 /// the error to respond with.
 pub(crate) fn charge_failure<E: From<AwsError>>(node: &Node, caller: TenantId, error: E) -> E {
-    if caller == TenantId::NONE {
-        return error;
-    }
     admit_request(node, caller, RequestClass::Other, 0).map_or_else(E::from, |()| error)
 }
 

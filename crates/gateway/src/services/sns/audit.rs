@@ -2,6 +2,7 @@
 
 use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditRule, AuditTrail};
 use hikyaku_delivery::records::shown_endpoint;
+use hikyaku_metadata::SubscriptionState;
 use hikyaku_sns::action::Action;
 use hikyaku_sns::error::SnsError;
 use hikyaku_sns::request::{Request, Target};
@@ -61,7 +62,18 @@ pub(super) async fn run(request: Request<'_>, call: &Call<'_>) -> Result<Vec<u8>
             node.catalogue().topic(call.tenant.id, name).is_some()
         }
         (_, Target::Token | Target::Subscription(_)) => {
-            !call.is_signed() && call.subscription().is_err()
+            let is_repeated = |state| {
+                matches!(
+                    (call.action, state),
+                    (Action::ConfirmSubscription, SubscriptionState::Confirmed)
+                        | (Action::Unsubscribe, SubscriptionState::Deleted { .. })
+                )
+            };
+            !call.is_signed()
+                && call
+                    .subscription()
+                    .ok()
+                    .is_none_or(|record| is_repeated(record.state))
         }
         _ => false,
     };

@@ -16,7 +16,7 @@ use hikyaku_sns::request::{Request, Target};
 
 use super::call::{Call, Resources};
 use super::errors::unavailable;
-use crate::auth::authorise::{Resource, evaluate};
+use crate::auth::authorise::{Resource, check_owner_active, evaluate};
 
 /// Rejects a request that its caller may not make. All but publishes see every earlier change.
 pub(super) async fn authorise(
@@ -70,7 +70,10 @@ pub(super) async fn authorise(
         }
     };
     if let Some(topic) = &resources.topic {
-        call.tally.set_queue(topic);
+        check_owner_active(call, topic.tenant)?;
+        if !call.is_link() {
+            call.tally.set_queue(topic);
+        }
     }
     Ok(resources)
 }

@@ -60,6 +60,15 @@ impl Call<'_> {
             && self.accepted_regions.is_none_or(|it| it.signed.is_some())
     }
 
+    /// Whether it is an anonymous request for one of the two links. Anyone who has seen a link can repeat it, so it counts
+    /// towards no tenant's usage or rate.
+    pub(super) fn is_link(&self) -> bool {
+        matches!(
+            self.action,
+            Action::ConfirmSubscription | Action::Unsubscribe
+        ) && self.tenant.principal.is_anonymous()
+    }
+
     /// Waits until this node's catalogue has every change that was acknowledged before.
     pub(crate) async fn refresh(&self) -> Result<(), SnsError> {
         let barrier = self.node.control().barrier().await;

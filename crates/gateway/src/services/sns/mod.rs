@@ -69,6 +69,9 @@ impl Service for Sns {
     }
 
     fn owner(call: &Call<'_>) -> TenantId {
+        if call.is_link() {
+            return TenantId::NONE;
+        }
         call.topic().map_or(call.tenant.id, |it| it.tenant)
     }
 

@@ -15,7 +15,7 @@ use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
 use hikyaku_sqs::request::{Request, Target};
 
-use crate::auth::authorise::{Resource, evaluate};
+use crate::auth::authorise::{Resource, check_owner_active, evaluate};
 use crate::services::sqs::call::{Call, GrantedQueue, account_of};
 use crate::services::sqs::errors;
 
@@ -158,6 +158,7 @@ fn authorise_foreign_queue(
     let record = call.node.catalogue().find(tenant, name.as_str());
     match decide(call, operation, account, name.as_str(), record.as_deref()) {
         Decision::Allowed => {
+            check_owner_active(call, tenant)?;
             if let Some(record) = &record {
                 call.tally.set_queue(record);
             }
