@@ -32,6 +32,13 @@ impl Protocol {
         }
     }
 
+    /// The protocol of this name, in any case.
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .find(|protocol| protocol.name().eq_ignore_ascii_case(name))
+    }
+
     /// The protocol of a URL's scheme; `Sqs` for anything else.
     #[must_use]
     pub fn of_endpoint(endpoint: &str) -> Self {
@@ -48,7 +55,7 @@ pub fn check(
     endpoint: &str,
     is_fifo_topic: bool,
 ) -> Result<Option<QueueArn>, SnsError> {
-    let Some(protocol) = Protocol::ALL.into_iter().find(|it| it.name() == protocol) else {
+    let Some(protocol) = Protocol::from_name(protocol) else {
         return Err(SnsError::invalid(format_args!(
             "Amazon SNS does not support this protocol string: {protocol}"
         )));

@@ -15,6 +15,7 @@ pub mod endpoint;
 pub mod envelope;
 pub mod error;
 pub mod filter;
+mod map_names;
 pub mod message;
 mod message_attributes;
 pub mod policy;

@@ -8,7 +8,9 @@ use hikyaku_aws::protocol::Input;
 use crate::action::Action;
 use crate::arn::{SubscriptionArn, TopicArn};
 use crate::confirmation::Token;
+use crate::endpoint::Protocol;
 use crate::error::SnsError;
+use crate::map_names;
 use crate::response::page_start;
 use crate::tags::{self, Tags};
 use crate::wire::{Parameters, Publishing};
@@ -113,6 +115,10 @@ impl<'a> Request<'a> {
         input: Input<'a>,
         regions: Option<Regions<'_>>,
     ) -> Result<Self, SnsError> {
+        if let Input::Query(form) = input {
+            form.pairs()
+                .try_for_each(|(name, value)| map_names::check(name, value))?;
+        }
         let topic_in = |parameter, text: Option<&str>| {
             TopicArn::parse(parameter, required(parameter, text)?, regions)
         };
@@ -196,7 +202,7 @@ impl<'a> Request<'a> {
             },
             Action::Subscribe => Self::Subscribe {
                 topic: topic()?,
-                protocol: required("Protocol", given.protocol)?,
+                protocol: canonical_protocol(required("Protocol", given.protocol)?),
                 endpoint: given.endpoint.unwrap_or_default(),
                 attributes,
                 returns_arn: is_true(given.return_subscription_arn),
@@ -255,6 +261,11 @@ impl<'a> Request<'a> {
 
 fn required<'a>(parameter: &str, value: Option<&'a str>) -> Result<&'a str, SnsError> {
     value.ok_or_else(|| SnsError::missing(parameter))
+}
+
+/// In lower case if it is known, so that another spelling cannot evade a condition on `sns:Protocol`.
+fn canonical_protocol(name: &str) -> &str {
+    Protocol::from_name(name).map_or(name, |protocol| protocol.name())
 }
 
 fn is_true(value: Option<&str>) -> bool {

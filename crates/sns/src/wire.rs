@@ -19,7 +19,7 @@ pub(crate) struct Parameters<'a> {
     pub token: Option<&'a str>,
     pub authenticate_on_unsubscribe: Option<&'a str>,
     pub label: Option<&'a str>,
-    #[serde(rename = "Attributes.entry")]
+    #[serde(rename = "Attributes.entry", alias = "Attributes.member")]
     pub attributes: Vec<Attribute<'a>>,
     #[serde(rename = "Tags.member")]
     pub tags: Vec<Tag<'a>>,
@@ -72,7 +72,7 @@ pub struct WireMessage<'a> {
     /// `MessageDeduplicationId`.
     pub message_deduplication_id: Option<&'a str>,
     /// `MessageAttributes`.
-    #[serde(rename = "MessageAttributes.entry")]
+    #[serde(rename = "MessageAttributes.entry", alias = "MessageAttributes.member")]
     pub attributes: Vec<WireAttribute<'a>>,
 }
 

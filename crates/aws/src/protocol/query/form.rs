@@ -70,6 +70,13 @@ impl<'a> Form<'a> {
         &self.0
     }
 
+    /// The names and values of all parameters.
+    pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0
+            .iter()
+            .map(|parameter| (&*parameter.name, &*parameter.value))
+    }
+
     /// The value of a parameter.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
