@@ -297,7 +297,6 @@ impl Pipeline<'_> {
     /// Runs a request of the service `S`, and writes its response.
     async fn serve<S: Service>(&self, request: &Admitted<'_>) -> Outcome {
         let mut target = request.target;
-        target.protocol = S::QUERY_PROTOCOL.unwrap_or(target.protocol);
         let action = match self.action::<S>(request) {
             Ok(action) => action,
             Err(error) => return self.reject(target, self.charge_failure(request.caller, error)),
@@ -366,7 +365,7 @@ impl Pipeline<'_> {
             node: request.node,
             access: &access,
             action,
-            protocol: S::QUERY_PROTOCOL.unwrap_or(request.target.protocol),
+            protocol: request.target.protocol,
             tenant: caller.tenant(),
             granted: None,
             source: self.client.source,

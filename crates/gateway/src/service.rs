@@ -30,9 +30,6 @@ pub(crate) trait Service: Sized + 'static {
     /// Whether metrics, logs and spans name its actions. Otherwise they label them `unknown`.
     const LABELS_ACTIONS: bool = true;
 
-    /// The protocol of all its responses to Query requests, if it ignores their `Accept` header.
-    const QUERY_PROTOCOL: Option<Protocol> = None;
-
     /// The name of an action in metrics and usage. No two services may share one.
     fn label(action: Self::Action) -> &'static str {
         action.name()

@@ -29,12 +29,12 @@ impl<T> FromIterator<T> for Members<T> {
 
 /// Declares responses, whose fields have the names of their members.
 macro_rules! responses {
-    ($($(#[$doc:meta])+ $name:ident { $($field:ident: $type:ty),* })+) => {$(
+    ($($(#[$doc:meta])+ $name:ident { $($(#[$attribute:meta])* $field:ident: $type:ty),* })+) => {$(
         $(#[$doc])+
         #[derive(Debug, Serialize)]
         #[serde(rename_all = "PascalCase")]
         pub struct $name {
-            $(#[doc = concat!("The member for `", stringify!($field), "`.")] pub $field: $type),*
+            $(#[doc = concat!("The member for `", stringify!($field), "`.")] $(#[$attribute])* pub $field: $type),*
         }
     )+};
 }
@@ -57,7 +57,11 @@ responses! {
     /// Of `ListTagsForResource`.
     TagList { tags: Members<Tag> }
     /// Of `Publish`, and with an id a successful entry of a batch.
-    Published { id: Option<String>, message_id: String, sequence_number: Option<String> }
+    Published {
+        #[serde(skip_serializing_if = "Option::is_none")] id: Option<String>,
+        message_id: String,
+        sequence_number: Option<String>
+    }
     /// A failed entry of a batch.
     FailedEntry { id: String, code: &'static str, message: String, sender_fault: bool }
     /// Of `PublishBatch`.

@@ -63,20 +63,22 @@ impl Reply {
 
     /// The same as a tree in JSON.
     #[must_use]
-    pub(crate) fn tree_error(request_id: &str, error: &impl ServiceError) -> Self {
+    pub(crate) fn tree_error<E: ServiceError>(request_id: &str, error: &E) -> Self {
         if error.shape() == CommonCode::UnknownOperation.shape() {
             return Self::unknown_operation(request_id);
         }
         let shape = error.shape();
-        let body = json!({
+        let mut body = json!({
             "Error": {
                 "Type": shape.fault.name(),
                 "Code": shape.query_code,
                 "Message": error.message(Protocol::QueryJson),
-                "Detail": null,
             },
             "RequestId": request_id,
         });
+        if E::HAS_DETAIL_ELEMENT {
+            body["Error"]["Detail"] = Value::Null;
+        }
         let body = body.to_string().into();
         Self::with_content(shape.status, request_id, TREE_CONTENT_TYPE, body)
     }

@@ -1,6 +1,6 @@
 //! The answer to a Query request as JSON, for clients that accept nothing else.
 //!
-//! It shows AWS's own names for members, which are those of JSON but for some in lower case, maps as
+//! It shows AWS's own names for members, which are those of JSON but for some in lower case, flattened maps as
 //! lists of entries, and null for some members without content. Rarely asked for, so it takes the way
 //! over [`serde_json::Value`].
 
@@ -26,6 +26,17 @@ pub(crate) fn to_tree<A: ApiAction>(action: A, answer: &impl Serialize) -> Value
 
 fn members(action: impl ApiAction, value: Value) -> Value {
     match value {
+        // XML wraps the items of lists and maps that are not flattened; JSON has plain arrays and objects.
+        Value::Object(mut list) if list.contains_key("member") => {
+            members(action, list["member"].take())
+        }
+        Value::Object(map) if map.contains_key("entry") => {
+            let entries = map["entry"].as_array().into_iter().flatten();
+            let pairs = entries.filter_map(|entry| {
+                Some((entry["key"].as_str()?.to_owned(), entry["value"].clone()))
+            });
+            Value::Object(pairs.collect())
+        }
         Value::Object(object) => Value::Object(
             object
                 .into_iter()

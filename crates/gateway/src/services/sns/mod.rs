@@ -12,8 +12,8 @@ mod storage_quota;
 pub(crate) mod subscriptions;
 pub(crate) mod topics;
 
+use hikyaku_aws::protocol::Input;
 use hikyaku_aws::protocol::query::Form;
-use hikyaku_aws::protocol::{Input, Protocol};
 use hikyaku_cluster::{RequestClass, Work};
 use hikyaku_metadata::TenantId;
 use hikyaku_sns::action::{API_VERSION, Action};
@@ -31,8 +31,6 @@ impl Service for Sns {
     type Request<'a> = Request<'a>;
     type Grant = Resources;
     type Error = SnsError;
-
-    const QUERY_PROTOCOL: Option<Protocol> = Some(Protocol::Query);
 
     /// Links have no `Version`. Of the two actions that SQS has too, only those of SNS name a topic.
     fn accepts(form: &Form<'_>) -> bool {
