@@ -94,7 +94,7 @@ pub fn of_subscription(text: &str, is_raw: bool) -> Result<String, String> {
 #[must_use]
 pub fn effective_of_topic(topic: Option<&str>) -> String {
     let parts = Parts::stored_for_topic(topic);
-    parts.or(Parts::defaults()).to_topic_json()
+    parts.with_defaults().to_topic_json()
 }
 
 fn with_attribute_name(reason: String) -> String {
@@ -109,7 +109,7 @@ impl DeliveryPolicy {
         let own = subscription
             .filter(|_| !topic.disables_overrides)
             .and_then(|text| Parts::of_subscription(text, true).ok());
-        Self(own.unwrap_or_default().or(topic).or(Parts::defaults()))
+        Self(own.unwrap_or_default().or(topic).with_defaults())
     }
 
     /// The subscription's `EffectiveDeliveryPolicy`.
@@ -139,11 +139,15 @@ impl DeliveryPolicy {
 }
 
 impl Parts {
-    fn defaults() -> Self {
+    /// Fills in the missing parts, and the missing members of retry policies.
+    fn with_defaults(self) -> Self {
         Self {
-            healthy: Some(RetryPolicy::default()),
-            content_type: Some(DEFAULT_CONTENT_TYPE.to_owned()),
-            ..Self::default()
+            healthy: Some(self.healthy.unwrap_or_default().with_defaults()),
+            sickly: self.sickly.map(RetryPolicy::with_defaults),
+            content_type: self
+                .content_type
+                .or_else(|| Some(DEFAULT_CONTENT_TYPE.to_owned())),
+            ..self
         }
     }
 

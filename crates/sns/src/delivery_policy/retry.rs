@@ -91,6 +91,18 @@ impl RetryPolicy {
         Ok(policy)
     }
 
+    /// Fills in the optional members.
+    pub(super) fn with_defaults(self) -> Self {
+        let defaults = Self::default();
+        Self {
+            max_delay_retries: self.max_delay_retries.or(defaults.max_delay_retries),
+            no_delay_retries: self.no_delay_retries.or(defaults.no_delay_retries),
+            min_delay_retries: self.min_delay_retries.or(defaults.min_delay_retries),
+            backoff: self.backoff.or(defaults.backoff),
+            ..self
+        }
+    }
+
     /// The delay before a retry, of which the first is 1. `None` if there is no such retry.
     pub(super) fn delay(&self, retry: u32) -> Option<Duration> {
         let index = retry.checked_sub(1).filter(|it| *it < self.retries)?;

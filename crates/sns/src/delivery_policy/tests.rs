@@ -32,6 +32,20 @@ fn the_defaults_apply_without_a_policy() {
 }
 
 #[test]
+fn an_effective_policy_has_the_defaults_of_omitted_members() {
+    let retries = json!({"minDelayTarget": 20, "maxDelayTarget": 20, "numRetries": 3});
+    let topic = json!({"http": {"defaultHealthyRetryPolicy": retries}}).to_string();
+    let own = json!({"healthyRetryPolicy": retries}).to_string();
+    for effective in [
+        effective_of_topic(Some(&topic)),
+        DeliveryPolicy::effective(Some(&topic), None).to_json(),
+        DeliveryPolicy::effective(None, Some(&own)).to_json(),
+    ] {
+        assert!(effective.contains(DEFAULT_RETRIES), "{effective}");
+    }
+}
+
+#[test]
 fn only_a_subscription_reads_back_with_nulls() {
     let retries = r#""minDelayTarget":1,"maxDelayTarget":2,"numRetries":3"#;
     let topic = format!(
