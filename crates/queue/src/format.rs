@@ -73,6 +73,7 @@ features! {
     11 OrderedDeadLetters: "The backlog of a deleted queue reaches a FIFO dead-letter queue in the order of each group.",
     11 ExclusiveReplays: "Of two concurrent requests to start or cancel the replay of a queue, one fails.",
     11 DeliveryUsage: "Usage records count the deliveries of topics and replays.",
+    11 TopicRegion: "A topic on a server without access keys keeps the region in which it was created.",
 }
 
 impl FormatLevel {

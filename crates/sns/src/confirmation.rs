@@ -6,7 +6,7 @@ use hikyaku_sqs::message::attributes::MessageAttributes;
 use hikyaku_sqs::message::stored::MessageId;
 use sha2::{Digest, Sha256};
 
-use crate::arn::SubscriptionArn;
+use crate::arn::{SubscriptionArn, TopicArn};
 use crate::envelope::{self, Signer};
 use crate::error::{ErrorCode, SnsError};
 
@@ -21,7 +21,7 @@ pub struct Token {
 }
 
 /// A message that requests the confirmation of a subscription, or offers to restore one.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Confirmation<'a> {
     /// Whether the endpoint has just unsubscribed.
     pub is_for_unsubscribe: bool,
@@ -29,6 +29,8 @@ pub struct Confirmation<'a> {
     pub id: MessageId,
     /// The subscription.
     pub subscription: &'a SubscriptionArn,
+    /// The topic as the link names it, which may be in another region than the subscriber's.
+    pub linked_topic: TopicArn,
     /// Its token.
     pub token: Token,
     /// The base of `SubscribeURL`.
@@ -100,8 +102,8 @@ impl Confirmation<'_> {
             ),
         };
         let url = format!(
-            "{}/?Action=ConfirmSubscription&TopicArn={topic}&Token={token}",
-            self.base_url
+            "{}/?Action=ConfirmSubscription&TopicArn={}&Token={token}",
+            self.base_url, self.linked_topic
         );
         let (id, timestamp) = (self.id.to_string(), envelope::timestamp(self.timestamp_ms));
         let members = [

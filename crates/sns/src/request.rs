@@ -33,6 +33,7 @@ pub enum Request<'a> {
         actions: Vec<&'a str>,
     },
     ConfirmSubscription {
+        region: String,
         token: Token,
         authenticate: bool,
     },
@@ -165,8 +166,10 @@ impl<'a> Request<'a> {
             },
             Action::ConfirmSubscription => {
                 let topic = required("TopicArn", given.topic_arn)?;
-                TopicArn::try_parse(topic, regions).ok_or_else(|| SnsError::invalid("Topic"))?;
+                let topic = TopicArn::try_parse(topic, regions)
+                    .ok_or_else(|| SnsError::invalid("Topic"))?;
                 Self::ConfirmSubscription {
+                    region: topic.region,
                     token: Token::parse(required("Token", given.token)?)?,
                     authenticate: is_true(given.authenticate_on_unsubscribe),
                 }

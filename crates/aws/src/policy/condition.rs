@@ -15,6 +15,7 @@ use super::key::{Found, Key, Kind, NamedKey, is_service_key};
 use super::request::PolicyRequest;
 use super::text::PolicyText;
 use super::{moment, pattern};
+use crate::arn::Arn;
 use crate::network::Network;
 
 /// How a value is compared.
@@ -293,7 +294,11 @@ fn fits(
     request: &PolicyRequest<'_>,
 ) -> Option<bool> {
     Some(match (value, found) {
-        (Operand::Text(value), found) => fits_text(comparison, &value.fill(request)?, found),
+        (Operand::Text(value), found) => {
+            let value = value.fill(request)?;
+            let moved = in_region_of_source(&value, found, request);
+            fits_text(comparison, moved.as_deref().unwrap_or(&value), found)
+        }
         (Operand::Flag(value), Found::Flag(found)) => value == found,
         (Operand::Moment(value), Found::Moment(found)) => match comparison {
             Comparison::Order(orders) => orders.contains(&found.cmp(value)),
@@ -302,6 +307,21 @@ fn fits(
         (Operand::Network(network), Found::Address(found)) => network.contains(*found),
         (Operand::Flag(_) | Operand::Moment(_) | Operand::Network(_), _) => false,
     })
+}
+
+/// Where regions are ignored, moves an ARN that is compared with the source's into the source's region.
+fn in_region_of_source(value: &str, found: &Found, request: &PolicyRequest<'_>) -> Option<String> {
+    let source = request.context.source_arn.filter(|source| {
+        request.context.any_region && matches!(found, Found::Text(text) if text == source)
+    })?;
+    let region = Arn::parse(source)?.region;
+    Some(
+        Arn {
+            region,
+            ..Arn::parse(value)?
+        }
+        .to_string(),
+    )
 }
 
 fn fits_text(comparison: Comparison, value: &str, found: &Found) -> bool {

@@ -40,7 +40,7 @@ pub struct ConditionContext<'a> {
     pub organisation: Option<&'a str>,
     /// The keys of the tags that it sets or removes, with the values that it sets.
     pub request_tags: &'a [(&'a str, Option<&'a str>)],
-    /// Whether a `Resource` matches whatever its region, because clients see different regions in the resource's ARN.
+    /// Whether `Resource` and `aws:SourceArn` match whatever their region, because clients see different regions in ARNs.
     pub any_region: bool,
     /// The tags of its resource.
     pub resource_tags: Option<&'a BTreeMap<String, String>>,

@@ -151,7 +151,9 @@ pub(super) async fn subscribe(
         true => request.endpoint,
         false => format!(
             "arn:aws:sqs:{}:{}:{}",
-            call.region, call.tenant.account, request.endpoint
+            call.topic_arn(call.topic()?).region,
+            call.tenant.account,
+            request.endpoint
         ),
     };
     let protocol = Protocol::of_endpoint(&endpoint).name();

@@ -76,6 +76,7 @@ pub(super) async fn run(request: Request<'_>, call: &Call<'_>) -> Result<Vec<u8>
         Request::ConfirmSubscription {
             token,
             authenticate,
+            ..
         } => {
             let subscription_arn = confirmations::confirm(call, token, authenticate)
                 .await?

@@ -55,7 +55,7 @@ pub(super) async fn authorise(
             Resources::default()
         }
         Target::Token => {
-            let Request::ConfirmSubscription { token, .. } = request else {
+            let Request::ConfirmSubscription { token, region, .. } = request else {
                 unreachable!("only a confirmation has a token");
             };
             let resources = find(call, token.id);
@@ -65,6 +65,13 @@ pub(super) async fn authorise(
                 .is_some_and(|it| it.token != token.secret)
             {
                 return Err(SnsError::invalid("Token"));
+            }
+            if resources
+                .topic
+                .as_ref()
+                .is_some_and(|topic| !call.is_region_of(topic, region))
+            {
+                return Err(SnsError::invalid("Topic"));
             }
             resources
         }

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
-use hikyaku_delivery::{EnvelopeSigner, records};
+use hikyaku_delivery::EnvelopeSigner;
 use hikyaku_metadata::{QueueRecord, SubscriptionRecord};
 use hikyaku_sns::action::Action;
-use hikyaku_sns::arn::TopicArn;
 use hikyaku_sns::error::SnsError;
 
 use crate::context::RequestContext;
@@ -47,11 +46,6 @@ impl Call<'_> {
             .as_ref()
             .and_then(|it| it.subscription.as_ref());
         subscription.ok_or_else(SnsError::no_subscription)
-    }
-
-    /// The ARN of a topic of any tenant.
-    pub(crate) fn topic_arn(&self, topic: &QueueRecord) -> TopicArn {
-        records::arn_of(topic, self.region)
     }
 
     /// Whether the request has a signature, verified or not. A link has none.

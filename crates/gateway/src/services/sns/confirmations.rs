@@ -96,6 +96,7 @@ pub(super) async fn send_token(
         is_for_unsubscribe,
         id,
         subscription,
+        linked_topic: call.home_arn(topic),
         token: Token {
             id: subscription.id,
             secret: record.token,

@@ -35,6 +35,7 @@ pub(crate) async fn create(
     };
     let mut attributes = to_metadata(&given);
     attributes.max_message_bytes = Some(given.message_bytes_max_or_default());
+    call.set_home_region(&mut attributes);
     let command = CreateTopic {
         topic: CreateQueue {
             tenant: call.tenant.id,
@@ -47,6 +48,7 @@ pub(crate) async fn create(
     };
     for _ in 0..ATTEMPTS {
         if let Some(existing) = call.node.catalogue().topic(call.tenant.id, name) {
+            let arn = call.topic_arn(&existing);
             if !attributes_of(&existing).agree_with(&given, &arn) {
                 return Err(SnsError::invalid_attribute(
                     "Topic already exists with different attributes",
