@@ -1,0 +1,80 @@
+//! Condition keys in deliveries, and the condition that reports a mistake in a user's policy.
+
+use std::sync::Arc;
+
+use hikyaku_gateway::{Access, GatewayConfig};
+use serde_json::json;
+
+use super::fixture::Fixture;
+use crate::signers::{ALICE, FixedClock};
+use crate::tenant_isolation::arn_of;
+
+#[tokio::test(start_paused = true)]
+async fn a_deny_stops_a_delivery_only_if_its_condition_holds() {
+    let config = GatewayConfig {
+        organisation_id: Some("o-1".to_owned()),
+        ..GatewayConfig::default()
+    };
+    let fixture = Fixture::start_with(config).await;
+    let topic = fixture.topic(ALICE, "t").await;
+    for (queue, operator, key, value, delivered) in [
+        (
+            "own",
+            "StringNotEqualsIfExists",
+            "aws:SourceOrgID",
+            "o-1",
+            1,
+        ),
+        (
+            "other",
+            "StringNotEqualsIfExists",
+            "aws:SourceOrgID",
+            "o-2",
+            0,
+        ),
+        ("tagged", "StringEquals", "aws:PrincipalTag/team", "a", 1),
+        ("untagged", "Null", "aws:PrincipalTag/team", "true", 0),
+        (
+            "service",
+            "StringNotEquals",
+            "aws:PrincipalServiceName",
+            "sns.amazonaws.com",
+            1,
+        ),
+        (
+            "region",
+            "ArnNotLike",
+            "aws:SourceArn",
+            "arn:aws:sns:eu-west-3:*:t",
+            0,
+        ),
+    ] {
+        let policy = json!({ "Statement": [
+            { "Effect": "Allow", "Principal": "*", "Action": "sqs:SendMessage" },
+            { "Effect": "Deny", "Principal": "*", "Action": "sqs:SendMessage", "Condition": { operator: { key: value } } },
+        ] });
+        let members = json!({ "QueueName": queue, "Attributes": { "Policy": policy.to_string() } });
+        fixture.operate(ALICE, "CreateQueue", members).await;
+        fixture
+            .subscribe(ALICE, &topic, &arn_of(ALICE, queue))
+            .await;
+        fixture.publish(ALICE, &topic, "m").await.unwrap();
+        assert_eq!(
+            fixture.drain(ALICE, queue).await.len(),
+            delivered,
+            "{queue}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mistake_in_a_policy_file_is_a_condition_until_it_is_corrected() {
+    let fixture = Fixture::start().await;
+    let access = || Access::of_keys([ALICE.key()], None, Arc::new(FixedClock));
+    let mistaken = access().with_policy_mistake("unknown action".to_owned());
+    for (access, raised) in [(mistaken, 1.0), (access(), 0.0)] {
+        fixture.0.gateway.set_access(access);
+        let series = r#"hikyaku_condition{kind="policy_mistake"}"#;
+        assert_eq!(fixture.metric(series).await, raised);
+    }
+}
