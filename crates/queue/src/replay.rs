@@ -40,6 +40,8 @@ pub struct ReplayPage {
     pub after: Name,
     /// The bodies, in order.
     pub names: Vec<Name>,
+    /// When the oldest message of the history was sent, in ms since the epoch.
+    pub oldest_ms: Option<u64>,
     /// Whether the history has no more for the replay now.
     pub is_last: bool,
 }

@@ -36,6 +36,8 @@ pub struct HistoryPage {
     pub order: ReplayOrder,
     /// Each with its name, its time of day in ms since the epoch, and its body.
     pub messages: Vec<(Name, u64, Bytes)>,
+    /// When the oldest message of the history was sent, in ms since the epoch.
+    pub oldest_ms: Option<u64>,
     /// The step that passes them all, still without items.
     pub step: ReplayStep,
 }
@@ -129,6 +131,7 @@ impl Node {
         }
         Some(HistoryPage {
             order: page.order,
+            oldest_ms: page.oldest_ms,
             step: ReplayStep {
                 id: replay.id,
                 started_ms: page.order.started_ms,

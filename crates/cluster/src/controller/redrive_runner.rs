@@ -21,7 +21,7 @@ use futures_util::future::join_all;
 use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{
     Command, Envelope, MOVE_TASK_LIFE_MS, Metadata, MoveProgress, MoveStatus, MoveTaskBlocked,
-    MoveTaskReported,
+    MoveTaskReported, TenantState,
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, Operation, PartitionId, QueueId, Reply, RequestId};
 use hikyaku_raft::{Group, until_tick};
@@ -358,6 +358,12 @@ fn moved_at_most(called: &Result<Reply, CallError>, max: u8) -> u8 {
 fn active(metadata: &Metadata) -> Vec<Task> {
     let tasks = metadata.moving().filter_map(|record| {
         let task = record.active_move()?;
+        let owner = metadata.tenant(record.tenant);
+        let is_held = owner.is_some_and(|owner| owner.state == TenantState::Suspended);
+        // A task that is being cancelled moves nothing, and still has to end.
+        if is_held && task.status == MoveStatus::Running {
+            return None;
+        }
         let progress = |at| task.progress.get(&at).copied().unwrap_or_default();
         let partitions = record
             .descriptor

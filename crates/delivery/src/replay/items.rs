@@ -1,11 +1,11 @@
 //! Decides which messages of a history are copied, and where to.
 
-use hikyaku_cluster::{HistoryPage, Node, RunningReplay};
+use hikyaku_cluster::{HistoryPage, Node};
 use hikyaku_queue::{Destination, QueueId, ReplayItem, ReplayOrder, ReplayStep, Target};
 use hikyaku_sns::publication::Publication;
 use hikyaku_sqs::message::stored::StoredMessage;
 
-use crate::cpu_bound;
+use super::parties::Parties;
 use crate::topics::Topics;
 use crate::topics::fan_out::FanOut;
 use crate::topics::render::{QUEUE_MESSAGE, size_bytes};
@@ -18,23 +18,32 @@ const TIMESTAMP_TOLERANCE_MS: u64 = 1_000;
 pub(super) async fn step(
     node: &Node,
     topics: &Topics,
-    replay: RunningReplay,
+    parties: &Parties,
     page: HistoryPage,
 ) -> Option<ReplayStep> {
-    let find = |is_current| match page.order.target {
-        Some(target) => for_queue(node, target, &page),
-        None => for_subscription(node, topics, replay.source, &page, is_current),
-    };
-    let mut items = find(false);
+    let mut items = find(node, topics, parties, &page, false).await;
     if items.is_none() {
         node.control().barrier().await.ok()?;
-        items = find(true);
+        items = find(node, topics, parties, &page, true).await;
     }
     Some(ReplayStep {
         has_failed: items.is_none(),
         items: items.unwrap_or_default(),
         ..page.step
     })
+}
+
+async fn find(
+    node: &Node,
+    topics: &Topics,
+    parties: &Parties,
+    page: &HistoryPage,
+    is_current: bool,
+) -> Option<Vec<ReplayItem>> {
+    match page.order.target {
+        Some(target) => for_queue(node, target, page),
+        None => for_subscription(node, topics, parties, page, is_current).await,
+    }
 }
 
 fn is_in_period(order: &ReplayOrder, at_ms: u64) -> bool {
@@ -80,40 +89,47 @@ fn for_queue(node: &Node, queue: QueueId, page: &HistoryPage) -> Option<Vec<Repl
 }
 
 /// Matches each message as a publish does. `is_current`: whether the catalogue was just read behind a barrier.
-fn for_subscription(
+async fn for_subscription(
     node: &Node,
     topics: &Topics,
-    topic: QueueId,
+    parties: &Parties,
     page: &HistoryPage,
     is_current: bool,
 ) -> Option<Vec<ReplayItem>> {
-    let plan = topics.plans.of(node.catalogue(), topic)?;
+    let (slots, tenant) = (&topics.filter_slots, parties.requester);
+    let parse = || {
+        topics
+            .plans
+            .of(node.catalogue(), parties.source.descriptor.id)
+    };
+    let plan = slots.run_once(node, tenant, parse).await?;
     let mut subscriptions = plan.subscriptions.iter();
     let subscription =
         subscriptions.find(|it| it.is_confirmed && it.record.replay() == Some(page.order))?;
     let subscriptions = std::slice::from_ref(subscription);
-    let bytes = page.messages.iter().map(|(.., body)| body.len()).sum();
-    cpu_bound::run(bytes, || {
-        let mut items = Vec::new();
-        for (name, stored_ms, body) in &page.messages {
-            let publication = Publication::decode(body)?;
-            if !is_in_period(&page.order, published_ms(&publication, *stored_ms)) {
-                continue;
-            }
-            let (arn, message) = (publication.topic_arn(), publication.message());
-            let fan_out = FanOut::new(node, &topics.queues, subscriptions, arn, &[&message]);
-            for route in fan_out.subscribers.into_iter().flat_map(|it| it.routes) {
-                if fan_out.has_unresolved_queue && (!is_current || route.dead_letter.is_none()) {
-                    return None;
-                }
-                items.push(ReplayItem {
-                    name: *name,
-                    size_bytes: u32::try_from(message.size_bytes).unwrap_or(u32::MAX),
-                    target: route.target,
-                    dead_letter: route.dead_letter,
-                });
-            }
+    // `None` fails the replay; `Some(None)` passes the message over.
+    let item_of = |index: usize| {
+        let (name, stored_ms, body) = &page.messages[index];
+        let publication = Publication::decode(body)?;
+        if !is_in_period(&page.order, published_ms(&publication, *stored_ms)) {
+            return Some(None);
         }
-        Some(items)
-    })
+        let (arn, message) = (publication.topic_arn(), publication.message());
+        let mut fan_out = FanOut::new(node, &topics.queues, subscriptions, arn, &[&message]);
+        let Some(route) = fan_out.subscribers.pop()?.routes.pop() else {
+            return Some(None);
+        };
+        if fan_out.has_unresolved_queue && (!is_current || route.dead_letter.is_none()) {
+            return None;
+        }
+        Some(Some(ReplayItem {
+            name: *name,
+            size_bytes: u32::try_from(message.size_bytes).unwrap_or(u32::MAX),
+            target: route.target,
+            dead_letter: route.dead_letter,
+        }))
+    };
+    let items = slots.run(node, tenant, page.messages.len(), item_of).await;
+    let items: Option<Vec<_>> = items.into_iter().collect();
+    Some(items?.into_iter().flatten().collect())
 }

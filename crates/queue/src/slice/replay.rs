@@ -93,6 +93,7 @@ impl Replay {
         ReplayPage {
             order: self.order,
             after: self.cursor.name(),
+            oldest_ms: history.oldest(),
             names: ahead.by_ref().take(max).map(PackedName::name).collect(),
             is_last: ahead.next().is_none(),
         }
