@@ -76,6 +76,9 @@ pub struct Replay {
     pub copied: u64,
     /// About how many messages are left, including some just outside the period.
     pub remaining: u64,
+    /// Why a running replay has had to wait within about the last half minute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay_reason: Option<String>,
 }
 
 /// The state of a replay.

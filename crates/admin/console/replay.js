@@ -55,11 +55,12 @@ export function replayStatus(tenant, queue) {
 }
 
 /** @param {Replay} replay */
-function summary({ Status, Destination, StartedMs, Copied, Remaining }) {
+function summary({ Status, Destination, StartedMs, Copied, Remaining, DelayReason }) {
   const amount =
     Status === "Running"
       ? `${count(Copied)} of about ${counted(Copied + Remaining, "message")}`
       : counted(Copied, "message");
   const copied = `${amount} copied to ${Destination ?? "a deleted queue"}`;
-  return `Replay of ${moment(StartedMs)}: ${Status.toLowerCase()}, ${copied}.`;
+  const delay = DelayReason ? `; delayed: ${DelayReason}` : "";
+  return `Replay of ${moment(StartedMs)}: ${Status.toLowerCase()}, ${copied}${delay}.`;
 }

@@ -88,6 +88,7 @@ export interface Replay {
   StartedMs: number;
   Copied: number;
   Remaining: number;
+  DelayReason?: string;
 }
 
 /** A topic in the response of `ListTopics`. */

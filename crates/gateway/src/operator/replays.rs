@@ -17,6 +17,9 @@ use super::call::Call;
 use crate::services::sqs::actions::attributes::of_change;
 use crate::services::sqs::errors;
 
+/// How long the reason for a delay is shown, in ms. One that lasts is recorded again every 30 s.
+const DELAY_SHOWN_MS: u64 = 35_000;
+
 impl Handler for StartReplay {
     async fn handle(self, call: &Call<'_>) -> Result<ReplayDescription, SqsError> {
         let source = call.read_queue(&self.queue_url).await?;
@@ -168,6 +171,10 @@ async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescrip
         .await
         .map_err(errors::of_call)?;
     let target = order.target.and_then(|it| call.node.catalogue().get(it));
+    let delay_reason = match status.state == ReplayState::Running && !order.is_cancelled {
+        true => delay_reason(source, &order, call).await,
+        false => None,
+    };
     description.replay = Some(Replay {
         id: order.id.to_string(),
         status: match status.state {
@@ -184,8 +191,20 @@ async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescrip
         rate: order.rate,
         copied: status.copied,
         remaining: status.remaining,
+        delay_reason,
     });
     Ok(description)
+}
+
+async fn delay_reason(
+    source: &QueueRecord,
+    order: &ReplayOrder,
+    call: &Call<'_>,
+) -> Option<String> {
+    let mut statistics = call.node.topic_statistics(source).await;
+    let (at_ms, failure) = statistics.subscriptions.remove(&order.id)?.last_failure?;
+    let reason = failure.to_string().strip_prefix("delayed: ")?.to_owned();
+    (call.node.clock().wall_ms() < at_ms + DELAY_SHOWN_MS).then_some(reason)
 }
 
 fn unsupported(message: &'static str) -> SqsError {

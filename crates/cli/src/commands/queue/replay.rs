@@ -207,7 +207,11 @@ fn progress(replay: &Replay) -> String {
     match replay.status {
         ReplayStatus::Running => {
             let total = copied + replay.remaining;
-            format!("{copied} of about {total} messages copied")
+            let progress = format!("{copied} of about {total} messages copied");
+            match &replay.delay_reason {
+                Some(reason) => format!("{progress}; delayed: {reason}"),
+                None => progress,
+            }
         }
         ReplayStatus::Completed | ReplayStatus::Cancelled | ReplayStatus::Failed => {
             let plural = if copied == 1 { "" } else { "s" };
