@@ -17,6 +17,7 @@ use sha2::{Digest, Sha256};
 
 use queue_url::url;
 
+mod dead_letter_order;
 mod options;
 mod queue_url;
 mod restored;

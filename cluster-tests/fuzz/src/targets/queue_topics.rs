@@ -1,8 +1,8 @@
 //! Seeds for the queue machine: the operations of topics and of delivery between partitions.
 
 use hikyaku_queue::{
-    Deliver, Destination, Failure, Operation, PartitionId, Publish, QueueId, Report, Route,
-    SendMessage, Subscriber, SubscriptionId, Target,
+    Deliver, Destination, Failure, Operation, PartitionId, Publish, QueueId, Redirect, Report,
+    Route, SendMessage, Subscriber, SubscriptionId, Target,
 };
 
 /// A subscribed queue.
@@ -61,7 +61,7 @@ pub fn deliver(messages: [SendMessage; 2], first: u64) -> Operation {
 }
 
 /// What follows a publish at its topic.
-pub fn after_publish() -> [Operation; 5] {
+pub fn after_publish() -> [Operation; 6] {
     let id = SubscriptionId([2; 16]);
     [
         Operation::Trim {
@@ -71,6 +71,12 @@ pub fn after_publish() -> [Operation; 5] {
             destination: DESTINATION,
             items: vec![1, 2],
         },
+        Operation::Redirect(Redirect {
+            destination: DESTINATION,
+            taken: 1,
+            through: 2,
+            dead_letters: [(2, DESTINATION)].into(),
+        }),
         Operation::Abandon {
             destination: DESTINATION,
             taken: 1,

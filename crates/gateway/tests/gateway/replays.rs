@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hikyaku_metadata::Limit;
+use hikyaku_metadata::{Limit, TenantState};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -378,8 +378,8 @@ async fn a_replay_waits_for_room_and_the_history_is_trimmed_afterwards() {
     queues.start_to_copies(json!({})).await;
     sleep(REPORTED).await;
     let replay = queues.describe("jobs").await["Replay"].take();
-    assert_eq!(progress(&replay), json!(["Running", 0, 10]));
-    // The history ages out, which makes room for five bytes. The other copies still wait.
+    assert_eq!(progress(&replay), json!(["Running", 5, 5]));
+    // The history ages out, and the copies that wait outlive it.
     sleep(Duration::from_secs(25)).await;
     let replay = queues.describe("jobs").await["Replay"].take();
     assert_eq!(progress(&replay), json!(["Running", 5, 5]));
@@ -471,4 +471,80 @@ async fn deliveries_of_topics_enter_the_history_and_dead_letters_do_not() {
     }
     assert_eq!(queues.0.drain(ALICE, "jobs").await, ["dead", "published"]);
     assert_eq!(queues.replay(json!({})).await, ["published"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_history_that_fills_the_limit_is_replayed_and_a_delay_shows_its_reason() {
+    let queues = Queues::start("jobs", json!({})).await;
+    for _ in 0..6 {
+        queues.send(&"x".repeat(1_000)).await;
+    }
+    queues.drain("jobs").await;
+    queues
+        .0
+        .set_limit(ALICE, Limit::StoredBytes, Some(4_000))
+        .await;
+    sleep(REPORTED).await;
+    queues.start_to_copies(json!({})).await;
+    sleep(Duration::from_secs(50)).await;
+    let replay = queues.describe("jobs").await["Replay"].take();
+    assert_eq!(progress(&replay), json!(["Running", 4, 2]));
+    assert!(
+        replay["DelayReason"]
+            .to_string()
+            .contains("limit of stored bytes"),
+        "{replay}"
+    );
+
+    queues.drain("copies").await;
+    let replay = queues.ended("jobs").await;
+    assert_eq!(progress(&replay), json!(["Completed", 6, 0]));
+    assert!(replay["DelayReason"].is_null());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_suspension_holds_replays_and_move_tasks() {
+    let fixture = Fixture::start().await;
+    let bob = async |action: &str, members| fixture.operate(BOB, action, members).await;
+    let (jobs, moved) = (arn_of(BOB, "jobs"), arn_of(BOB, "moved"));
+    let redrive = json!({ "deadLetterTargetArn": jobs, "maxReceiveCount": 9 }).to_string();
+    for (name, attributes) in [
+        ("jobs", json!({ "Hikyaku.HistorySeconds": "3600" })),
+        ("moved", json!({ "RedrivePolicy": redrive })),
+        ("copies", json!({})),
+    ] {
+        bob(
+            "CreateQueue",
+            json!({ "QueueName": name, "Attributes": attributes }),
+        )
+        .await;
+    }
+    for _ in 0..8 {
+        bob(
+            "SendMessage",
+            json!({ "QueueUrl": "jobs", "MessageBody": "m" }),
+        )
+        .await;
+    }
+    let members = json!({ "QueueUrl": "jobs", "DestinationQueueUrl": "copies", "Rate": 1 });
+    bob("StartReplay", members).await;
+    let members =
+        json!({ "SourceArn": jobs, "DestinationArn": moved, "MaxNumberOfMessagesPerSecond": 1 });
+    bob("StartMessageMoveTask", members).await;
+    let arrived = async || {
+        sleep(Duration::from_secs(20)).await;
+        let copies = fixture.drain(BOB, "copies").await.len();
+        (copies, fixture.drain(BOB, "moved").await.len())
+    };
+
+    fixture.set_state(BOB, TenantState::Suspended).await;
+    let (copies, moves) = arrived().await;
+    assert!(copies <= 1 && moves <= 1, "{copies} and {moves}");
+    let described = bob("DescribeReplay", json!({ "QueueUrl": "jobs" })).await;
+    assert_eq!(
+        described["Replay"]["DelayReason"],
+        "a tenant of the replay is suspended"
+    );
+    fixture.set_state(BOB, TenantState::Active).await;
+    assert_eq!(arrived().await, (8 - copies, 8 - moves));
 }

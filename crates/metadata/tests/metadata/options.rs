@@ -1,8 +1,8 @@
 //! Queue options: the level that they need, the spread of a queue with priorities, and the start of a history.
 
 use hikyaku_metadata::{
-    AttributeError, Attributes, Command, CreateQueueError, FormatLevel, RaiseFormats, Reply,
-    SetAttributesError, WidenSpread,
+    AttributeError, Attributes, Command, CreateQueueError, FormatLevel, RaiseFormats,
+    ReplaceReplay, Reply, SetAttributesError, WidenSpread,
 };
 use hikyaku_queue::{ExtensionTag, QueueId, QueueOptions};
 
@@ -101,4 +101,24 @@ fn rolled_back_metadata_takes_the_options_that_a_partition_holds() {
     assert!(record.descriptor.version > held.version);
     assert_eq!(record.descriptor.extensions, held.extensions);
     assert_eq!(record.history_start_ms(10 * SECOND), Some(SECOND));
+}
+
+#[test]
+fn a_replay_order_replaces_only_the_one_that_was_read_and_needs_level_11() {
+    for (level, expected) in [(10, [false; 3]), (11, [true, false, true])] {
+        let mut cluster = at_level(FormatLevel(level));
+        let queue = cluster.create(0, "jobs");
+        let replaced = [(None, 1), (None, 2), (Some(vec![1]), 3)].map(|(current, order)| {
+            let order = Some(vec![order]);
+            cluster.ask(
+                1,
+                Command::ReplaceReplay(ReplaceReplay {
+                    queue,
+                    current,
+                    order,
+                }),
+            ) != Reply::ReplayReplaced(None)
+        });
+        assert_eq!(replaced, expected);
+    }
 }

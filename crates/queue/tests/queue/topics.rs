@@ -2,9 +2,9 @@
 
 use hikyaku_queue::{
     Command, Deliver, DeliveryCounts, Destination, Failure, Feature, Item, LiveRun, Operation,
-    Partition, PartitionId, Publish, QueueId, QueueKind, QueueState, Reply, Report, RequestId,
-    Route, SendMessage, Subscriber, SubscriptionId, SubscriptionStatus, Target, encode_head,
-    encode_head_with_level,
+    Partition, PartitionId, Publish, QueueId, QueueKind, QueueState, Redirect, Reply, Report,
+    RequestId, Route, SendMessage, Subscriber, SubscriptionId, SubscriptionStatus, Target,
+    encode_head, encode_head_with_level,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -253,6 +253,65 @@ fn items_for_a_deleted_queue_become_dead_letters_or_are_counted() {
         (status(&source).counts, status(&source).waiting),
         (counts, 0)
     );
+}
+
+/// A FIFO topic with one message for [`QUEUE`], and one that was published after its deletion.
+fn with_deleted_queue(feature: Feature) -> Queue {
+    let mut source = hosting(TOPIC, FIFO);
+    source.set_level_and_day(0, feature.level(), 0);
+    for (id, target) in [("a", Ok(target(QUEUE))), ("b", Err(Failure::NoQueue))] {
+        let mut publish = publish(vec![grouped("g", id)], Some(DEAD_LETTERS));
+        publish.subscribers[0].routes[0].target = target;
+        source.apply(0, Operation::Publish(publish));
+    }
+    source.reopen();
+    source
+}
+
+#[test]
+fn later_messages_wait_behind_the_backlog_of_a_deleted_queue_from_level_11_on() {
+    let holding = Destination::holding(TOPIC, SOURCE).queue;
+    for (feature, expected) in [
+        (Feature::Restore, [1, 0, 1]),
+        (Feature::OrderedDeadLetters, [1, 1, 0]),
+    ] {
+        let source = with_deleted_queue(feature);
+        let counts = [QUEUE, holding, DEAD_LETTERS].map(|queue| waiting(&source, queue).len());
+        assert_eq!(counts, expected);
+    }
+}
+
+#[test]
+fn a_redirect_moves_each_item_once_to_the_partition_of_its_group() {
+    let mut source = with_deleted_queue(Feature::OrderedDeadLetters);
+    let first = waiting(&source, QUEUE)[0];
+    let of_group = Destination {
+        queue: DEAD_LETTERS,
+        partition: PartitionId(9),
+    };
+    let redirect = Operation::Redirect(Redirect {
+        destination: to(QUEUE),
+        taken: 0,
+        through: first.number,
+        dead_letters: [(first.number, of_group)].into(),
+    });
+    let encoded = source.command(redirect.clone()).encode();
+    assert!(
+        encoded.ends_with(&[24, 7, 3, 0, 1, 1, 1, 21, 9]),
+        "{encoded:?}"
+    );
+    assert_eq!(
+        with_deleted_queue(Feature::Restore).apply(0, redirect.clone()),
+        Reply::Late
+    );
+    for failed in [1, 0] {
+        assert_eq!(
+            source.apply(0, redirect.clone()),
+            Reply::Abandoned { failed, dropped: 0 }
+        );
+    }
+    let moved = source.partition.outboxes().items_after(of_group, 0);
+    assert!(moved.map(Item::body).eq([first.body()]));
 }
 
 #[test]

@@ -4,12 +4,15 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hikyaku_metadata::Limit;
+use hikyaku_metadata::{
+    Attributes, ChangeSubscription, Limit, SetAttributes, SubscriptionChange, TenantState,
+};
+use hikyaku_queue::{QueueOptions, SubscriptionId};
 use hikyaku_sns::archive::timestamp;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::fixture::Fixture;
+use super::fixture::{Fixture, tenant};
 use crate::signers::{ALICE, BOB};
 use crate::tenant_isolation::arn_of;
 
@@ -197,4 +200,62 @@ async fn of_two_replays_that_start_at_once_one_is_rejected() {
     };
     assert_eq!(code, "InvalidState");
     assert_eq!(archive.arrived().await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_held_replay_of_another_tenant_does_not_keep_the_archive_for_ever() {
+    let archive = Archive::start().await;
+    let (fixture, node) = (&archive.fixture, &archive.fixture.0.node);
+    let queue = node
+        .catalogue()
+        .topic(tenant(ALICE), "t.fifo")
+        .unwrap()
+        .descriptor
+        .id;
+    // SNS allows no retention period below a day.
+    let mut attributes = Attributes::default();
+    attributes
+        .tagged
+        .set(QueueOptions::HISTORY, Some("20".into()));
+    node.set_attributes(SetAttributes { queue, attributes })
+        .await
+        .unwrap();
+    archive.publish(0..5).await;
+    let subscription = archive.subscribe().await;
+    fixture.set_state(BOB, TenantState::Suspended).await;
+    // Ordered through the metadata, so that no step precedes the suspension.
+    let id = hikyaku_sns::arn::parse_uuid(subscription.rsplit(':').next().unwrap()).unwrap();
+    let record = node.catalogue().subscription(SubscriptionId(id)).unwrap();
+    let mut attributes = record.attributes.clone();
+    record.set_replay(&mut attributes, Some((0, None)), node.clock().wall_ms());
+    let change = ChangeSubscription {
+        key: record.key,
+        revision: record.revision,
+        change: SubscriptionChange::Attributes(attributes),
+    };
+    node.change_topic(queue, change).await.unwrap();
+    let later = async || {
+        sleep(Duration::from_secs(30)).await;
+        let members = json!({ "Name": "t.fifo" });
+        let mut topic = fixture.operate(ALICE, "DescribeTopic", members).await;
+        let archived: u64 = node
+            .partitions()
+            .iter()
+            .filter_map(|partition| Some(partition.charges(node.catalogue()).get(&queue)?.history))
+            .sum();
+        (topic["Subscriptions"][0].take().to_string(), archived)
+    };
+
+    let (shown, archived) = later().await;
+    assert!(
+        shown.contains("In progress") && shown.contains("is suspended") && archived > 0,
+        "{shown}"
+    );
+    let (shown, archived) = later().await;
+    assert!(
+        shown.contains("beyond its retention period") && archived == 0,
+        "{shown}"
+    );
+    fixture.set_state(BOB, TenantState::Active).await;
+    assert_eq!(archive.status(&subscription).await, "Failed");
 }

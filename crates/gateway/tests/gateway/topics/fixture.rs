@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use hikyaku_gateway::{Access, GatewayConfig};
-use hikyaku_metadata::{CreateTenant, Limit, SettingsPatch, TenantId, UpdateTenant};
+use hikyaku_metadata::{
+    CreateTenant, Limit, SetTenantState, SettingsPatch, TenantId, TenantState, UpdateTenant,
+};
 use serde_json::{Value, json};
 
 use crate::contract::outcome::Outcome;
@@ -146,6 +148,15 @@ impl Fixture {
         let tenant = tenant(owner);
         let updated = self.0.node.update_tenant(UpdateTenant { tenant, patch });
         updated.await.unwrap();
+    }
+
+    pub async fn set_state(&self, owner: Signer, state: TenantState) {
+        let tenant = tenant(owner);
+        let set = self
+            .0
+            .node
+            .set_tenant_state(SetTenantState { tenant, state });
+        set.await.unwrap();
     }
 
     pub async fn metrics(&self) -> String {
