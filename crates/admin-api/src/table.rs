@@ -45,6 +45,7 @@ macro_rules! admin_operations {
             UpdateKey -> v1::AccessKey, ManageKeys, Change, [key], v1::keys::update;
             DeleteKey -> (), ManageKeys, Change, [key], v1::keys::delete;
             PutPlan -> v1::Plan, ManageTenants, Change, [name], v1::plans::put;
+            UpdatePlan -> v1::UpdatedPlan, ManageTenants, Change, [name], v1::plans::update;
             GetPlan -> v1::Plan, ViewPlans, Repeatable, [], v1::plans::get;
             ListPlans -> Page<v1::Plan>, ViewPlans, Repeatable, [], v1::plans::list;
             DeletePlan -> (), ManageTenants, Change, [name], v1::plans::delete;

@@ -5,6 +5,7 @@ use serde::Serialize;
 use tonic::{Code, Status};
 use utoipa::ToSchema;
 
+use crate::operations::change::PRECONDITION;
 use crate::operations::request::FIELD;
 
 /// Why a request failed.
@@ -43,10 +44,12 @@ impl From<Status> for HttpError {
             Code::InvalidArgument | Code::OutOfRange => StatusCode::BAD_REQUEST,
             Code::PermissionDenied => StatusCode::FORBIDDEN,
             Code::NotFound => StatusCode::NOT_FOUND,
-            Code::AlreadyExists | Code::FailedPrecondition | Code::Aborted => StatusCode::CONFLICT,
-            Code::Unavailable | Code::ResourceExhausted | Code::DeadlineExceeded => {
-                StatusCode::SERVICE_UNAVAILABLE
+            Code::FailedPrecondition if status.metadata().contains_key(PRECONDITION) => {
+                StatusCode::PRECONDITION_FAILED
             }
+            Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+            Code::AlreadyExists | Code::FailedPrecondition | Code::Aborted => StatusCode::CONFLICT,
+            Code::Unavailable | Code::DeadlineExceeded => StatusCode::SERVICE_UNAVAILABLE,
             Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };

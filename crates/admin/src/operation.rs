@@ -39,6 +39,9 @@ impl AdminService {
             service: self,
             audit: AuditEvent::new(declaration, &caller, self.node().ok()),
             caller,
+            preconditions: Vec::new(),
+            idempotency_key: None,
+            version: None,
         };
         let result = match self.authorise(&call.caller, declaration) {
             Ok(()) => request.handle(&mut call).await,

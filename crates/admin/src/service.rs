@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditTrail, Founding, Node};
-use hikyaku_metadata::SealingKeys;
+use hikyaku_metadata::{IdempotencyKey, Precondition, SealingKeys};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::Status;
@@ -44,6 +44,11 @@ pub(crate) struct Call<'a> {
     pub(crate) service: &'a AdminService,
     pub(crate) caller: Caller,
     pub(crate) audit: AuditEvent,
+    /// The conditions of its change. Only HTTP requests have any.
+    pub(crate) preconditions: Vec<Precondition>,
+    pub(crate) idempotency_key: Option<IdempotencyKey>,
+    /// The version of the resource in the response, if it has one.
+    pub(crate) version: Option<u64>,
 }
 
 impl AdminService {

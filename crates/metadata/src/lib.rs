@@ -77,7 +77,9 @@ pub use command::restore::error::RestoreError;
 pub use command::restore::queue::{FinishRestore, RestoreQueue};
 pub use command::restore::subscription::RestoreSubscription;
 pub use command::restore::tenant::RestoreTenant;
+pub use command::tenant::change::{Change, ChangeError};
 pub use command::tenant::change_access_key::{ChangeAccessKey, ChangeAccessKeyError};
+pub use command::tenant::conditional::{Conditional, Precondition, Resource};
 pub use command::tenant::create_access_key::{
     CreateAccessKey, CreateAccessKeyError, CreateRestrictedKey,
 };
@@ -85,7 +87,7 @@ pub use command::tenant::create_tenant::{CreateTenant, CreateTenantError};
 pub use command::tenant::restrict_access_key::{
     KEY_USES_PER_COMMAND_MAX, RecordKeyUse, RestrictAccessKey, RestrictAccessKeyError,
 };
-pub use command::tenant::set_plan::{SetPlan, SetPlanError};
+pub use command::tenant::set_plan::{SetPlan, SetPlanError, UpdatePlan};
 pub use command::tenant::set_tenant_state::{SetTenantState, SetTenantStateError};
 pub use command::tenant::tokens::{CreateToken, DeleteToken, TokenError};
 pub use command::tenant::update_tenant::{
@@ -152,4 +154,7 @@ pub use record::tenant_settings::{
 pub use record::token::{TokenDigest, TokenRecord, TokenRole};
 pub use reply::Reply;
 pub use state::changes::{Changes, Difference};
+pub use state::idempotency_keys::{
+    Affected, IDEMPOTENCY_KEYS_PER_TENANT_MAX, IDEMPOTENCY_WINDOW_MS, IdempotencyKey,
+};
 pub use state::{ClusterState, REMOVAL_MEMORY_MS};

@@ -19,6 +19,7 @@ use crate::command::queue::tag_queue::TagQueueError;
 use crate::command::queue::untag_queue::UntagQueueError;
 use crate::command::replica::start_move::StartMoveError;
 use crate::command::restore::error::RestoreError;
+use crate::command::tenant::change::ChangeError;
 use crate::command::tenant::change_access_key::ChangeAccessKeyError;
 use crate::command::tenant::create_access_key::CreateAccessKeyError;
 use crate::command::tenant::create_tenant::CreateTenantError;
@@ -125,6 +126,8 @@ pub enum Reply {
     RestoreFinished(Result<u64, RestoreError>),
     /// To `EnableEncryption`, `AddDataKey`, `Reseal` and `MergeKeyRing`.
     KeysChanged(Result<(), EncryptionError>),
+    /// To `Conditional`.
+    Changed(Result<bool, ChangeError>),
 }
 
 versioned!(Reply, 1);
@@ -174,4 +177,5 @@ variants!(Reply, "reply", {
     45 => RestoreFinished(result),
     52 => KeysChanged(result),
     64 => ReplayReplaced(version),
+    70 => Changed(result),
 });

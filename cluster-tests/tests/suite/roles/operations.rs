@@ -22,6 +22,7 @@ fn table(name: &str, tenant: &str, key: &str) -> Vec<(&'static str, &'static str
         ("ListTokens", "read_only", json!({})),
         ("DeleteToken", "", json!({ "name": name })),
         ("PutPlan", "provisioning", json!({ "name": name, "plan": { "limits": {} } })),
+        ("UpdatePlan", "provisioning", json!({ "name": name, "changes": { "limits": { "queues": 1 } } })),
         ("GetPlan", "provisioning billing read_only", json!({ "name": "standard" })),
         ("ListPlans", "provisioning billing read_only", json!({})),
         ("DeletePlan", "provisioning", json!({ "name": name })),

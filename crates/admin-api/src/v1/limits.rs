@@ -46,7 +46,7 @@ pub struct Limits {
     pub weight: Option<i64>,
 }
 
-/// Changes of a tenant's own limits. An absent limit stays, null reverts it to the plan's, and -1 is unlimited.
+/// Changes of limits. An absent limit stays, null unsets it so that a tenant inherits its plan's, and -1 is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsPatch {

@@ -35,7 +35,10 @@ pub use keys::{
 };
 pub use limits::{Limits, LimitsPatch, UNLIMITED};
 pub use page::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page};
-pub use plans::{DeletePlan, GetPlan, ListPlans, Plan, PlanDefinition, PutPlan};
+pub use plans::{
+    DeletePlan, GetPlan, ListPlans, Plan, PlanChanges, PlanDefinition, PutPlan, UpdatePlan,
+    UpdatedPlan,
+};
 pub use queues::{ListQueues, Queue};
 pub use tenants::{
     CreateTenant, CreatedTenant, DeleteTenant, GetLimits, GetTenant, LimitUsage, ListTenants,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::limits::Limits;
+use super::limits::{Limits, LimitsPatch};
 
 /// A named set of limits. The plan named `default` applies to every tenant that has none assigned.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -30,6 +30,35 @@ pub struct PutPlan {
 pub struct PlanDefinition {
     /// Its limits.
     pub limits: Limits,
+}
+
+/// Creates a plan, or changes some of its limits.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UpdatePlan {
+    /// The plan's name.
+    pub name: String,
+    /// The changes.
+    pub changes: PlanChanges,
+}
+
+/// A JSON merge patch of a plan: an absent limit stays, and null unsets.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PlanChanges {
+    /// Its limits.
+    #[serde(default)]
+    pub limits: LimitsPatch,
+}
+
+/// A plan after a patch.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct UpdatedPlan {
+    /// The plan.
+    #[serde(flatten)]
+    pub plan: Plan,
+    /// Whether it existed before the request.
+    pub existed: bool,
 }
 
 /// Reads a plan.

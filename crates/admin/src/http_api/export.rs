@@ -20,6 +20,7 @@ use utoipa::IntoParams;
 use super::input::{Input, Query};
 use super::route::{Route, RouteRequest};
 use crate::operation::Handler;
+use crate::operations::change::precondition_failed;
 use crate::operations::request::invalid;
 
 /// A line format for the list operation `O`.
@@ -79,6 +80,10 @@ where
     }
 
     async fn respond(self: Arc<Self>, mut request: RouteRequest) -> Result<Response, Status> {
+        // A list has no version.
+        if !request.conditions.preconditions.is_empty() {
+            return Err(precondition_failed());
+        }
         if request.query.iter().all(|(name, _)| name != "limit") {
             request
                 .query

@@ -3,6 +3,8 @@
 //! [`routes`] maps each method and path to a typed operation; the router and the OpenAPI document both follow from that
 //! table. A request is authenticated before anything else of it is read, and passes the same guards as the console's.
 
+mod conditional;
+mod conditions;
 mod export;
 mod input;
 mod openapi;
@@ -106,7 +108,7 @@ fn error_response(error: HttpError) -> Response {
 fn with_headers(mut response: Response) -> Response {
     let by_status = match response.status() {
         StatusCode::UNAUTHORIZED => Some((WWW_AUTHENTICATE, "Bearer")),
-        StatusCode::SERVICE_UNAVAILABLE => Some((RETRY_AFTER, "1")),
+        StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => Some((RETRY_AFTER, "1")),
         _ => None,
     };
     let always = [

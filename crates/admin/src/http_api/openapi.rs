@@ -4,10 +4,13 @@ use axum::http::Method;
 use hikyaku_admin_api::Role;
 use serde_json::{Value, json};
 
+use super::conditional::REPLAYED;
+use super::conditions::{IF_MATCH, IF_NONE_MATCH};
 use super::output::Schemas;
 use super::route::Route;
 use crate::http_error::HttpError;
 use crate::json_body::{JSON, MERGE_PATCH};
+use crate::operations::change::{IDEMPOTENCY_KEY, IDEMPOTENCY_KEY_CHARACTERS_MAX};
 
 const TOKEN_ROLES: [Role; 5] = [
     Role::Admin,
@@ -18,7 +21,7 @@ const TOKEN_ROLES: [Role; 5] = [
 ];
 
 /// The errors of every route.
-const ERRORS: [(&str, &str); 6] = [
+const ERRORS: [(&str, &str); 8] = [
     ("400", "The input is invalid; `field` names the cause."),
     ("401", "The token is missing, invalid or expired."),
     ("403", "The token's role does not permit the operation."),
@@ -27,6 +30,11 @@ const ERRORS: [(&str, &str); 6] = [
         "The resource does not exist, or is not visible to the token.",
     ),
     ("409", "The request conflicts with the current state."),
+    ("412", "`If-Match` or `If-None-Match` does not hold."),
+    (
+        "429",
+        "A tenant's rate limit, or the limit on idempotency keys, is exceeded.",
+    ),
     (
         "503",
         "The cluster is unavailable. A change may still take effect.",
@@ -70,7 +78,7 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
         "operationId": route.operation_id,
         "summary": route.summary,
         "description": format!("Roles: {}.", roles.join(", ")),
-        "parameters": parameters.chain(route.parameters.clone()).collect::<Vec<_>>(),
+        "parameters": parameters.chain(route.parameters.clone()).chain(header_parameters(route)).collect::<Vec<_>>(),
     });
     let mut errors = ERRORS.to_vec();
     if let Some(schema) = (route.request_schema)(schemas) {
@@ -84,6 +92,7 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     let responses = &mut operation["responses"];
     for (status, description) in route.statuses {
         responses[status.as_str()] = response(description, (route.response_schema)(schemas));
+        responses[status.as_str()]["headers"] = response_headers(route);
     }
     if let Some(media_type) = route.export_type {
         responses["200"]["content"][media_type] = json!({});
@@ -108,6 +117,41 @@ fn path_parameter(route: &Route) -> Option<Value> {
         "description": description,
         "schema": { "type": "string", "minLength": 1 },
     }))
+}
+
+fn header_parameters(route: &Route) -> Vec<Value> {
+    let header = |name: &str, description: &str| json!({ "name": name, "in": "header", "description": description, "schema": { "type": "string", "minLength": 1 } });
+    let if_match = header(
+        IF_MATCH,
+        "Requires one of these `ETag` values, or with `*` any.",
+    );
+    let if_none_match = header(
+        IF_NONE_MATCH,
+        "Excludes these `ETag` values, or with `*` all.",
+    );
+    let mut key = header(
+        IDEMPOTENCY_KEY,
+        "Requests with the same key take effect once in 24 hours.",
+    );
+    key["schema"]["maxLength"] = json!(IDEMPOTENCY_KEY_CHARACTERS_MAX);
+    match route.method {
+        Method::GET if route.has_entity_tag => vec![if_match],
+        Method::GET => Vec::new(),
+        Method::POST => vec![key],
+        _ => vec![if_match, if_none_match, key],
+    }
+}
+
+fn response_headers(route: &Route) -> Value {
+    let header = |text: &str| json!({ "description": text, "schema": { "type": "string" } });
+    let mut headers = json!({});
+    if route.has_entity_tag {
+        headers["ETag"] = header("The version of the fields that a client can set.");
+    }
+    if route.method != Method::GET {
+        headers[REPLAYED] = header("`true` if an earlier request with this key has taken effect.");
+    }
+    headers
 }
 
 fn response(description: &str, schema: Option<Value>) -> Value {

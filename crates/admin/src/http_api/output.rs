@@ -35,6 +35,9 @@ pub(super) trait Output: Serialize {
     /// Its possible statuses with their meanings, the usual one first.
     const STATUSES: &[(StatusCode, &str)] = &[(StatusCode::OK, "Success.")];
 
+    /// Whether its handlers report a version.
+    const HAS_ENTITY_TAG: bool = false;
+
     fn status(&self) -> StatusCode {
         Self::STATUSES[0].0
     }
@@ -60,21 +63,34 @@ macro_rules! outputs {
 }
 
 outputs! {
-    AccessKey {}
+    AccessKey {
+        const HAS_ENTITY_TAG: bool = true;
+    }
     Cluster {}
     DataKey {
         const STATUSES: &[(StatusCode, &str)] = &[CREATED];
     }
     Encryption {}
     Identity {}
-    Plan {}
+    Plan {
+        const HAS_ENTITY_TAG: bool = true;
+    }
     Resealed {}
-    Tenant {}
-    TenantLimits {}
+    Tenant {
+        const HAS_ENTITY_TAG: bool = true;
+    }
+    TenantLimits {
+        const HAS_ENTITY_TAG: bool = true;
+    }
+    UpdatedPlan {
+        const HAS_ENTITY_TAG: bool = true;
+    }
     CreatedToken {
+        const HAS_ENTITY_TAG: bool = true;
         const STATUSES: &[(StatusCode, &str)] = &[CREATED];
     }
     CreatedTenant {
+        const HAS_ENTITY_TAG: bool = true;
         const STATUSES: &[(StatusCode, &str)] = &[CREATED, EXISTED];
 
         fn status(&self) -> StatusCode {
@@ -82,6 +98,7 @@ outputs! {
         }
     }
     CreatedKey {
+        const HAS_ENTITY_TAG: bool = true;
         const STATUSES: &[(StatusCode, &str)] = &[CREATED, EXISTED];
 
         fn status(&self) -> StatusCode {

@@ -7,19 +7,22 @@ use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use futures_util::future::BoxFuture;
 use hikyaku_admin_api::Declaration;
 use hikyaku_admin_api::v1::ApiOperation;
 use serde_json::Value;
 use tonic::Status;
 
+use super::conditional::ConditionalRequest;
+use super::conditions::Conditions;
 use super::input::{Input, Parameters};
 use super::output::{Output, Schemas};
 use crate::caller::Caller;
 use crate::http_error::HttpError;
 use crate::json_body;
-use crate::operation::{Handler, Operation};
+use crate::operation::Operation;
+use crate::operations::repeat::Repeat;
 use crate::operations::request::invalid;
 use crate::service::AdminService;
 
@@ -38,6 +41,7 @@ pub(super) struct Route {
     pub(super) request_schema: fn(&mut Schemas) -> Option<Value>,
     pub(super) response_schema: fn(&mut Schemas) -> Option<Value>,
     pub(super) statuses: &'static [(StatusCode, &'static str)],
+    pub(super) has_entity_tag: bool,
     /// The media type of its line format, if it has one.
     pub(super) export_type: Option<&'static str>,
     pub(super) handler: RouteHandler,
@@ -56,6 +60,7 @@ pub(super) struct RouteRequest {
     /// The `Accept` header in lower case.
     pub(super) accept: String,
     pub(super) body: Vec<u8>,
+    pub(super) conditions: Conditions,
 }
 
 impl Route {
@@ -68,17 +73,17 @@ impl Route {
     ) -> Self
     where
         I: Input + 'static,
-        O: ApiOperation + Handler + Send + 'static,
+        O: ApiOperation + Repeat,
         <O as Operation>::Response: Output + Send,
     {
         let handler = move |request: RouteRequest| -> BoxFuture<'static, _> {
             Box::pin(async move {
                 let operation = to_operation(request.id, I::parse(&request.query, &request.body)?);
-                let output = request.service.run(request.caller, operation).await?;
-                Ok(match output.status() {
-                    StatusCode::NO_CONTENT => StatusCode::NO_CONTENT.into_response(),
-                    status => (status, axum::Json(output)).into_response(),
-                })
+                let conditional = ConditionalRequest {
+                    operation,
+                    conditions: request.conditions,
+                };
+                request.service.run(request.caller, conditional).await
             })
         };
         Self {
@@ -91,6 +96,7 @@ impl Route {
             request_schema: I::body_schema,
             response_schema: <O as Operation>::Response::body_schema,
             statuses: <O as Operation>::Response::STATUSES,
+            has_entity_tag: <O as Operation>::Response::HAS_ENTITY_TAG,
             export_type: None,
             handler: Box::new(handler),
         }
@@ -132,6 +138,7 @@ impl Route {
             query: form_urlencoded::parse(query).into_owned().collect(),
             accept: accept.unwrap_or_default().to_lowercase(),
             body,
+            conditions: Conditions::parse(&self.method, &head.headers)?,
         };
         Ok((self.handler)(request).await?)
     }

@@ -86,6 +86,8 @@ pub(super) fn all() -> Vec<Route> {
             |name, ()| v1::GetPlan { name }),
         Route::new(Method::PUT, "/v1/plans/{name}", "Create or replace a plan",
             |name, Json(plan)| v1::PutPlan { name, plan }),
+        Route::new(Method::PATCH, "/v1/plans/{name}", "Create a plan, or change some of its limits",
+            |name, Json(changes)| v1::UpdatePlan { name, changes }),
         Route::new(Method::DELETE, "/v1/plans/{name}", "Delete a plan that no tenant has",
             |name, ()| v1::DeletePlan { name }),
 

@@ -4,7 +4,9 @@
 
 mod action_audit;
 mod backup;
+pub(crate) mod change;
 mod cluster;
+pub(crate) mod repeat;
 pub(crate) mod request;
 mod restore;
 mod sqs;

@@ -63,7 +63,14 @@ pub(crate) fn reply<T, E: std::error::Error>(
 
 /// The error for an invalid field, such as `limits.weight`.
 pub(crate) fn invalid(field: &str, reason: impl Display) -> Status {
-    let mut status = Status::invalid_argument(format!("{field}: {reason}"));
+    in_field(
+        field,
+        Status::invalid_argument(format!("{field}: {reason}")),
+    )
+}
+
+/// Names the field or header that an error is about.
+pub(crate) fn in_field(field: &str, mut status: Status) -> Status {
     let value = MetadataValue::from_bytes(field.as_bytes());
     status.metadata_mut().insert_bin(FIELD, value);
     status

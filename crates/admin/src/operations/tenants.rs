@@ -67,7 +67,7 @@ pub(super) async fn set_state(
     let state = responses::tenant_state_of(request.state);
     let state = state.ok_or_else(|| Status::invalid_argument("unknown tenant state"))?;
     let tenant = call.tenant(node, &request.tenant).await?;
-    tenants::set_state(call, node, tenant, state).await?;
+    tenants::set_state(call, tenant, state).await?;
     Ok(wire::SetTenantStateResponse {
         tenant: Some(changed(node, tenant)?),
     })
@@ -136,6 +136,6 @@ pub(super) async fn change_key(
     keys::owner(call, node, &request.key).await?;
     let rule = state.map_or(AuditRule::Always, |it| keys::audit_rule(Some(it)));
     call.audit.begin(rule).await?;
-    keys::change(node, &request.key, state).await?;
+    keys::change(call, &request.key, state).await?;
     Ok(wire::ChangeAccessKeyResponse {})
 }

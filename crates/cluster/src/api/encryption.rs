@@ -75,13 +75,13 @@ impl Node {
         self.change_keys(EnableEncryption).await
     }
 
-    /// Gives a tenant a new data key. Returns its id, and those of the abandoned keys. Fails if one of its keys is missing,
+    /// Generates a tenant's next data key, which [`Node::change`] adds. Fails if one of its keys is missing,
     /// unless that is to be abandoned.
-    pub async fn rotate_data_key(
+    pub async fn next_data_key(
         &self,
         tenant: TenantId,
         abandons_missing: bool,
-    ) -> Result<(u64, BTreeSet<u64>), ChangeKeysError> {
+    ) -> Result<AddDataKey, ChangeKeysError> {
         self.require_encryption_level().await?;
         let mut abandoned = BTreeSet::new();
         if let Some(record) = self.catalogue().tenant(tenant) {
@@ -100,13 +100,11 @@ impl Node {
         let keys = &self.view().keys;
         let add = AddDataKey {
             is_rotation: true,
-            abandoned: abandoned.clone(),
+            abandoned,
             ..keys.generate(tenant, abandons_missing).await?
         };
-        let id = add.id;
-        keys.unwrap(tenant, id, &add.wrapped).await?;
-        self.change_keys(add).await?;
-        Ok((id, abandoned))
+        keys.unwrap(tenant, add.id, &add.wrapped).await?;
+        Ok(add)
     }
 
     /// Wraps a tenant's data keys and secrets with this node's current keys. Returns how many of each it changed.

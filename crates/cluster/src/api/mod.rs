@@ -2,6 +2,7 @@
 
 mod background;
 pub mod backup;
+mod conditional;
 pub mod encryption;
 mod finalize;
 pub mod inspection;

@@ -12,8 +12,8 @@ use hikyaku_cluster::{
     SendFailure, SystemClock, WrappingKeys,
 };
 use hikyaku_metadata::{
-    AddDataKey, EnableEncryption, MergeKeyRing, SetTenantState, TenantId, TenantState, WrappedKey,
-    Wrapper,
+    AddDataKey, Change, Conditional, EnableEncryption, MergeKeyRing, SetTenantState, TenantId,
+    TenantState, WrappedKey, Wrapper,
 };
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Command, Operation, RequestId};
@@ -202,13 +202,22 @@ async fn a_long_poll_returns_uncounted_what_it_cannot_decrypt() {
     assert_eq!((bodies(&received), received[0].receive_count), (vec![7], 1));
 }
 
+async fn rotate(node: &Node, abandons_missing: bool) {
+    let key = node.next_data_key(DEFAULT, abandons_missing).await;
+    let rotation = Conditional {
+        changes: vec![Change::AddDataKey(key.expect("generated"))],
+        ..Conditional::default()
+    };
+    node.change(rotation).await.expect("rotated");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_destroyed_key_is_not_recreated_until_an_operator_abandons_it() {
     let service = Arc::<Service>::default();
     let node = start(&Arc::new(SimDisk::new(1)), &service).await;
     let orders = queue(&node, "orders.fifo", true).await;
     send(&node, &orders, vec![ordered("a", 1)]).await;
-    node.rotate_data_key(DEFAULT, false).await.expect("rotated");
+    rotate(&node, false).await;
     assert!(send(&node, &orders, vec![ordered("a", 1)]).await[0].duplicate);
 
     service.keys.lock().expect("no panic").clear();
@@ -224,13 +233,13 @@ async fn a_destroyed_key_is_not_recreated_until_an_operator_abandons_it() {
     );
     let missing = ChangeKeysError::Key(KeyError::Missing("destroyed".to_owned()));
     assert_eq!(
-        node.rotate_data_key(DEFAULT, false).await,
+        node.next_data_key(DEFAULT, false).await,
         Err(missing.clone())
     );
     assert_eq!(node.reseal(DEFAULT).await, Err(missing));
     assert!(service.keys.lock().expect("no panic").is_empty());
 
-    node.rotate_data_key(DEFAULT, true).await.expect("rotated");
+    rotate(&node, true).await;
     send(&node, &orders, vec![ordered("b", 2)]).await;
     assert!(bodies(&node.received(&orders, up_to(10)).await).contains(&2));
     wait_for_condition(&node, ConditionKind::KeyMissing, false).await;

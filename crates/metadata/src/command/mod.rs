@@ -20,6 +20,8 @@ use crate::command::restore::error::RestoreError;
 use crate::command::restore::queue::{FinishRestore, RestoreQueue};
 use crate::command::restore::subscription::RestoreSubscription;
 use crate::command::restore::tenant::RestoreTenant;
+use crate::command::tenant::change::ChangeError;
+use crate::command::tenant::conditional::Conditional;
 use crate::reply::Reply;
 use crate::state::ClusterState;
 use crate::{
@@ -228,6 +230,8 @@ commands! {
     59 MergeKeyRing -> KeysChanged(Result<(), EncryptionError>),
     /// Replaces a queue's replay order if it has not changed.
     64 ReplaceReplay -> ReplayReplaced(Option<u64>),
+    /// Changes tenants, keys, plans or tokens if its conditions hold.
+    70 Conditional -> Changed(Result<bool, ChangeError>),
 }
 
 /// For callers that choose the command at run time.

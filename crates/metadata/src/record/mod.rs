@@ -20,3 +20,4 @@ pub(crate) mod tenant;
 pub(crate) mod tenant_id;
 pub(crate) mod tenant_settings;
 pub(crate) mod token;
+mod version;

@@ -49,6 +49,9 @@ impl ClusterState {
         }
         self.write_removed(&mut writer, layout);
         self.pending.write(&mut writer);
+        if self.formats.supports(Feature::ConditionalChanges) {
+            self.idempotency_keys.write(&mut writer);
+        }
         writer
     }
 
@@ -76,6 +79,9 @@ impl ClusterState {
         state.restore_indexes()?;
         state.read_removed(&mut reader, layout)?;
         state.pending = Coded::read(&mut reader)?;
+        if state.formats.supports(Feature::ConditionalChanges) {
+            state.idempotency_keys = Coded::read(&mut reader)?;
+        }
         Ok((state, reader))
     }
 

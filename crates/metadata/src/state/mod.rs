@@ -7,6 +7,7 @@ pub(crate) mod changes;
 mod checkpoint;
 mod deliveries;
 mod groups;
+pub(crate) mod idempotency_keys;
 pub(crate) mod invariants;
 mod move_tasks;
 mod nodes;
@@ -23,6 +24,7 @@ use crate::catalogue::Records;
 use crate::record::cluster::{ClusterRecord, ClusterSettings};
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Descriptor, FormatLevel, PartitionId, QueueId};
+use idempotency_keys::IdempotencyKeys;
 use occupancy::Occupancy;
 use redrive::sources::Sources;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,6 +75,7 @@ pub struct ClusterState {
     /// Partitions that have not confirmed the current descriptor, and the version they have
     /// confirmed.
     pub(crate) pending: BTreeMap<QueueId, BTreeMap<PartitionId, u64>>,
+    pub(crate) idempotency_keys: IdempotencyKeys,
     /// Live queues with draining partitions.
     pub(crate) draining: BTreeSet<QueueId>,
     /// Live queues whose descriptors have to be updated; see `redrive/`.
@@ -112,6 +115,7 @@ impl ClusterState {
             freed_names: BTreeMap::new(),
             deleted: BTreeMap::new(),
             pending: BTreeMap::new(),
+            idempotency_keys: IdempotencyKeys::default(),
             draining: BTreeSet::new(),
             outdated: BTreeSet::new(),
             moving: BTreeSet::new(),

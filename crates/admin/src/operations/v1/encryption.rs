@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AuditRule, ChangeKeysError, KeyError, Node};
-use hikyaku_metadata::{SealingKeys, TenantId, Wrapper};
+use hikyaku_metadata::{Change, SealingKeys, TenantId, Wrapper};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -28,6 +28,7 @@ pub(crate) async fn enable(
 ) -> Result<v1::Encryption, Status> {
     let node = &call.service.node()?;
     call.audit.begin(AuditRule::Buffered).await?;
+    check_conditions(call).await?;
     node.enable_encryption().await.map_err(failed)?;
     Ok(state(node))
 }
@@ -50,16 +51,28 @@ pub(crate) async fn rotate(
     let abandons = request.rotation.abandon_missing;
     call.audit.record("abandon_missing", abandons);
     call.audit.begin(AuditRule::Buffered).await?;
-    let (id, abandoned) = node
-        .rotate_data_key(tenant, abandons)
-        .await
-        .map_err(failed)?;
+    let key = node.next_data_key(tenant, abandons).await.map_err(failed)?;
+    let id = key.id;
+    call.change(None, vec![Change::AddDataKey(key)]).await?;
+    Ok(data_key(node, tenant, id))
+}
+
+/// The response to the rotation that has added the key `id`.
+pub(crate) fn data_key(node: &Node, tenant: TenantId, id: u64) -> v1::DataKey {
+    let record = node.catalogue().tenant(tenant);
+    let keys = record.iter().flat_map(|record| &record.ring.keys);
+    let abandoned = keys.filter(|(_, key)| key.is_abandoned);
     let shown = |id: u64| format!("{id:016x}");
-    Ok(v1::DataKey {
+    v1::DataKey {
         tenant: tenant.to_string(),
         id: shown(id),
-        abandoned: abandoned.into_iter().map(shown).collect(),
-    })
+        abandoned: abandoned.map(|(id, _)| shown(*id)).collect(),
+    }
+}
+
+/// For an operation that does only what is still undone, so that a retry can run it again.
+async fn check_conditions(call: &mut Call<'_>) -> Result<(), Status> {
+    call.change(None, Vec::new()).await.map(drop)
 }
 
 pub(crate) async fn reseal(
@@ -80,6 +93,7 @@ pub(crate) async fn reseal(
         ));
     }
     call.audit.begin(AuditRule::Buffered).await?;
+    check_conditions(call).await?;
     node.read_barrier().await.map_err(unavailable)?;
     let due = node
         .catalogue()

@@ -5,51 +5,33 @@ use std::sync::Arc;
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AuditRule, Node};
 use hikyaku_metadata::{
-    AccessKeyRecord, AccessKeyState, ChangeAccessKey, CreateAccessKey, CreateAccessKeyError,
-    CreateRestrictedKey, KeyRestrictions, RestrictAccessKey, RestrictAccessKeyError, SealingKeys,
-    TenantId, TenantRecord,
+    AccessKeyRecord, AccessKeyState, Change, ChangeAccessKey, ChangeError, CreateAccessKey,
+    CreateAccessKeyError, CreateRestrictedKey, IDEMPOTENCY_WINDOW_MS, IdempotencyKey,
+    KeyRestrictions, Resource, RestrictAccessKey, SealingKeys, TenantId, TenantRecord,
 };
 use tonic::Status;
 
 use super::key_policy;
-use crate::operations::request::{
-    expiry, invalid, page, page_size, parse_cursor, reply, unavailable,
-};
+use crate::operations::change::{IDEMPOTENCY_KEY_CHARACTERS_MAX, no_such_key, rejected};
+use crate::operations::request::{expiry, invalid, page, page_size, parse_cursor, unavailable};
 use crate::secrets::{derive_key_id, generate_key_id, generate_secret};
-use crate::service::Call;
-
-/// How long a repeated request returns the secret again.
-const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;
-
-const IDEMPOTENCY_KEY_CHARACTERS_MAX: usize = 255;
+use crate::service::{AdminService, Call};
 
 pub(crate) async fn create(
     call: &mut Call<'_>,
     request: v1::CreateKey,
 ) -> Result<v1::CreatedKey, Status> {
     let (node, new) = (&call.service.node()?, request.key);
-    let sealing = call.service.sealing.as_ref().ok_or_else(|| {
-        Status::failed_precondition(
-            "this node has no sealing key to encrypt secrets with: generate one with `openssl rand -hex 64`, \
-             set auth.sealing_key_file to the same key on every node, and restart them; in development, use \
-             `hikyaku dev --multi-tenant`",
-        )
-    })?;
+    let sealing = sealing_keys(call.service)?;
     let tenant = call.tenant(node, &request.tenant).await?;
     let restrictions = KeyRestrictions {
         policy: key_policy::of_new_key(tenant, &new)?,
         expires_at_ms: expiry(node, new.expires_at.as_deref())?,
     };
-    let id = match &new.idempotency_key {
-        None => generate_key_id(node.entropy()),
-        Some(text) if (1..=IDEMPOTENCY_KEY_CHARACTERS_MAX).contains(&text.chars().count()) => {
-            derive_key_id(tenant, text)
-        }
-        Some(_) => {
-            let reason = format!("must have 1 to {IDEMPOTENCY_KEY_CHARACTERS_MAX} characters");
-            return Err(invalid("idempotency_key", reason));
-        }
-    };
+    let derived = derived_id(tenant, &new, call.idempotency_key)?;
+    let id = derived
+        .clone()
+        .unwrap_or_else(|| generate_key_id(node.entropy()));
     call.audit.record("key", &id);
     if let Some(policy) = &restrictions.policy {
         call.audit.record("policy", policy);
@@ -67,10 +49,11 @@ pub(crate) async fn create(
         },
         restrictions: restrictions.clone(),
     };
-    let existed = match reply(node.create_restricted_key(create).await)? {
-        Ok(()) => false,
-        Err(CreateAccessKeyError::IdTaken) if new.idempotency_key.is_some() => true,
-        Err(error) => return Err(not_created(error)),
+    let changes = vec![Change::CreateRestrictedKey(create)];
+    let existed = match call.try_change(None, changes).await? {
+        Ok(_) => false,
+        Err(ChangeError::NewKey(CreateAccessKeyError::IdTaken)) if derived.is_some() => true,
+        Err(error) => return Err(rejected(&id, error)),
     };
     let owner = node.catalogue().tenant(tenant);
     let record = owner.as_ref().and_then(|owner| owner.keys.get(&id));
@@ -80,6 +63,7 @@ pub(crate) async fn create(
         call.audit.record("existed", true);
         check_repeat(node, record, &new.description, &restrictions)?;
     }
+    call.version = Some(record.version());
     Ok(v1::CreatedKey {
         secret: secret(sealing, tenant, &id, record)?,
         key: to_json(node, tenant, &id, record),
@@ -87,9 +71,29 @@ pub(crate) async fn create(
     })
 }
 
+/// The key that an earlier request with this `Idempotency-Key` has created.
+pub(crate) async fn created_earlier(
+    call: &mut Call<'_>,
+    request: v1::CreateKey,
+    header: IdempotencyKey,
+) -> Result<v1::CreatedKey, Status> {
+    let node = &call.service.node()?;
+    let tenant = call.tenant(node, &request.tenant).await?;
+    let id = derived_id(tenant, &request.key, Some(header))?.ok_or_else(no_such_key)?;
+    let owner = owner(call, node, &id).await?;
+    let record = &owner.keys[&id];
+    call.version = Some(record.version());
+    Ok(v1::CreatedKey {
+        secret: secret(sealing_keys(call.service)?, tenant, &id, record)?,
+        key: to_json(node, tenant, &id, record),
+        existed: true,
+    })
+}
+
 pub(crate) async fn get(call: &mut Call<'_>, request: v1::GetKey) -> Result<v1::AccessKey, Status> {
     let node = &call.service.node()?;
     let owner = owner(call, node, &request.key).await?;
+    call.version = Some(owner.keys[&request.key].version());
     Ok(to_json(
         node,
         owner.tenant,
@@ -170,20 +174,23 @@ pub(crate) async fn update(
             .record("state", format!("{state:?}").to_lowercase());
     }
     call.audit.begin(audit_rule(state)).await?;
-    // The request may end between its commands, so a key is disabled first and enabled last.
-    if state == Some(AccessKeyState::Disabled) {
-        change(node, &key, state).await?;
-    }
+    let mut changes = Vec::new();
     if restrict.policy.is_some() || restrict.expires_at_ms.is_some() {
-        reply(node.restrict_access_key(restrict).await)?.map_err(not_restricted)?;
+        changes.push(Change::RestrictAccessKey(restrict));
     }
-    if state == Some(AccessKeyState::Active) {
-        change(node, &key, state).await?;
+    // The second change may fail, so a key is disabled first and enabled last.
+    match state {
+        Some(AccessKeyState::Disabled) => changes.insert(0, state_change(&key, state)),
+        Some(AccessKeyState::Active) => changes.push(state_change(&key, state)),
+        None => {}
     }
+    call.change(Some(Resource::AccessKey(key.clone())), changes)
+        .await?;
     let owner = node
         .catalogue()
         .owner_of_key(&key)
         .ok_or_else(no_such_key)?;
+    call.version = Some(owner.keys[&key].version());
     Ok(to_json(node, owner.tenant, &key, &owner.keys[&key]))
 }
 
@@ -191,7 +198,7 @@ pub(crate) async fn delete(call: &mut Call<'_>, request: v1::DeleteKey) -> Resul
     let node = &call.service.node()?;
     owner(call, node, &request.key).await?;
     call.audit.begin(AuditRule::Always).await?;
-    change(node, &request.key, None).await
+    change(call, &request.key, None).await
 }
 
 /// The tenant of a key, which is recorded for the audit log. A key outside the caller's scope does not exist.
@@ -212,13 +219,47 @@ pub(crate) async fn owner(
 
 /// Sets the state of a key, or deletes it.
 pub(crate) async fn change(
-    node: &Node,
+    call: &mut Call<'_>,
     key: &str,
     state: Option<AccessKeyState>,
 ) -> Result<(), Status> {
+    let resource = Resource::AccessKey(key.to_owned());
+    call.change(Some(resource), vec![state_change(key, state)])
+        .await?;
+    Ok(())
+}
+
+fn state_change(key: &str, state: Option<AccessKeyState>) -> Change {
     let key = key.to_owned();
-    let changed = reply(node.change_access_key(ChangeAccessKey { key, state }).await)?;
-    changed.map_err(|_| no_such_key())
+    Change::ChangeAccessKey(ChangeAccessKey { key, state })
+}
+
+fn sealing_keys(service: &AdminService) -> Result<&SealingKeys, Status> {
+    service.sealing.as_ref().ok_or_else(|| {
+        Status::failed_precondition(
+            "this node has no sealing key to encrypt secrets with: generate one with `openssl rand -hex 64`, \
+             set auth.sealing_key_file to the same key on every node, and restart them; in development, use \
+             `hikyaku dev --multi-tenant`",
+        )
+    })
+}
+
+/// The id that follows from the idempotency key in the body, or else from the one in the header.
+fn derived_id(
+    tenant: TenantId,
+    new: &v1::NewKey,
+    header: Option<IdempotencyKey>,
+) -> Result<Option<String>, Status> {
+    match &new.idempotency_key {
+        None => Ok(header.map(|header| derive_key_id(tenant, &header.key.to_string()))),
+        Some(text) if (1..=IDEMPOTENCY_KEY_CHARACTERS_MAX).contains(&text.chars().count()) => {
+            Ok(Some(derive_key_id(tenant, text)))
+        }
+        Some(_) => {
+            let reason = format!("must have 1 to {IDEMPOTENCY_KEY_CHARACTERS_MAX} characters");
+            Err(invalid("idempotency_key", reason))
+        }
+    }
 }
 
 /// The rule for an update that sets this state, if any. Only disabling a key is certain to grant nothing.
@@ -281,30 +322,5 @@ fn to_json(node: &Node, tenant: TenantId, id: &str, record: &AccessKeyRecord) ->
         expires_at: expires_at_ms.map(time::format),
         last_used_at: record.last_used_at_ms.map(time::format),
         sealed_by: format!("{:08x}", record.sealed.key),
-    }
-}
-
-fn no_such_key() -> Status {
-    Status::not_found(hikyaku_metadata::ChangeAccessKeyError::NoSuchKey.to_string())
-}
-
-fn not_created(error: CreateAccessKeyError) -> Status {
-    match error {
-        CreateAccessKeyError::NoSuchTenant(_) => Status::not_found(error.to_string()),
-        CreateAccessKeyError::TooLong => invalid("description", error),
-        CreateAccessKeyError::PolicyTooLong => invalid("policy", error),
-        CreateAccessKeyError::Deleted(_)
-        | CreateAccessKeyError::IdTaken
-        | CreateAccessKeyError::NotFinalized
-        | CreateAccessKeyError::TooMany
-        | CreateAccessKeyError::TooManyInAll => Status::failed_precondition(error.to_string()),
-    }
-}
-
-fn not_restricted(error: RestrictAccessKeyError) -> Status {
-    match error {
-        RestrictAccessKeyError::NoSuchKey => no_such_key(),
-        RestrictAccessKeyError::PolicyTooLong => invalid("policy", error),
-        RestrictAccessKeyError::NotFinalized => Status::failed_precondition(error.to_string()),
     }
 }

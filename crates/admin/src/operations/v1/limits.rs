@@ -21,6 +21,7 @@ pub(crate) async fn get(
     let record = record.ok_or_else(|| no_such_tenant(&request.tenant))?;
     let charges = node.storage_of(tenant).await;
     let load = node.tenant_load(tenant).await;
+    call.version = Some(record.version());
     Ok(v1::TenantLimits {
         tenant: tenant.to_string(),
         plan: record.settings.plan.clone(),

@@ -2,11 +2,12 @@
 
 use hikyaku_admin_api::v1;
 use hikyaku_cluster::AuditRule;
-use hikyaku_metadata::{PlanRecord, SetPlan, SetPlanError};
+use hikyaku_metadata::{Change, PlanRecord, Resource, SetPlan, UpdatePlan};
 use tonic::Status;
 
 use super::limits;
-use crate::operations::request::{invalid, page, page_size, reply, unavailable};
+use crate::operations::change::no_such_plan;
+use crate::operations::request::{page, page_size, unavailable};
 use crate::service::Call;
 
 pub(crate) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1::Plan, Status> {
@@ -15,26 +16,42 @@ pub(crate) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1:
     for (limit, value) in limits.iter() {
         limits::audit(call, limit, Some(value));
     }
-    call.audit.begin(AuditRule::Buffered).await?;
     let set = SetPlan {
         name: name.clone(),
         limits: Some(limits),
     };
-    let result = reply(call.service.node()?.set_plan(set).await)?;
-    result.map_err(|error| rejected(&name, error))?;
-    Ok(v1::Plan {
+    change(call, &name, Change::SetPlan(set)).await?;
+    let written = PlanRecord {
         name,
-        limits: limits::to_json(limits),
-    })
+        limits,
+        revision: 0,
+    };
+    call.version = Some(written.version());
+    Ok(to_json(&written))
 }
 
-pub(crate) async fn get(call: &Call<'_>, request: v1::GetPlan) -> Result<v1::Plan, Status> {
+pub(crate) async fn update(
+    call: &mut Call<'_>,
+    request: v1::UpdatePlan,
+) -> Result<v1::UpdatedPlan, Status> {
+    let (name, limits) = (request.name, limits::from_patch(request.changes.limits)?);
+    call.audit.record("plan", &name);
+    for (limit, value) in &limits {
+        limits::audit(call, *limit, *value);
+    }
+    let update = UpdatePlan {
+        name: name.clone(),
+        limits,
+    };
+    let existed = change(call, &name, Change::UpdatePlan(update)).await?;
+    let plan = current(call, &name)?;
+    Ok(v1::UpdatedPlan { plan, existed })
+}
+
+pub(crate) async fn get(call: &mut Call<'_>, request: v1::GetPlan) -> Result<v1::Plan, Status> {
     let node = call.service.node()?;
     node.read_barrier().await.map_err(unavailable)?;
-    let plan = node.catalogue().plan(&request.name);
-    plan.as_deref()
-        .map(to_json)
-        .ok_or_else(|| no_such_plan(&request.name))
+    current(call, &request.name)
 }
 
 pub(crate) async fn list(
@@ -51,35 +68,31 @@ pub(crate) async fn list(
 
 pub(crate) async fn delete(call: &mut Call<'_>, request: v1::DeletePlan) -> Result<(), Status> {
     call.audit.record("plan", &request.name);
-    call.audit.begin(AuditRule::Buffered).await?;
     let set = SetPlan {
         name: request.name.clone(),
         limits: None,
     };
-    let result = reply(call.service.node()?.set_plan(set).await)?;
-    result
-        .map(drop)
-        .map_err(|error| rejected(&request.name, error))
+    change(call, &request.name, Change::SetPlan(set)).await?;
+    Ok(())
+}
+
+/// Returns whether the plan existed before.
+async fn change(call: &mut Call<'_>, name: &str, change: Change) -> Result<bool, Status> {
+    call.audit.begin(AuditRule::Buffered).await?;
+    let plan = Resource::Plan(name.to_owned());
+    call.change(Some(plan), vec![change]).await
+}
+
+fn current(call: &mut Call<'_>, name: &str) -> Result<v1::Plan, Status> {
+    let record = call.service.node()?.catalogue().plan(name);
+    let record = record.ok_or_else(|| no_such_plan(name))?;
+    call.version = Some(record.version());
+    Ok(to_json(&record))
 }
 
 fn to_json(record: &PlanRecord) -> v1::Plan {
     v1::Plan {
         name: record.name.clone(),
         limits: limits::to_json(record.limits),
-    }
-}
-
-fn no_such_plan(name: &str) -> Status {
-    Status::not_found(format!("plan {name:?} does not exist"))
-}
-
-fn rejected(name: &str, error: SetPlanError) -> Status {
-    match error {
-        SetPlanError::InvalidName => invalid("name", error),
-        SetPlanError::InvalidLimit(_) => invalid("limits", error),
-        SetPlanError::NoSuchPlan => no_such_plan(name),
-        SetPlanError::NotFinalized | SetPlanError::TooMany | SetPlanError::InUse(_) => {
-            Status::failed_precondition(error.to_string())
-        }
     }
 }

@@ -3,15 +3,16 @@
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AuditRule, Node};
 use hikyaku_metadata::{
-    CreateTenant, CreateTenantError, ProvisionTenant, SetTenantState, SetTenantStateError,
-    SettingsPatch, TenantId, TenantRecord, TenantSettings, TenantState, UpdateTenant,
-    UpdateTenantError, is_label_key, is_label_value,
+    Change, ChangeError, CreateTenant, CreateTenantError, ProvisionTenant, Resource,
+    SetTenantState, SetTenantStateError, SettingsPatch, TenantId, TenantRecord, TenantSettings,
+    TenantState, UpdateTenant, UpdateTenantError, is_label_key, is_label_value,
 };
 use tonic::Status;
 
 use super::{erasure, limits};
+use crate::operations::change::rejected;
 use crate::operations::request::{
-    invalid, invalid_cursor, no_such_tenant, page, page_size, reply, unavailable,
+    invalid, invalid_cursor, no_such_tenant, page, page_size, unavailable,
 };
 use crate::service::Call;
 
@@ -42,16 +43,19 @@ pub(crate) async fn create(
     let provision = ProvisionTenant {
         create: CreateTenant {
             tenant,
-            name: request.name,
+            name: request.name.clone(),
         },
         patch: patch.clone(),
     };
-    let existed = match reply(node.provision_tenant(provision).await)? {
-        Err(UpdateTenantError::Create(CreateTenantError::NameTaken(owner))) if given.is_none() => {
+    let changes = vec![Change::ProvisionTenant(provision)];
+    let existed = match call.try_change(None, changes).await? {
+        Err(ChangeError::Tenant(UpdateTenantError::Create(CreateTenantError::NameTaken(
+            owner,
+        )))) if given.is_none() => {
             tenant = owner;
             true
         }
-        result => result.map_err(rejected)?,
+        result => result.map_err(|error| rejected(&request.name, error))?,
     };
     if tenant != intended {
         call.audit.record("tenant", tenant);
@@ -65,6 +69,7 @@ pub(crate) async fn create(
             "tenant {tenant} already has this name, with a different value of `{field}`"
         )));
     }
+    call.version = Some(record.version());
     Ok(v1::CreatedTenant {
         tenant: to_json(node, &record),
         existed,
@@ -75,7 +80,7 @@ pub(crate) async fn get(call: &mut Call<'_>, request: v1::GetTenant) -> Result<v
     let node = &call.service.node()?;
     let tenant = call.tenant(node, &request.tenant).await?;
     node.read_barrier().await.map_err(unavailable)?;
-    current(node, tenant, &request.tenant)
+    current(call, node, tenant, &request.tenant)
 }
 
 pub(crate) async fn list(
@@ -133,21 +138,21 @@ pub(crate) async fn update(
             SetTenantStateError::DefaultStays.to_string(),
         ));
     }
+    let mut changes = Vec::new();
     if !patch.is_empty() {
-        // The intent has to include the state, which is set after the patch.
-        if let Some(state) = state {
-            call.audit.record("state", state);
-        }
-        let rule = state.map_or(AuditRule::Buffered, rule_of_state);
-        call.audit.begin(rule).await?;
-        let updated = reply(node.update_tenant(UpdateTenant { tenant, patch }).await)?;
-        updated.map_err(rejected)?;
+        changes.push(Change::UpdateTenant(UpdateTenant { tenant, patch }));
     }
-    match state {
-        Some(state) => set_state(call, node, tenant, state).await?,
-        None => node.read_barrier().await.map_err(unavailable)?,
+    if let Some(state) = state {
+        call.audit.record("state", state);
+        changes.push(Change::SetTenantState(SetTenantState { tenant, state }));
     }
-    current(node, tenant, &request.tenant)
+    if changes.is_empty() {
+        node.read_barrier().await.map_err(unavailable)?;
+    }
+    let rule = state.map_or(AuditRule::Buffered, rule_of_state);
+    call.audit.begin(rule).await?;
+    call.change(Some(Resource::Tenant(tenant)), changes).await?;
+    current(call, node, tenant, &request.tenant)
 }
 
 pub(crate) async fn delete(
@@ -156,26 +161,20 @@ pub(crate) async fn delete(
 ) -> Result<v1::Tenant, Status> {
     let node = &call.service.node()?;
     let tenant = call.tenant(node, &request.tenant).await?;
-    set_state(call, node, tenant, TenantState::Deleted).await?;
-    current(node, tenant, &request.tenant)
+    set_state(call, tenant, TenantState::Deleted).await?;
+    current(call, node, tenant, &request.tenant)
 }
 
 pub(crate) async fn set_state(
     call: &mut Call<'_>,
-    node: &Node,
     tenant: TenantId,
     state: TenantState,
 ) -> Result<(), Status> {
     call.audit.record("state", state);
     call.audit.begin(rule_of_state(state)).await?;
-    let command = SetTenantState { tenant, state };
-    match reply(node.set_tenant_state(command).await)? {
-        Ok(_) => Ok(()),
-        Err(error @ SetTenantStateError::NoSuchTenant(_)) => {
-            Err(Status::not_found(error.to_string()))
-        }
-        Err(error) => Err(Status::failed_precondition(error.to_string())),
-    }
+    let changes = vec![Change::SetTenantState(SetTenantState { tenant, state })];
+    call.change(Some(Resource::Tenant(tenant)), changes).await?;
+    Ok(())
 }
 
 fn rule_of_state(state: TenantState) -> AuditRule {
@@ -185,9 +184,15 @@ fn rule_of_state(state: TenantState) -> AuditRule {
     }
 }
 
-fn current(node: &Node, tenant: TenantId, meant: &str) -> Result<v1::Tenant, Status> {
+fn current(
+    call: &mut Call<'_>,
+    node: &Node,
+    tenant: TenantId,
+    meant: &str,
+) -> Result<v1::Tenant, Status> {
     let record = node.catalogue().tenant_or_default(tenant);
     let record = record.ok_or_else(|| no_such_tenant(meant))?;
+    call.version = Some(record.version());
     Ok(to_json(node, &record))
 }
 
@@ -254,19 +259,4 @@ fn first_difference(patch: &SettingsPatch, settings: &TenantSettings) -> Option<
     fields
         .into_iter()
         .find_map(|(field, differs)| differs.then_some(field))
-}
-
-fn rejected(error: UpdateTenantError) -> Status {
-    match error {
-        UpdateTenantError::NoSuchTenant(_) => Status::not_found(error.to_string()),
-        UpdateTenantError::NoSuchPlan => invalid("plan", error),
-        UpdateTenantError::InvalidLimit(_) => invalid("limits", error),
-        UpdateTenantError::InvalidLabel | UpdateTenantError::TooManyLabels => {
-            invalid("labels", error)
-        }
-        UpdateTenantError::Create(CreateTenantError::InvalidName) => invalid("name", error),
-        UpdateTenantError::NotFinalized
-        | UpdateTenantError::Deleted(_)
-        | UpdateTenantError::Create(_) => Status::failed_precondition(error.to_string()),
-    }
 }

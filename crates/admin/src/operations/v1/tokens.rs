@@ -3,12 +3,13 @@
 use hikyaku_admin_api::Role;
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::AuditRule;
-use hikyaku_metadata::{CreateToken, DeleteToken, TokenError, TokenRecord, TokenRole};
+use hikyaku_metadata::{Change, CreateToken, DeleteToken, Resource, TokenRecord, TokenRole};
 use tonic::Status;
 
 use crate::caller::Credential;
 use crate::named_token;
-use crate::operations::request::{expiry, invalid, page, page_size, reply, unavailable};
+use crate::operations::change::rejected;
+use crate::operations::request::{expiry, invalid, page, page_size, unavailable};
 use crate::service::Call;
 
 pub(crate) async fn create(
@@ -44,10 +45,13 @@ pub(crate) async fn create(
         digest: named_token::digest(&secret),
         expires_at_ms,
     };
-    let created = reply(node.create_token(create).await)?;
+    let created = call
+        .try_change(None, vec![Change::CreateToken(create)])
+        .await?;
     created.map_err(|error| rejected(&name, error))?;
     let record = node.catalogue().token(&name);
     let record = record.ok_or_else(|| Status::aborted("the new token has already been deleted"))?;
+    call.version = Some(record.version());
     Ok(v1::CreatedToken {
         token: to_json(&record),
         secret,
@@ -70,9 +74,9 @@ pub(crate) async fn delete(call: &mut Call<'_>, request: v1::DeleteToken) -> Res
     let name = request.name;
     call.audit.record("token", &name);
     call.audit.begin(AuditRule::Always).await?;
-    let delete = DeleteToken { name: name.clone() };
-    let deleted = reply(call.service.node()?.delete_token(delete).await)?;
-    deleted.map_err(|error| rejected(&name, error))
+    let changes = vec![Change::DeleteToken(DeleteToken { name: name.clone() })];
+    call.change(Some(Resource::Token(name)), changes).await?;
+    Ok(())
 }
 
 pub(crate) async fn identity(call: &Call<'_>, _: v1::GetIdentity) -> Result<v1::Identity, Status> {
@@ -94,17 +98,5 @@ fn to_json(record: &TokenRecord) -> v1::Token {
         tenant: tenant.map(|it| it.to_string()),
         created_at: time::format(record.created_at_ms),
         expires_at: record.expires_at_ms.map(time::format),
-    }
-}
-
-fn rejected(name: &str, error: TokenError) -> Status {
-    match error {
-        TokenError::InvalidName => invalid("name", error),
-        TokenError::NameTaken => Status::already_exists(format!("token {name:?} already exists")),
-        TokenError::NoSuchToken => Status::not_found(format!("token {name:?} does not exist")),
-        TokenError::NoSuchTenant(_) => Status::not_found(error.to_string()),
-        TokenError::NotFinalized | TokenError::TooMany => {
-            Status::failed_precondition(error.to_string())
-        }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::limits::{self, LimitArgs};
 use crate::commands::block_on;
-use crate::connection::admin::{Connection, Rejected};
+use crate::connection::admin::{Connection, Rejected, Unsupported};
 use crate::connection::{ConnectionArgs, pages};
 use crate::output::table::Table;
 use crate::output::{confirm, note};
@@ -56,6 +56,33 @@ impl Plan {
 
 async fn set(args: &ConnectionArgs, name: String, changes: &LimitArgs) -> anyhow::Result<()> {
     let mut connection = Connection::open(args).await?;
+    let update = v1::UpdatePlan {
+        name: name.clone(),
+        changes: v1::PlanChanges {
+            limits: changes.patch(),
+        },
+    };
+    let v1::UpdatedPlan { plan, existed } = match connection.request(&update).await {
+        Err(error)
+            if error.is::<Unsupported>() || Rejected::is(&error, Code::FailedPrecondition) =>
+        {
+            replace(&mut connection, name, changes).await?
+        }
+        result => result?,
+    };
+    if !existed {
+        note("created a new plan");
+    }
+    args.output
+        .print(&table(std::slice::from_ref(&plan)), || json!(plan))
+}
+
+/// Reads and replaces a plan, in a cluster that cannot patch it yet.
+async fn replace(
+    connection: &mut Connection,
+    name: String,
+    changes: &LimitArgs,
+) -> anyhow::Result<v1::UpdatedPlan> {
     let current = match connection
         .request(&v1::GetPlan { name: name.clone() })
         .await
@@ -67,11 +94,11 @@ async fn set(args: &ConnectionArgs, name: String, changes: &LimitArgs) -> anyhow
         limits: changes.applied_to(current.unwrap_or_default()),
     };
     let plan = connection.request(&v1::PutPlan { name, plan }).await?;
-    if current.is_none() {
-        note("created a new plan");
-    }
-    args.output
-        .print(&table(std::slice::from_ref(&plan)), || json!(plan))
+    note(
+        "warning: until the cluster is upgraded and finalized, concurrent changes of a plan can be lost",
+    );
+    let existed = current.is_some();
+    Ok(v1::UpdatedPlan { plan, existed })
 }
 
 async fn list(args: &ConnectionArgs) -> anyhow::Result<()> {

@@ -1,6 +1,8 @@
 //! Commands about tenants and their access keys.
 
+pub(crate) mod change;
 pub(crate) mod change_access_key;
+pub(crate) mod conditional;
 pub(crate) mod create_access_key;
 pub(crate) mod create_tenant;
 pub(crate) mod restrict_access_key;

@@ -1,4 +1,4 @@
-//! SetPlan: creates, replaces or deletes a plan.
+//! SetPlan and UpdatePlan: create, change or delete a plan.
 
 use crate::catalogue::table::Removal;
 use crate::coded::{fields, variants};
@@ -8,6 +8,7 @@ use crate::record::tenant::{TENANT_NAME_BYTES_MAX, is_name};
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
 use hikyaku_queue::Feature;
+use std::collections::BTreeMap;
 
 /// Sets all limits of a plan, or deletes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +17,15 @@ pub struct SetPlan {
     pub name: String,
     /// Its limits; `None` deletes the plan.
     pub limits: Option<Limits>,
+}
+
+/// Changes some limits of a plan, which is created if it does not exist.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UpdatePlan {
+    /// The name, in the form of a tenant's name.
+    pub name: String,
+    /// The limits that change; `None` unsets.
+    pub limits: BTreeMap<Limit, Option<u64>>,
 }
 
 /// Why the plan was not changed.
@@ -75,6 +85,19 @@ impl SetPlan {
     }
 }
 
+impl UpdatePlan {
+    /// Returns whether the plan existed before.
+    pub(crate) fn apply(self, state: &mut ClusterState) -> Result<bool, SetPlanError> {
+        let current = state.records.plans.get(&self.name);
+        let mut limits = current.map(|plan| plan.limits).unwrap_or_default();
+        for (limit, value) in self.limits {
+            limits.set(limit, value);
+        }
+        let (name, limits) = (self.name, Some(limits));
+        SetPlan { name, limits }.apply(state)
+    }
+}
+
 fn delete(name: String, state: &mut ClusterState) -> Result<(), SetPlanError> {
     let assigned = state
         .tenants()
@@ -90,6 +113,7 @@ fn delete(name: String, state: &mut ClusterState) -> Result<(), SetPlanError> {
 }
 
 fields! { SetPlan { name, limits } }
+fields! { UpdatePlan { name, limits } }
 
 variants!(SetPlanError, "error of setting a plan", {
     1 => NotFinalized,

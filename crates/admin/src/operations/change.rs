@@ -1,0 +1,153 @@
+//! How handlers change tenants, keys, plans and tokens: in one command, with the conditions of their request.
+
+use hikyaku_metadata::{
+    Change, ChangeError, Conditional, CreateAccessKeyError, CreateTenantError, Resource,
+    RestrictAccessKeyError, SetPlanError, SetTenantStateError, TokenError, UpdateTenantError,
+};
+use tonic::Status;
+use tonic::metadata::MetadataValue;
+
+use super::request::{in_field, invalid, reply};
+use crate::service::Call;
+
+/// The header with the client's id for a request and its retries.
+pub(crate) const IDEMPOTENCY_KEY: &str = "Idempotency-Key";
+
+pub(crate) const IDEMPOTENCY_KEY_CHARACTERS_MAX: usize = 255;
+
+/// The metadata of a [`Status`] that marks the failure of a precondition that the client has set.
+pub(crate) const PRECONDITION: &str = "hikyaku-precondition";
+
+impl Call<'_> {
+    /// Makes all changes of the request, whose preconditions are about `resource`. Returns whether a tenant or plan that
+    /// they would create existed before.
+    pub(crate) async fn change(
+        &mut self,
+        resource: Option<Resource>,
+        changes: Vec<Change>,
+    ) -> Result<bool, Status> {
+        let name = match &resource {
+            Some(Resource::Plan(name) | Resource::Token(name)) => name.clone(),
+            Some(Resource::Tenant(_) | Resource::AccessKey(_)) | None => String::new(),
+        };
+        let result = self.try_change(resource, changes).await?;
+        result.map_err(|error| rejected(&name, error))
+    }
+
+    /// Like [`Call::change`], for a handler that recovers from some rejections.
+    pub(crate) async fn try_change(
+        &mut self,
+        resource: Option<Resource>,
+        changes: Vec<Change>,
+    ) -> Result<Result<bool, ChangeError>, Status> {
+        let request = Conditional {
+            resource,
+            preconditions: std::mem::take(&mut self.preconditions),
+            idempotency_key: self.idempotency_key.take(),
+            changes,
+        };
+        if request == Conditional::default() {
+            return Ok(Ok(false));
+        }
+        reply(self.service.node()?.change(request).await)
+    }
+}
+
+pub(crate) fn precondition_failed() -> Status {
+    let mut status = Status::failed_precondition(ChangeError::PreconditionFailed.to_string());
+    status
+        .metadata_mut()
+        .insert(PRECONDITION, MetadataValue::from_static("failed"));
+    status
+}
+
+/// The error for a rejected change of the resource `name`.
+pub(super) fn rejected(name: &str, error: ChangeError) -> Status {
+    let message = error.to_string();
+    match error {
+        ChangeError::PreconditionFailed => precondition_failed(),
+        ChangeError::Repeated(_) | ChangeError::IdempotencyKeyReused => {
+            in_field(IDEMPOTENCY_KEY, Status::already_exists(message))
+        }
+        ChangeError::TooManyIdempotencyKeys => {
+            in_field(IDEMPOTENCY_KEY, Status::resource_exhausted(message))
+        }
+        ChangeError::TenantState(SetTenantStateError::NoSuchTenant(_))
+        | ChangeError::KeyState(_) => Status::not_found(message),
+        ChangeError::NotFinalized | ChangeError::TenantState(_) | ChangeError::DataKey(_) => {
+            Status::failed_precondition(message)
+        }
+        ChangeError::Tenant(error) => of_tenant(error),
+        ChangeError::Plan(error) => of_plan(name, error),
+        ChangeError::NewKey(error) => of_new_key(error),
+        ChangeError::KeyRestrictions(error) => of_restrictions(error),
+        ChangeError::Token(error) => of_token(name, error),
+    }
+}
+
+fn of_tenant(error: UpdateTenantError) -> Status {
+    match error {
+        UpdateTenantError::NoSuchTenant(_) => Status::not_found(error.to_string()),
+        UpdateTenantError::NoSuchPlan => invalid("plan", error),
+        UpdateTenantError::InvalidLimit(_) => invalid("limits", error),
+        UpdateTenantError::InvalidLabel | UpdateTenantError::TooManyLabels => {
+            invalid("labels", error)
+        }
+        UpdateTenantError::Create(CreateTenantError::InvalidName) => invalid("name", error),
+        UpdateTenantError::NotFinalized
+        | UpdateTenantError::Deleted(_)
+        | UpdateTenantError::Create(_) => Status::failed_precondition(error.to_string()),
+    }
+}
+
+pub(super) fn no_such_plan(name: &str) -> Status {
+    Status::not_found(format!("plan {name:?} does not exist"))
+}
+
+fn of_plan(name: &str, error: SetPlanError) -> Status {
+    match error {
+        SetPlanError::InvalidName => invalid("name", error),
+        SetPlanError::InvalidLimit(_) => invalid("limits", error),
+        SetPlanError::NoSuchPlan => no_such_plan(name),
+        SetPlanError::NotFinalized | SetPlanError::TooMany | SetPlanError::InUse(_) => {
+            Status::failed_precondition(error.to_string())
+        }
+    }
+}
+
+pub(super) fn no_such_key() -> Status {
+    Status::not_found(hikyaku_metadata::ChangeAccessKeyError::NoSuchKey.to_string())
+}
+
+fn of_new_key(error: CreateAccessKeyError) -> Status {
+    match error {
+        CreateAccessKeyError::NoSuchTenant(_) => Status::not_found(error.to_string()),
+        CreateAccessKeyError::TooLong => invalid("description", error),
+        CreateAccessKeyError::PolicyTooLong => invalid("policy", error),
+        CreateAccessKeyError::Deleted(_)
+        | CreateAccessKeyError::IdTaken
+        | CreateAccessKeyError::NotFinalized
+        | CreateAccessKeyError::TooMany
+        | CreateAccessKeyError::TooManyInAll => Status::failed_precondition(error.to_string()),
+    }
+}
+
+fn of_restrictions(error: RestrictAccessKeyError) -> Status {
+    match error {
+        RestrictAccessKeyError::NoSuchKey => no_such_key(),
+        RestrictAccessKeyError::PolicyTooLong => invalid("policy", error),
+        RestrictAccessKeyError::NotFinalized => Status::failed_precondition(error.to_string()),
+    }
+}
+
+fn of_token(name: &str, error: TokenError) -> Status {
+    match error {
+        TokenError::InvalidName => invalid("name", error),
+        TokenError::NameTaken => Status::already_exists(format!("token {name:?} already exists")),
+        TokenError::NoSuchToken => Status::not_found(format!("token {name:?} does not exist")),
+        TokenError::NoSuchTenant(_) => Status::not_found(error.to_string()),
+        TokenError::NotFinalized | TokenError::TooMany => {
+            Status::failed_precondition(error.to_string())
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! The changes that can be made conditionally, and their errors.
+
+use super::change_access_key::{ChangeAccessKey, ChangeAccessKeyError};
+use super::create_access_key::{CreateAccessKeyError, CreateRestrictedKey};
+use super::restrict_access_key::{RestrictAccessKey, RestrictAccessKeyError};
+use super::set_plan::{SetPlan, SetPlanError, UpdatePlan};
+use super::set_tenant_state::{SetTenantState, SetTenantStateError};
+use super::tokens::{CreateToken, DeleteToken, TokenError};
+use super::update_tenant::{ProvisionTenant, UpdateTenant, UpdateTenantError};
+use crate::coded::variants;
+use crate::command::encryption::add_data_key::AddDataKey;
+use crate::command::encryption::error::EncryptionError;
+use crate::state::ClusterState;
+use crate::state::idempotency_keys::Affected;
+
+/// A change of a tenant, a plan, a key or a token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    /// Creates a tenant.
+    ProvisionTenant(ProvisionTenant),
+    /// Changes the settings of a tenant.
+    UpdateTenant(UpdateTenant),
+    /// Suspends, resumes or deletes a tenant.
+    SetTenantState(SetTenantState),
+    /// Replaces or deletes a plan.
+    SetPlan(SetPlan),
+    /// Changes some limits of a plan.
+    UpdatePlan(UpdatePlan),
+    /// Creates an access key.
+    CreateRestrictedKey(CreateRestrictedKey),
+    /// Changes the policy or expiry of an access key.
+    RestrictAccessKey(RestrictAccessKey),
+    /// Enables, disables or deletes an access key.
+    ChangeAccessKey(ChangeAccessKey),
+    /// Creates a token.
+    CreateToken(CreateToken),
+    /// Deletes a token.
+    DeleteToken(DeleteToken),
+    /// Rotates a data key.
+    AddDataKey(AddDataKey),
+}
+
+/// Why a change was not made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// The cluster's format level is too low.
+    #[error(
+        "preconditions, idempotency keys and patches of plans require `hikyaku cluster finalize`"
+    )]
+    NotFinalized,
+    /// The resource has another version.
+    #[error("the resource's current version does not meet the precondition")]
+    PreconditionFailed,
+    /// The same request has already taken effect.
+    #[error("this request has already taken effect")]
+    Repeated(Affected),
+    /// Another request has used the idempotency key.
+    #[error("this idempotency key was already used for another request")]
+    IdempotencyKeyReused,
+    /// The caller's scope has no room for another idempotency key.
+    #[error("too many idempotency keys in the last 24 hours; retry later, or without one")]
+    TooManyIdempotencyKeys,
+    /// A tenant was not created or changed.
+    #[error(transparent)]
+    Tenant(#[from] UpdateTenantError),
+    /// A tenant's state was not set.
+    #[error(transparent)]
+    TenantState(#[from] SetTenantStateError),
+    /// A plan was not changed.
+    #[error(transparent)]
+    Plan(#[from] SetPlanError),
+    /// An access key was not created.
+    #[error(transparent)]
+    NewKey(#[from] CreateAccessKeyError),
+    /// An access key's restrictions were not changed.
+    #[error(transparent)]
+    KeyRestrictions(#[from] RestrictAccessKeyError),
+    /// An access key's state was not set.
+    #[error(transparent)]
+    KeyState(#[from] ChangeAccessKeyError),
+    /// A token was not created or deleted.
+    #[error(transparent)]
+    Token(#[from] TokenError),
+    /// A data key was not added.
+    #[error(transparent)]
+    DataKey(#[from] EncryptionError),
+}
+
+impl Change {
+    /// Returns whether a tenant or plan that it would create existed before.
+    pub(super) fn apply(self, state: &mut ClusterState) -> Result<bool, ChangeError> {
+        match self {
+            Self::ProvisionTenant(command) => return Ok(command.apply(state)?),
+            Self::UpdateTenant(command) => command.apply(state)?,
+            Self::SetTenantState(command) => command.apply(state).map(drop)?,
+            Self::SetPlan(command) => return Ok(command.apply(state)?),
+            Self::UpdatePlan(command) => return Ok(command.apply(state)?),
+            Self::CreateRestrictedKey(command) => command.apply(state)?,
+            Self::RestrictAccessKey(command) => command.apply(state)?,
+            Self::ChangeAccessKey(command) => command.apply(state)?,
+            Self::CreateToken(command) => command.apply(state)?,
+            Self::DeleteToken(command) => command.apply(state)?,
+            Self::AddDataKey(command) => command.apply(state)?,
+        }
+        Ok(false)
+    }
+
+    pub(super) fn affected(&self) -> Affected {
+        let (tenant, data_key) = match self {
+            Self::ProvisionTenant(command) => (Some(command.create.tenant), None),
+            Self::UpdateTenant(command) => (Some(command.tenant), None),
+            Self::SetTenantState(command) => (Some(command.tenant), None),
+            Self::CreateRestrictedKey(command) => (Some(command.create.tenant), None),
+            Self::AddDataKey(command) => (Some(command.tenant), Some(command.id)),
+            Self::SetPlan(_)
+            | Self::UpdatePlan(_)
+            | Self::RestrictAccessKey(_)
+            | Self::ChangeAccessKey(_)
+            | Self::CreateToken(_)
+            | Self::DeleteToken(_) => (None, None),
+        };
+        Affected { tenant, data_key }
+    }
+}
+
+variants!(Change, "conditional change", {
+    1 => ProvisionTenant(command),
+    2 => UpdateTenant(command),
+    3 => SetTenantState(command),
+    4 => SetPlan(command),
+    5 => UpdatePlan(command),
+    6 => CreateRestrictedKey(command),
+    7 => RestrictAccessKey(command),
+    8 => ChangeAccessKey(command),
+    9 => CreateToken(command),
+    10 => DeleteToken(command),
+    11 => AddDataKey(command),
+});
+
+variants!(ChangeError, "error of a conditional change", {
+    1 => NotFinalized,
+    2 => PreconditionFailed,
+    3 => Repeated(affected),
+    4 => IdempotencyKeyReused,
+    5 => TooManyIdempotencyKeys,
+    6 => Tenant(error),
+    7 => TenantState(error),
+    8 => Plan(error),
+    9 => NewKey(error),
+    10 => KeyRestrictions(error),
+    11 => KeyState(error),
+    12 => Token(error),
+    13 => DataKey(error),
+});
