@@ -3,16 +3,16 @@
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AuditRule, Node};
 use hikyaku_metadata::{
-    Change, ChangeError, CreateTenant, CreateTenantError, ProvisionTenant, Resource,
-    SetTenantState, SetTenantStateError, SettingsPatch, TenantId, TenantRecord, TenantSettings,
-    TenantState, UpdateTenant, UpdateTenantError, is_label_key, is_label_value,
+    Change, ChangeError, CreateTenant, CreateTenantError, DEFAULT_TENANT_NAME, ProvisionTenant,
+    Resource, SetTenantState, SetTenantStateError, SettingsPatch, TenantId, TenantRecord,
+    TenantSettings, TenantState, UpdateTenant, UpdateTenantError, is_label_key, is_label_value,
 };
 use tonic::Status;
 
 use super::{erasure, limits};
 use crate::operations::change::rejected;
 use crate::operations::request::{
-    invalid, invalid_cursor, no_such_tenant, page, page_size, unavailable,
+    in_field, invalid, invalid_cursor, no_such_tenant, page, page_size, unavailable,
 };
 use crate::service::Call;
 
@@ -23,6 +23,11 @@ pub(crate) async fn create(
     call.audit.record("name", &request.name);
     let given = request.id.as_deref().map(TenantId::parse).transpose();
     let given = given.map_err(|error| invalid("id", error))?;
+    // A sign-up under this name would otherwise be given the operator's own tenant.
+    if request.name == DEFAULT_TENANT_NAME && given != Some(TenantId::DEFAULT) {
+        let message = format!("the name {DEFAULT_TENANT_NAME:?} is reserved");
+        return Err(in_field("name", Status::already_exists(message)));
+    }
     let limits = limits::from_json(request.limits)?;
     let labels = request.labels.into_iter();
     let patch = SettingsPatch {
