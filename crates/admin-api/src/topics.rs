@@ -75,7 +75,8 @@ pub struct SubscriptionDescription {
     pub arn: String,
     /// `sqs`, `http` or `https`.
     pub protocol: String,
-    /// A queue's ARN, or a URL whose password is replaced by `****`.
+    /// A queue's ARN, or a URL whose password is replaced by `****`. A role that cannot change topics gets
+    /// `SCHEME://HOST/****NUMBER`.
     pub endpoint: String,
     /// The id of the tenant that made it, if that is not the topic's owner. Only that tenant can change it.
     #[serde(skip_serializing_if = "Option::is_none")]

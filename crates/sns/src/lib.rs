@@ -20,6 +20,7 @@ pub mod message;
 mod message_attributes;
 pub mod policy;
 pub mod publication;
+pub mod redaction;
 pub mod request;
 pub mod response;
 pub mod subscription_attributes;

@@ -4,6 +4,7 @@
 
 use hikyaku_admin_api::admin_operations;
 use hikyaku_cluster::AuditRule;
+use hikyaku_sns::redaction::redacted;
 use hikyaku_sqs::action::Action;
 use serde_json::Value;
 
@@ -98,9 +99,7 @@ impl ActionAudit {
             Field::InitialTags => target.with("tags", names("tags")),
             Field::TagKeys => target.with("tags", names("TagKeys")),
             Field::RemoveTags => target.with("removed_tags", names("RemoveTags")),
-            Field::Endpoint => {
-                target.with("endpoint", input["Endpoint"].as_str().and_then(endpoint))
-            }
+            Field::Endpoint => target.with("endpoint", input["Endpoint"].as_str().map(redacted)),
             Field::SubscriptionArn => target
                 .with("topic", arn_part(5))
                 .with("subscription", arn_part(6)),
@@ -112,26 +111,11 @@ impl ActionAudit {
     }
 }
 
-/// A subscription's queue, or the scheme and host of its URL, whose other parts may be secret.
-fn endpoint(text: &str) -> Option<String> {
-    let Some((scheme, rest)) = text.split_once("://") else {
-        return (!text.contains(['@', '/', '?'])).then(|| text.to_owned());
-    };
-    let authority = rest.split(['/', '?', '#']).next()?;
-    let host = authority.rsplit('@').next()?;
-    // What looks like a port may be the start of a password with an unescaped slash.
-    let host = match host.rsplit_once(':') {
-        Some((name, _)) if !host.ends_with(']') => name,
-        Some(_) | None => host,
-    };
-    Some(format!("{scheme}://{host}"))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use super::{ActionAudit, endpoint};
+    use super::ActionAudit;
 
     #[test]
     fn a_field_that_the_action_ignores_does_not_replace_its_target() {
@@ -164,22 +148,6 @@ mod tests {
             let audited = ActionAudit::of(action).target(input.as_bytes()).0;
             let audited: Vec<_> = audited.iter().map(|(a, b)| format!("{a}={b}")).collect();
             assert_eq!(audited.join(" "), expected);
-        }
-    }
-
-    #[test]
-    fn only_the_scheme_and_host_of_a_url_are_audited() {
-        for (given, audited) in [
-            ("orders", Some("orders")),
-            (
-                "https://me:private@a.example:8/private?private",
-                Some("https://a.example"),
-            ),
-            ("http://[::1]/private", Some("http://[::1]")),
-            ("https://me:pri/vate@a.example", Some("https://me")),
-            ("me:private@a.example", None),
-        ] {
-            assert_eq!(endpoint(given).as_deref(), audited);
         }
     }
 }

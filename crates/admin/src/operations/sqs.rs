@@ -1,9 +1,13 @@
 //! The `Sqs` RPC, which carries any action that runs for a tenant.
 
 use futures_util::future::BoxFuture;
-use hikyaku_admin_api::Declaration;
+use hikyaku_admin_api::operations::QueueOperation;
+use hikyaku_admin_api::topics::{DescribeTopic, TopicDescription};
+use hikyaku_admin_api::{Declaration, Permission};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
+use hikyaku_sns::endpoint::Protocol;
+use hikyaku_sns::redaction::{MASK, redacted};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tonic::Status;
@@ -48,10 +52,17 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
     call.audit.begin(audit.rule).await?;
     // A tenant's token must not pass as a local client under another tenant's queue policy.
     let source = call.caller.scope.and(call.caller.source);
+    let hides_urls = request.action == DescribeTopic::DECLARATION.name
+        && !call.caller.role.grants(Permission::ManageQueues);
     let result = match actions
         .run(tenant, source, &request.action, &request.input)
         .await
     {
+        Ok(output) if hides_urls => {
+            let redacted =
+                redact_urls(&output).map_err(|error| Status::internal(error.to_string()));
+            SqsResult::Output(redacted?.into())
+        }
         Ok(output) => {
             let listed = is_audited.then(|| serde_json::from_slice::<Listed>(&output).ok());
             if let Some(messages) = listed.flatten().and_then(|it| it.messages) {
@@ -67,6 +78,18 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
     Ok(wire::SqsResponse {
         result: Some(result),
     })
+}
+
+/// Reduces the URLs of a topic to `SCHEME://HOST/****NUMBER`. The number keeps them distinct in an export.
+fn redact_urls(description: &[u8]) -> serde_json::Result<Vec<u8>> {
+    let mut topic: TopicDescription = serde_json::from_slice(description)?;
+    let subscriptions = topic.subscriptions.iter_mut();
+    let webhooks =
+        subscriptions.filter(|subscription| subscription.protocol != Protocol::Sqs.name());
+    for (number, webhook) in (1_u32..).zip(webhooks) {
+        webhook.endpoint = format!("{}/{MASK}{number}", redacted(&webhook.endpoint));
+    }
+    serde_json::to_vec(&topic)
 }
 
 /// The lists of messages in a response, without their contents.

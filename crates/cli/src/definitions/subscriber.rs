@@ -7,6 +7,7 @@ use super::file_entry::{DEAD_LETTER_QUEUE, Strings};
 use anyhow::ensure;
 use hikyaku_admin_api::topics::{SubscriptionDescription, TopicDescription};
 use hikyaku_sns::arn::TopicArn;
+use hikyaku_sns::redaction::{MASK, redacted};
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::queue_name::QueueName;
 use serde_json::{Value, json};
@@ -18,9 +19,6 @@ pub const CONFIRMED: &str = "Confirmed";
 pub const DELETED: &str = "Deleted";
 
 pub const REDRIVE_POLICY: &str = "RedrivePolicy";
-
-/// What the server shows instead of a password.
-const MASK: &str = "****";
 
 pub fn is_queue_name(endpoint: &str) -> bool {
     QueueName::try_new(endpoint).is_some()
@@ -34,9 +32,15 @@ pub fn masked(endpoint: &str) -> String {
     }
 }
 
-/// Whether a URL has the mask as its password, as in an export.
+/// Whether a URL has the mask as its password or path, as in an export.
 pub fn is_masked(endpoint: &str) -> bool {
     around_password(endpoint).is_some_and(|(_, password, _)| password == MASK)
+        || is_redacted(endpoint)
+}
+
+/// Whether the server has left only the host of a URL, because of the token's role.
+pub fn is_redacted(endpoint: &str) -> bool {
+    endpoint.starts_with(&format!("{}/{MASK}", redacted(endpoint)))
 }
 
 /// The scheme with the user, the password, and the rest of a URL.

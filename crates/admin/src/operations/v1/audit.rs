@@ -4,6 +4,7 @@ use hikyaku_admin_api::OPERATION_NAMES;
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
 use hikyaku_sns::action::Action as SnsAction;
+use hikyaku_sns::redaction;
 use tonic::Status;
 
 use crate::operations::request::{invalid, invalid_cursor, page_size, time_ms};
@@ -93,6 +94,10 @@ fn to_json(record: AuditRecord) -> v1::AuditRecord {
     if let Some(other) = actor.tenant.filter(|it| Some(it) != record.tenant.as_ref()) {
         details.insert("actor_tenant".to_owned(), other);
     }
+    // Releases before 0.10.0 store whole URLs.
+    if let Some(endpoint) = details.get_mut("endpoint") {
+        *endpoint = redaction::redacted(endpoint);
+    }
     v1::AuditRecord {
         id: record.id,
         time: time::format(record.time_ms),
@@ -122,5 +127,21 @@ fn not_read(error: AuditReadError) -> Status {
             Status::internal(error.to_string())
         }
         AuditReadError::ForeignCursor => invalid_cursor(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_admin_api::Role;
+
+    use super::{AuditRecord, to_json};
+    use crate::audit::actor;
+    use crate::caller::Caller;
+
+    #[test]
+    fn a_url_that_an_older_release_stored_is_redacted() {
+        let mut record = AuditRecord::new(actor(&Caller::configured(Role::Admin)), "Subscribe");
+        record.set_detail("endpoint", "https://private:****@a.example/private?private");
+        assert_eq!(to_json(record).details["endpoint"], "https://a.example");
     }
 }

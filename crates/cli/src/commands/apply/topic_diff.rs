@@ -5,7 +5,7 @@
 use super::diff::{Change, compare_tags, is_same};
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, Problem, Strings};
 use crate::definitions::subscriber::{
-    DELETED, REDRIVE_POLICY, full_attributes, full_endpoint, is_masked, is_queue_name,
+    DELETED, REDRIVE_POLICY, full_attributes, full_endpoint, is_masked, is_queue_name, is_redacted,
     short_attributes, short_endpoint, subscriptions_of, used_queues,
 };
 use crate::definitions::topic_file::{WantedTopic, subscription_key, table_name};
@@ -119,7 +119,17 @@ impl TopicDiff {
         if existing.is_none() && is_masked(endpoint) {
             return self.report(
                 &label(""),
-                "an export has no passwords: replace **** by the password",
+                "an export has no secrets: replace **** by the password or path",
+            );
+        }
+        let mut shown = topic.subscriptions.iter();
+        if existing.is_none()
+            && endpoint.contains("://")
+            && shown.any(|other| is_redacted(&other.endpoint))
+        {
+            return self.report(
+                &label(""),
+                "the token's role cannot read URLs to compare them",
             );
         }
         let current = existing.map(|it| it.attributes.clone()).unwrap_or_default();

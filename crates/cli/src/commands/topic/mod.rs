@@ -186,7 +186,7 @@ async fn subscribe(
     endpoint: &str,
     attributes: Vec<(String, String)>,
 ) -> anyhow::Result<()> {
-    ensure!(!is_masked(endpoint), "replace **** by the password");
+    ensure!(!is_masked(endpoint), "replace **** by the password or path");
     let topic_arn = describe(tenant, topic).await?.arn;
     let request = Subscribe {
         topic: topic.to_owned(),

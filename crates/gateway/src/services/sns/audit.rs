@@ -1,10 +1,10 @@
 //! Audits the SNS actions that change a topic or a subscription. Publishes and reads are never audited.
 
 use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditRule, AuditTrail};
-use hikyaku_delivery::records::shown_endpoint;
 use hikyaku_metadata::SubscriptionState;
 use hikyaku_sns::action::Action;
 use hikyaku_sns::error::SnsError;
+use hikyaku_sns::redaction::redacted;
 use hikyaku_sns::request::{Request, Target};
 
 use super::actions;
@@ -111,7 +111,7 @@ fn described(request: &Request<'_>, call: &Call<'_>) -> AuditTrail {
         record.set_detail("topic", topic.topic_name().unwrap_or_default());
     }
     if let Ok(subscription) = call.subscription() {
-        record.set_detail("endpoint", shown_endpoint(subscription.endpoint.as_str()));
+        record.set_detail("endpoint", redacted(subscription.endpoint.as_str()));
     }
     describe_parameters(request, record);
     trail
@@ -130,7 +130,7 @@ fn describe_parameters(request: &Request<'_>, record: &mut AuditRecord) {
             attributes,
             ..
         } => {
-            record.set_detail("endpoint", shown_endpoint(endpoint));
+            record.set_detail("endpoint", redacted(endpoint));
             set_list(record, "attributes", attributes.keys().map(String::as_str));
         }
         Request::SetTopicAttributes { name, value, .. } => {
