@@ -1,4 +1,4 @@
-//! What an admin operation is, and the path that every one takes: authorise, run, audit.
+//! What an admin operation is, and the path that every one takes: limit, authorise, run, audit.
 
 use futures_util::future::BoxFuture;
 use hikyaku_admin_api::Declaration;
@@ -25,6 +25,16 @@ pub(crate) trait Handler: Operation {
 
     /// What to audit when the caller's role is denied, and the handler therefore does not run.
     fn audit_target(&self) -> AuditTarget;
+
+    /// Its size for the limit on sent bytes.
+    fn bytes(&self) -> u64 {
+        0
+    }
+
+    /// The response if it exceeds a rate limit.
+    fn throttled(message: String) -> Result<Self::Response, Status> {
+        Err(Status::resource_exhausted(message))
+    }
 }
 
 impl AdminService {
@@ -35,6 +45,12 @@ impl AdminService {
         request: O,
     ) -> Result<O::Response, Status> {
         let declaration = request.declaration();
+        // Before the audit event, so that a tenant cannot fill the log faster than its rate.
+        if let (Some(tenant), Some(actions)) = (caller.scope, &self.actions)
+            && let Err(message) = actions.admit(tenant, declaration.name, request.bytes())
+        {
+            return O::throttled(message);
+        }
         let mut call = Call {
             service: self,
             audit: AuditEvent::new(declaration, &caller, self.node().ok()),

@@ -10,6 +10,9 @@ pub(crate) const REQUEST_BYTES_MAX: usize = 8 << 20;
 
 /// Runs SQS actions without the keys of the tenant.
 pub trait TenantActions: Send + Sync + 'static {
+    /// Charges an operation of `bytes` bytes to a tenant's rate limits. The error names the exceeded limit.
+    fn admit(&self, tenant: TenantId, operation: &str, bytes: u64) -> Result<(), String>;
+
     /// Runs an action with its JSON input. Gives the JSON output, empty for an action without one. Queue
     /// policies see `source` as the client's address, or loopback if it is `None`.
     fn run<'a>(

@@ -4,6 +4,7 @@ mod operating;
 mod readiness;
 mod routing;
 mod serving;
+mod tenant_tokens;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

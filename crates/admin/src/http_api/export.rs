@@ -4,6 +4,7 @@
 //! cannot take a part for the whole.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
@@ -14,7 +15,7 @@ use hikyaku_admin_api::v1::{PAGE_SIZE_MAX, Page};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use tonic::Status;
+use tonic::{Code, Status};
 use utoipa::IntoParams;
 
 use super::input::{Input, Query};
@@ -22,6 +23,10 @@ use super::route::{Route, RouteRequest};
 use crate::operation::Handler;
 use crate::operations::change::precondition_failed;
 use crate::operations::request::invalid;
+
+/// How often a later page is retried while its tenant is throttled, and the pause, in which the lowest rate allows one.
+const THROTTLED_RETRIES_MAX: u32 = 30;
+const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
 
 /// A line format for the list operation `O`.
 pub(super) struct Export<O: Handler> {
@@ -109,8 +114,17 @@ where
         mut request: RouteRequest,
         is_first: bool,
     ) -> Result<(String, Option<RouteRequest>), Status> {
-        let Query(list) = Query::<O>::parse(&request.query, &[])?;
-        let page = request.service.run(request.caller.clone(), list).await?;
+        let mut retries = if is_first { 0 } else { THROTTLED_RETRIES_MAX };
+        let page = loop {
+            let Query(list) = Query::<O>::parse(&request.query, &[])?;
+            match request.service.run(request.caller.clone(), list).await {
+                Err(error) if error.code() == Code::ResourceExhausted && retries > 0 => {
+                    retries -= 1
+                }
+                result => break result?,
+            }
+            tokio::time::sleep(THROTTLED_PAUSE).await;
+        };
         let text = (self.render)(&page, is_first);
         let next = page.next_cursor.map(|cursor| {
             request.query.retain(|(name, _)| name != "cursor");

@@ -8,6 +8,7 @@ use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::redaction::{MASK, redacted};
+use hikyaku_sqs::error::ErrorCode;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tonic::Status;
@@ -34,6 +35,18 @@ impl Handler for wire::SqsRequest {
     fn audit_target(&self) -> AuditTarget {
         let target = ActionAudit::of(&self.action).target(&self.input);
         target.with("tenant", self.tenant.clone())
+    }
+
+    fn bytes(&self) -> u64 {
+        self.input.len() as u64
+    }
+
+    /// As an error of the action, which the CLI of every release retries.
+    fn throttled(message: String) -> Result<Self::Response, Status> {
+        let code = ErrorCode::RequestThrottled.shape().name.to_owned();
+        Ok(wire::SqsResponse {
+            result: Some(SqsResult::Error(wire::SqsError { code, message })),
+        })
     }
 }
 

@@ -91,6 +91,7 @@ impl Failover {
                 Ok(response) => transient(response.get_ref()),
                 Err(Failure::Status(status)) => match status.code() {
                     Code::Unavailable => Some(Transient::Unavailable),
+                    Code::ResourceExhausted => Some(Transient::Throttled),
                     _ => None,
                 },
                 Err(Failure::NoResponse(_) | Failure::Unreachable(_)) => {

@@ -15,11 +15,13 @@ use super::{Gateway, NO_HOST};
 use crate::auth::tenant::Tenant;
 use crate::context::RequestContext;
 use crate::http::client::RequestSource;
+use crate::limits::tenant_limits::admit_request;
 use crate::metering::Tally;
 use crate::operator;
 use crate::pipeline::unknown_target;
+use crate::service::Service;
 use crate::services::sqs::call::Call;
-use crate::services::sqs::{self, actions, authorise};
+use crate::services::sqs::{self, Sqs, actions, authorise};
 
 impl Gateway {
     /// Runs an action as the root of a tenant: an SQS action or an admin operation. Input and output
@@ -95,6 +97,16 @@ impl Gateway {
         // Not through `Service`, which would audit the request a second time.
         let request = sqs::parse(Input::Json(json), &call)?;
         call.granted = authorise::authorise(&request, &call).await?;
+        // Only a tenant's token has a source. Like a key, it must not exceed the limits of another tenant's queue.
+        let owner = Sqs::owner(&call);
+        if source.is_some() && owner != tenant.id {
+            admit_request(
+                node,
+                owner,
+                Sqs::request_class(call.action),
+                json.len() as u64,
+            )?;
+        }
         actions::run(request, &call).await
     }
 }

@@ -30,7 +30,24 @@ struct GatewayActions {
     default_tenant: TenantId,
 }
 
+impl GatewayActions {
+    fn effective(&self, tenant: TenantId) -> TenantId {
+        if tenant == TenantId::DEFAULT {
+            self.default_tenant
+        } else {
+            tenant
+        }
+    }
+}
+
 impl TenantActions for GatewayActions {
+    fn admit(&self, tenant: TenantId, operation: &str, bytes: u64) -> Result<(), String> {
+        let admitted = self
+            .gateway
+            .admit_operation(self.effective(tenant), operation, bytes);
+        admitted.map_err(|error| error.message.into_owned())
+    }
+
     fn run<'a>(
         &'a self,
         tenant: TenantId,
@@ -39,11 +56,7 @@ impl TenantActions for GatewayActions {
         input: &'a [u8],
     ) -> BoxFuture<'a, Result<Vec<u8>, ActionError>> {
         Box::pin(async move {
-            let tenant = if tenant == TenantId::DEFAULT {
-                self.default_tenant
-            } else {
-                tenant
-            };
+            let tenant = self.effective(tenant);
             let output = match self.gateway.startup_gate().wait().await {
                 Ok(()) => {
                     self.gateway
