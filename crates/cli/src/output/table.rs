@@ -21,6 +21,8 @@ pub struct Table {
     rows: Vec<Vec<Cell>>,
     /// The column that names an item.
     name: usize,
+    /// The name of the one item that all rows describe.
+    subject: Option<String>,
     /// Whether the text has a line of headings.
     has_header: bool,
     /// The column that is cut in the text, and its characters.
@@ -58,6 +60,7 @@ impl Table {
             column_names: headings.iter().map(|it| column_name(it)).collect(),
             rows: Vec::new(),
             name: 0,
+            subject: None,
             has_header: true,
             short: None,
         }
@@ -82,6 +85,12 @@ impl Table {
     /// Lets another column name an item.
     pub fn named_by(mut self, heading: &str) -> Self {
         self.name = self.column(heading).expect("the table has the column");
+        self
+    }
+
+    /// Names the one item that all rows describe. A selection of columns lists its rows again.
+    pub fn about(mut self, name: &str) -> Self {
+        self.subject = Some(name.to_owned());
         self
     }
 
@@ -124,6 +133,7 @@ impl Table {
             column_names: pick(&self.column_names),
             rows: self.rows.iter().map(cells).collect(),
             name: place(self.name).unwrap_or(0),
+            subject: None,
             has_header: self.has_header,
             short: self
                 .short
@@ -195,6 +205,9 @@ impl Table {
 
     /// The names of the items, each on a line.
     pub fn names(&self) -> String {
+        if let Some(name) = &self.subject {
+            return escape::line(name) + "\n";
+        }
         let names = self.rows.iter().map(|row| match &row[self.name] {
             Cell::Text(text) => escape::line(text) + "\n",
             Cell::Seconds(seconds) => format!("{seconds:.0}\n"),

@@ -132,7 +132,7 @@ fn replicas(survey: &wire::Survey, node: u64) -> impl Iterator<Item = (&wire::Gr
 }
 
 fn page(survey: &wire::Survey, node: &wire::Node) -> Table {
-    let mut page = Table::page();
+    let mut page = Table::page().about(&names::id(node.node));
     let mut line = |name: &str, text: &str| page.row([name, text]);
     line("node", &names::id(node.node));
     line("address", &node.address);

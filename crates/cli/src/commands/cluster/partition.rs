@@ -68,6 +68,7 @@ async fn show(args: &ConnectionArgs, meant: &str) -> anyhow::Result<()> {
 fn replicas(survey: &wire::Survey, group: &wire::Group) -> Table {
     let columns = ["NODE", "ADDRESS", "ROLE", "LEADER", "REACHABLE", "LAG"];
     let mut table = Table::new(&columns)
+        .about(&names::group(group))
         .csv_name("LEADER", "leads")
         .csv_name("REACHABLE", "answers")
         .csv_name("LAG", "behind");

@@ -241,7 +241,7 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
     let input = json!({ "QueueUrl": queue });
     let answer = queues.run("ListQueueTags", &input).await?;
     let tags = answer.get("Tags").cloned().unwrap_or_else(|| json!({}));
-    let mut table = Table::new(&["ATTRIBUTE", "VALUE"]);
+    let mut table = Table::new(&["ATTRIBUTE", "VALUE"]).about(queue);
     for (name, value) in attributes.as_object().into_iter().flatten() {
         table.row([name.as_str(), value.as_str().unwrap_or_default()]);
     }

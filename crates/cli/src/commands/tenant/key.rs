@@ -276,7 +276,7 @@ fn scope(key: &v1::AccessKey) -> String {
 }
 
 fn page(key: &v1::AccessKey) -> Table {
-    let mut page = Table::page();
+    let mut page = Table::page().about(&key.id);
     let mut line = |name: &str, text: &str| page.row([name, text]);
     line("access key", &key.id);
     line("tenant", &key.tenant);

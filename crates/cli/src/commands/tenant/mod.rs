@@ -305,7 +305,7 @@ impl Usage {
 }
 
 fn page(tenant: &v1::Tenant, usage: Option<&Usage>) -> Table {
-    let mut page = Table::page();
+    let mut page = Table::page().about(&tenant.id);
     let mut line = |name: &str, text: &str| page.row([name, text]);
     line("tenant", &tenant.id);
     line("name", &tenant.name);

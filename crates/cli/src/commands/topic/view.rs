@@ -24,7 +24,7 @@ pub fn print(output: &OutputArgs, topic: &TopicDescription) -> anyhow::Result<()
         }
         write("\n")?;
     }
-    output.print(&subscriptions(topic), || json!(topic))
+    output.print(&subscriptions(topic).about(&topic.name), || json!(topic))
 }
 
 fn settings(topic: &TopicDescription) -> Table {
