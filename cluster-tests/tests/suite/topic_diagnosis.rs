@@ -65,6 +65,18 @@ async fn another_tenants_subscription_is_named_and_left_unchanged() -> anyhow::R
     )
     .await?;
     run(&server, &set).await?;
+
+    let unsubscribe = |meant: &str| format!("topic unsubscribe news {meant} --yes --tenant acme");
+    run(&server, &unsubscribe(QUEUE)).await?;
+    let repeated = try_run(&server, &unsubscribe(QUEUE)).await?;
+    let foreign = shown["Subscriptions"][0]["Arn"]
+        .as_str()
+        .context("an ARN")?;
+    ensure!(
+        repeated.code != 0 && repeated.said.contains(foreign),
+        "{repeated:?}"
+    );
+    run(&server, &unsubscribe(foreign)).await?;
     Ok(())
 }
 

@@ -95,7 +95,7 @@ enum Command {
         #[arg(value_parser = topic_name)]
         topic: String,
 
-        /// The subscription's endpoint or ARN.
+        /// The subscription's endpoint or ARN. Another tenant's subscription requires the ARN.
         endpoint: String,
 
         /// Skip the confirmation prompt.
@@ -325,7 +325,8 @@ async fn describe(tenant: &mut TenantQueues, topic: &str) -> anyhow::Result<Topi
     tenant.operate(&DescribeTopic { name }).await
 }
 
-/// The one subscription that has this endpoint or ARN. The tenant's own is meant if others have the same endpoint.
+/// The one subscription that has this endpoint or ARN. Another tenant's needs its ARN, or else a repeated command
+/// would affect that one once the tenant's own is gone.
 fn subscription_arn(topic: &TopicDescription, endpoint: &str) -> anyhow::Result<String> {
     let (name, shown) = (&topic.name, masked(endpoint));
     let mut found = subscriptions_of(topic, endpoint);
@@ -333,6 +334,15 @@ fn subscription_arn(topic: &TopicDescription, endpoint: &str) -> anyhow::Result<
         found.retain(|it| it.other_owner.is_none());
     }
     match &*found {
+        [
+            SubscriptionDescription {
+                other_owner: Some(owner),
+                arn,
+                ..
+            },
+        ] if arn != endpoint => bail!(
+            "the subscription {shown:?} belongs to tenant {owner}; to delete it, unsubscribe its ARN, {arn}"
+        ),
         [subscription] => Ok(subscription.arn.clone()),
         [] => bail!(
             "topic {name} has no subscription {shown:?}; list them with `hikyaku topic show {name}`"
