@@ -61,13 +61,14 @@ impl ContextCommand {
                 profile,
                 region,
             } => add(args, &name, profile, region),
-            Command::Use { name } => Contexts::read()?.set_current(name.as_deref()),
+            Command::Use { name } => {
+                Contexts::change(|contexts| contexts.set_current(name.as_deref())).map(drop)
+            }
             Command::List => list(args),
             Command::Remove { name, yes } => {
-                let mut contexts = Contexts::read()?;
-                contexts.get(&name)?;
+                Contexts::read()?.get(&name)?;
                 confirm(&format!("remove context {name}"), yes)?;
-                contexts.remove(&name)
+                Contexts::change(|contexts| contexts.remove(&name)).map(drop)
             }
         }
     }
@@ -99,8 +100,7 @@ fn add(
         context.admin.is_empty() || context.endpoint_url.is_none(),
         "a context cannot have both an admin port and an SQS endpoint: pass either --admin or --endpoint-url"
     );
-    let mut contexts = Contexts::read()?;
-    contexts.add(name, &context)?;
+    let contexts = Contexts::change(|contexts| contexts.add(name, &context))?;
     if contexts.current_name() != Some(name) {
         note(&format!(
             "context saved; select it with `--context {name}`, or make it current with `hikyaku context use {name}`"

@@ -121,6 +121,22 @@ impl Contexts {
         Self::read_from(&path()?)
     }
 
+    /// Reads and changes the file under a lock, so that concurrent commands lose no change.
+    pub fn change(change: impl FnOnce(&mut Self) -> anyhow::Result<()>) -> anyhow::Result<Self> {
+        let path = path()?;
+        let lock = || -> std::io::Result<fs::File> {
+            fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))?;
+            let target = fs::canonicalize(&path).unwrap_or_else(|_| path.clone());
+            let file = fs::File::create(target.with_extension("toml.lock"))?;
+            file.lock()?;
+            Ok(file)
+        };
+        let _lock = lock().with_context(|| format!("cannot write {}", path.display()))?;
+        let mut contexts = Self::read_from(&path)?;
+        change(&mut contexts)?;
+        Ok(contexts)
+    }
+
     fn read_from(path: &Path) -> anyhow::Result<Self> {
         let shown = path.display();
         let text = match read_text(path) {
