@@ -4,8 +4,10 @@
 //! may run it independently of `Role::grants`. A foreign resource must be indistinguishable from a missing one.
 
 mod actions;
+mod conditions;
 mod fixture;
 mod operations;
+mod secrets;
 mod tokens;
 
 use anyhow::ensure;
@@ -26,7 +28,18 @@ async fn no_role_exceeds_its_permissions_or_reaches_a_foreign_tenant() -> anyhow
     operations::check_queue_pages(&fixture).await?;
     operations::check_exports(&fixture).await?;
     tokens::check_lifecycle(&fixture).await?;
+    tokens::check_rate_limits(&fixture).await?;
+    secrets::check_urls(&fixture).await?;
+    secrets::check_default_tenant(&fixture).await?;
     let after = fixture.foreign_state().await?;
     ensure!(before == after, "{before} was changed to {after}");
     tokens::check_without_admin_token(&mut fixture).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_and_repeated_requests_take_effect_once() -> anyhow::Result<()> {
+    let fixture = Fixture::start().await?;
+    conditions::check_if_match(&fixture).await?;
+    conditions::check_every_change_once(&fixture).await?;
+    conditions::check_late_retries(&fixture).await
 }

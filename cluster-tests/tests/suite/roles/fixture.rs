@@ -181,6 +181,17 @@ pub async fn http(
     line: &str,
     body: &Value,
 ) -> anyhow::Result<Outcome> {
+    Ok(http_with(port, token, line, &[], body).await?.1)
+}
+
+/// The same with further headers, and with the head of the response.
+pub async fn http_with(
+    port: SocketAddr,
+    token: &str,
+    line: &str,
+    headers: &[(&str, &str)],
+    body: &Value,
+) -> anyhow::Result<(http::response::Parts, Outcome)> {
     let (method, path) = line.split_once(' ').context("a method and a path")?;
     let mut request = http::Request::builder()
         .method(method)
@@ -189,6 +200,9 @@ pub async fn http(
         .header("content-type", "application/json");
     if !token.is_empty() {
         request = request.header("authorization", format!("Bearer {token}"));
+    }
+    for (name, value) in headers {
+        request = request.header(*name, *value);
     }
     let body = if body.is_null() {
         Bytes::new()
@@ -206,10 +220,11 @@ pub async fn http(
         403 => "PermissionDenied",
         _ => json["code"].as_str().unwrap_or(head.status.as_str()),
     };
-    Ok(Outcome {
+    let outcome = Outcome {
         code: code.to_owned(),
         text: String::from_utf8(body.into())?,
-    })
+    };
+    Ok((head, outcome))
 }
 
 impl Fixture {
@@ -227,6 +242,8 @@ impl Fixture {
             server.require_keys(&sealing_key)?;
         }
         servers[1].argue(&[
+            "--topics-allowed-networks",
+            "127.0.0.0/8",
             "--admin-token-file",
             &file("token", ADMIN_TOKEN)?.display().to_string(),
             "--admin-metrics-token-file",

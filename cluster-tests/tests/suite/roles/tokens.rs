@@ -6,7 +6,7 @@ use anyhow::ensure;
 use hikyaku_admin_api::v1::time;
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, http, until};
+use super::fixture::{ADMIN_TOKEN, Fixture, http, until};
 
 const IDENTITY: &str = "GET /v1/identity";
 
@@ -108,5 +108,35 @@ pub async fn check_without_admin_token(fixture: &mut Fixture) -> anyhow::Result<
         Ok(outcome.unwrap_or_default())
     };
     until("Unavailable", request).await?;
+    Ok(())
+}
+
+/// A tenant's token shares the limits of its keys, which do not apply to operators.
+pub async fn check_rate_limits(fixture: &Fixture) -> anyhow::Result<()> {
+    let own = fixture.tenant().await?;
+    let token = fixture.token("tenant", &own).await?;
+    let line = format!("PATCH /v1/tenants/{}/limits", own.id);
+    fixture
+        .admin(&line, &json!({ "bytes_per_second": 1 }))
+        .await?
+        .json()?;
+    let message = json!({ "QueueUrl": own.url("orders"), "MessageBody": "x".repeat(10_000) });
+    let send = async |token: &str| fixture.sqs(token, &own.id, "SendMessage", &message).await;
+    until("RequestThrottled", async || Ok(send(&token).await)).await?;
+    let signed = fixture.signed(&own, "SendMessage", &message).await?;
+    ensure!(signed.text.contains("bytes_per_second"), "{signed:?}");
+    let publish = json!({ "Topic": "events", "Message": "x" });
+    let published = fixture.sqs(&token, &own.id, "Publish", &publish).await;
+    assert_eq!(published.code, "RequestThrottled");
+    send(ADMIN_TOKEN).await.json()?;
+
+    fixture
+        .admin(&line, &json!({ "requests_per_second": 1 }))
+        .await?
+        .json()?;
+    until("ResourceExhausted", async || {
+        fixture.http(&token, IDENTITY, &Value::Null).await
+    })
+    .await?;
     Ok(())
 }

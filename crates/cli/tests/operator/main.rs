@@ -16,6 +16,7 @@ mod messages;
 mod options;
 mod queues;
 mod replay;
+mod scripts;
 mod server;
 mod stop;
 mod tenancy;

@@ -6,6 +6,7 @@
 )]
 
 mod attributes;
+mod conditional;
 mod encodings;
 mod encryption;
 mod fixtures;

@@ -270,3 +270,40 @@ async fn describe_topic_explains_why_nothing_arrived() {
         assert_eq!(found, value, "{series}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_audit_log_stores_only_the_host_of_a_url() {
+    let mut config = GatewayConfig::default();
+    config.topics.allowed_networks = vec!["127.0.0.1/32".parse().unwrap()];
+    let fixture = Fixture::start_with(config).await;
+    let topic = fixture.topic(ALICE, "t").await;
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/private?private", listener.local_addr().unwrap());
+    fixture.subscribe(ALICE, &topic, &url).await;
+    let mistyped = url.replace("http://", "htp://me:private@");
+    let members = json!({ "TopicArn": topic, "Protocol": "http", "Endpoint": mistyped });
+    fixture
+        .try_sns(ALICE, "Subscribe", members)
+        .await
+        .unwrap_err();
+    sleep(REPORTED).await;
+
+    let query = AuditQuery {
+        range_ms: 0..u64::MAX,
+        cursor: None,
+        limit: 100,
+    };
+    let page = fixture
+        .0
+        .node
+        .read_audit_log(&query, |record| record.action == "Subscribe");
+    let records = page.await.unwrap().records;
+    let stored: BTreeSet<_> = records
+        .iter()
+        .map(|record| &*record.details["endpoint"])
+        .collect();
+    assert_eq!(
+        stored,
+        BTreeSet::from(["http://127.0.0.1", "htp://127.0.0.1"])
+    );
+}
