@@ -21,9 +21,10 @@ use tokio::sync::{mpsc, watch};
 use turmoil::Sim;
 use turmoil::net::TcpListener;
 
+use super::access_keys;
 use super::ports::{ClientListener, MachineClocks, NodeClock, Notes, SimulatedNet};
 use super::queues::PORT;
-use super::site::{Site, host};
+use super::site::{Site, Topology, host};
 
 const PEER_PORT: u16 = 9325;
 const CLUSTER: u128 = 0x5eed;
@@ -107,9 +108,11 @@ fn address(number: u64) -> String {
     format!("node-{number}:{PEER_PORT}")
 }
 
-fn log_config(purge_budget_bytes: u64) -> LogConfig {
+fn log_config(topology: Topology) -> LogConfig {
     LogConfig {
-        purge_budget_bytes,
+        segment_bytes: 4 * topology.entry_bytes,
+        max_entry_bytes: topology.entry_bytes,
+        purge_budget_bytes: topology.purge_budget_bytes,
         scrub_bytes_per_second: 64 << 20,
         scrub_pause_ms: SCRUB_PAUSE_MS,
         ..LogConfig::small()
@@ -316,7 +319,7 @@ impl Machine {
         let open = || {
             Log::open(
                 Arc::clone(&disk) as _,
-                log_config(self.site.topology.purge_budget_bytes),
+                log_config(self.site.topology),
                 Work::Task,
             )
         };
@@ -365,9 +368,14 @@ impl Machine {
                 drain_timeout: DRAIN,
                 ..GatewayLimits::default()
             },
+            topics: self.site.endpoints.config(self.number),
             ..GatewayConfig::default()
         };
-        let gateway = Arc::new(Gateway::new(Arc::clone(node), config, Access::anyone()));
+        let access = match self.site.topology.requires_signatures {
+            true => access_keys::access(Arc::new(NodeClock::new(&self.clocks))),
+            false => Access::anyone(),
+        };
+        let gateway = Arc::new(Gateway::new(Arc::clone(node), config, access));
         let (close, closed) = watch::channel(false);
         let serving = Arc::clone(&gateway).serve(listener, closed);
         let mut stop = self.stop.subscribe();

@@ -27,9 +27,11 @@ use std::process::ExitCode;
 
 use hikyaku_chaos::history_checker::Rule;
 
+mod access_keys;
 mod bit_rot;
 mod clients;
 mod cluster;
+mod endpoints;
 mod fake_server;
 mod faults;
 mod links;
@@ -51,7 +53,7 @@ use fake_server::Mistake;
 use queue_owners::DeadLetterOwner;
 use queues::Kind;
 use runner::{Case, Expected, Outcome};
-use scenarios::{connectivity, large_state, outage, power, recovery, relay, slowness};
+use scenarios::{connectivity, large_state, limits, outage, power, recovery, relay, slowness};
 use site::Topology;
 
 /// The limit on messages also bounds deliveries from topics, which would otherwise exceed the simulated log's small entries.
@@ -207,6 +209,26 @@ const CASES: &[Case] = &[
     Case {
         name: "scenario_an_outage_of_three_days_shifts_no_due_time",
         run: outage::three_days,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_limits_every_stored_byte_is_charged_to_one_tenant",
+        run: limits::charges::run,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_limits_a_tenant_that_consumes_gets_room_again",
+        run: limits::consumption::run,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_limits_background_work_has_a_budget_and_fair_shares",
+        run: limits::shares::run,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_limits_hold_after_random_operations",
+        run: limits::random::run,
         expected: Expected::Kept,
     },
     Case {

@@ -20,6 +20,7 @@ pub struct Operator {
 }
 
 struct Request {
+    tenant: TenantId,
     action: &'static str,
     json: Vec<u8>,
     response: oneshot::Sender<anyhow::Result<Vec<u8>>>,
@@ -34,8 +35,19 @@ impl Operator {
 
     /// Makes one attempt. After an error, the operation may still take effect.
     pub async fn call<O: QueueOperation>(&self, operation: &O) -> anyhow::Result<O::Response> {
+        let tenant = TenantId::parse(TENANT).expect("twelve digits");
+        self.call_as(tenant, operation).await
+    }
+
+    /// The same for another tenant than the default one.
+    pub async fn call_as<O: QueueOperation>(
+        &self,
+        tenant: TenantId,
+        operation: &O,
+    ) -> anyhow::Result<O::Response> {
         let (response, responded) = oneshot::channel();
         let request = Request {
+            tenant,
             action: O::DECLARATION.name,
             json: serde_json::to_vec(operation)?,
             response,
@@ -50,11 +62,12 @@ impl Operator {
 
     /// Runs requests in a process; never ends.
     pub async fn serve(&self, gateway: &Gateway) {
-        let tenant = TenantId::parse(TENANT).expect("twelve digits");
         loop {
             let request = self.requests.lock().await.recv().await;
             let request = request.expect("this has a sender");
-            let result = gateway.operate(tenant, request.action, &request.json).await;
+            let result = gateway
+                .operate(request.tenant, request.action, &request.json)
+                .await;
             let result = result.map_err(|error| anyhow::anyhow!("{error:?}"));
             drop(request.response.send(result));
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hikyaku_cluster_tests::applied_entries::AppliedEntries;
 use turmoil::Sim;
 
+use super::endpoints::Endpoints;
 use super::links::Links;
 use super::operator::Operator;
 use super::tenants::Tenants;
@@ -27,16 +28,21 @@ pub struct Topology {
     pub replication: u8,
     /// The limit on messages between nodes; `None` is the product's.
     pub message_bytes: Option<usize>,
+    /// The largest log entry, which is a quarter of a segment.
+    pub entry_bytes: u64,
     /// How much of its log a node retains.
     pub purge_budget_bytes: u64,
     /// How long a request is retried inside the cluster.
     pub request_budget: Duration,
+    /// Whether requests need an access key. Otherwise all are the default tenant's.
+    pub requires_signatures: bool,
 }
 
 /// Shared by all machines of a run.
 pub struct Site {
     pub topology: Topology,
     pub links: Links,
+    pub endpoints: Endpoints,
     pub tenants: Tenants,
     pub operator: Operator,
     /// What replicas have applied.
@@ -50,10 +56,12 @@ impl Topology {
         founders: 3,
         replication: 3,
         message_bytes: None,
+        entry_bytes: 16 << 10,
         // Little, so that followers fall behind it.
         purge_budget_bytes: 192 << 10,
         // Shorter than the clients' timeout, so that most outcomes are known.
         request_budget: Duration::from_secs(4),
+        requires_signatures: false,
     };
 
     pub const FIVE_REPLICAS: Self = Self {
@@ -85,6 +93,7 @@ impl Site {
         Self {
             topology,
             links: Links::default(),
+            endpoints: Endpoints::default(),
             tenants: Tenants::default(),
             operator: Operator::new(),
             applied: AppliedEntries::default(),

@@ -1,6 +1,4 @@
 //! Topics with their subscribed queues, and the clients that publish to them and consume from them.
-//!
-//! All subscriptions are raw: a signed envelope would need an RSA key, which takes a second to generate.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -43,10 +43,10 @@ const CLIENTS: usize = 5;
 pub struct Driver {
     pub site: Arc<Site>,
     pub rng: StdRng,
+    pub slept: Slept,
     sim: Sim<'static>,
     machines: BTreeMap<u64, Arc<Machine>>,
     running: BTreeSet<u64>,
-    slept: Slept,
 }
 
 impl Driver {
@@ -98,6 +98,10 @@ impl Driver {
 
     pub fn machine(&self, number: u64) -> &Machine {
         &self.machines[&number]
+    }
+
+    pub fn machines(&self) -> Vec<Arc<Machine>> {
+        self.machines.values().cloned().collect()
     }
 
     pub fn node(&self, number: u64) -> Arc<Node> {

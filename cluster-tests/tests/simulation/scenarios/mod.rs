@@ -9,6 +9,7 @@ mod driver;
 mod fanouts;
 mod histories;
 pub mod large_state;
+pub mod limits;
 pub mod outage;
 pub mod power;
 pub mod recovery;

@@ -1,0 +1,15 @@
+//! Tenants with small limits, whose topics, webhooks and replays continue through a failover. Three rules hold:
+//!
+//! - [`charges`]: every stored byte is charged to one existing tenant, who can see where it is and can free it.
+//! - [`consumption`]: a tenant that consumes its messages gets below its limit again.
+//! - [`shares`]: background work, and the resources that it holds, have a budget and a fair share.
+//!
+//! [`random`] checks the first two after random operations.
+
+pub mod charges;
+pub mod consumption;
+mod fixture;
+mod ledger;
+pub mod random;
+pub mod shares;
+mod tenant;
