@@ -22,6 +22,7 @@ mod options;
 mod queue_url;
 mod restored;
 mod tenancy;
+mod tenant_shares;
 mod topics;
 mod upgrade;
 mod waiting;
@@ -286,6 +287,19 @@ async fn a_cluster_of_format_level_10_opens_whole() -> anyhow::Result<()> {
     tenancy::check(&servers[1]).await?;
     check_paused(&servers).await?;
     options::check(&servers[1]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_11_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-11-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 11).await?;
+    restored::check(&servers[0]).await?;
+    topics::check(&servers[2]).await?;
+    tenancy::check(&servers[1]).await?;
+    check_paused(&servers).await?;
+    options::check(&servers[1]).await?;
+    dead_letter_order::check(&servers[0]).await?;
+    tenant_shares::check(&servers[2]).await
 }
 
 /// A key's state and its restrictions are two commands. Before finalization the second one fails, as it may at any time.

@@ -8,10 +8,10 @@ use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};
 
 /// Before any fixture was written.
-const SINCE: &str = "2026-01-01";
+pub const SINCE: &str = "2026-01-01";
 
 /// Usage is listed for 90 days by the wall clock, so an older fixture shows only that of the test's own requests.
-const USAGE_LISTED_FOR: Duration = Duration::from_hours(89 * 24);
+pub const USAGE_LISTED_FOR: Duration = Duration::from_hours(89 * 24);
 
 pub async fn run(server: &Server, command: &str) -> anyhow::Result<Value> {
     let arguments: Vec<&str> = command.split(' ').collect();
