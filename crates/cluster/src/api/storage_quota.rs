@@ -7,14 +7,14 @@ use hikyaku_queue::QueueId;
 use tokio::time::Instant;
 
 use crate::node::Node;
-use crate::partition::Charge;
+use crate::partition::StorageCharge;
 use crate::relay::admission::Quota;
 use crate::router::stored_bytes::TooManyBytes;
 
 impl Node {
     /// The stored bytes of a tenant by queue record. Those at a leader of a release before 0.10.0 have the id 0, and those
     /// at a leader that does not respond are missing.
-    pub async fn storage_of(&self, tenant: TenantId) -> BTreeMap<QueueId, Charge> {
+    pub async fn storage_of(&self, tenant: TenantId) -> BTreeMap<QueueId, StorageCharge> {
         self.router().storage_of(tenant, self.catalogue()).await
     }
 

@@ -14,7 +14,7 @@ use crate::metadata::catalogue::Catalogue;
 
 /// The stored bytes of a queue, a topic, a buffer or a whole tenant, by where they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Charge {
+pub struct StorageCharge {
     /// In queues and buffers.
     pub messages: u64,
     /// In histories and archives.
@@ -25,14 +25,14 @@ pub struct Charge {
     pub inherited: u64,
 }
 
-impl Charge {
+impl StorageCharge {
     /// What counts towards the limit.
     pub fn total(self) -> u64 {
         self.messages + self.history + self.backlog + self.inherited
     }
 }
 
-impl AddAssign for Charge {
+impl AddAssign for StorageCharge {
     fn add_assign(&mut self, more: Self) {
         self.messages += more.messages;
         self.history += more.history;
@@ -43,7 +43,7 @@ impl AddAssign for Charge {
 
 impl PartitionHandle {
     /// The charge of each queue record that stores something here.
-    pub fn charges(&self, catalogue: &Catalogue) -> BTreeMap<QueueId, Charge> {
+    pub fn charges(&self, catalogue: &Catalogue) -> BTreeMap<QueueId, StorageCharge> {
         let (mut charges, flows): (BTreeMap<_, _>, Vec<_>) = self.group().with_machine(|machine| {
             let partition = &machine.0;
             let stored = partition
@@ -53,10 +53,10 @@ impl PartitionHandle {
                 .filter(|(_, bytes)| *bytes > 0)
                 .map(|(queue, bytes)| {
                     let history = partition.history_bytes(queue);
-                    let charge = Charge {
+                    let charge = StorageCharge {
                         messages: bytes - history,
                         history,
-                        ..Charge::default()
+                        ..StorageCharge::default()
                     };
                     (queue, charge)
                 });

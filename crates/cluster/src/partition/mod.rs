@@ -36,7 +36,7 @@ pub use batch::DELIVERED_MAX;
 pub use batch::{SENT_AT_BYTES, stamp, unstamp};
 pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};
-pub use charges::{Charge, is_inherited};
+pub use charges::{StorageCharge, is_inherited};
 pub use expirations::Expirations;
 pub use handle::up_to;
 pub use handle::{Delivered, NoRoom, PartitionHandle};

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::shared::Relays;
 use crate::metadata::catalogue::Catalogue;
-use crate::partition::Charge;
+use crate::partition::StorageCharge;
 use crate::router::Router;
 use crate::router::stored_bytes::StoredBytes;
 
@@ -80,14 +80,14 @@ impl<'a> Quota<'a> {
         (excess > 0 && self.is_full(charge)).then(|| excess as f64 / charge.inherited as f64)
     }
 
-    fn admit_if(self, size_bytes: u32, has_room: impl FnOnce(Charge) -> bool) -> bool {
+    fn admit_if(self, size_bytes: u32, has_room: impl FnOnce(StorageCharge) -> bool) -> bool {
         self.stored
             .admit_if(self.owner, size_bytes.into(), has_room)
             .is_ok()
     }
 
     /// Consuming does not shrink a history, so histories count only if the delivery adds to one.
-    fn is_full(self, charge: Charge) -> bool {
+    fn is_full(self, charge: StorageCharge) -> bool {
         let history = if self.has_history { charge.history } else { 0 };
         charge.messages + history >= self.limit
     }

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::Router;
 use super::pages::{all_pages, page};
 use crate::metadata::catalogue::Catalogue;
-use crate::partition::Charge;
+use crate::partition::StorageCharge;
 
 /// How long sums are used.
 const GOOD_FOR: Duration = Duration::from_secs(1);
@@ -30,9 +30,9 @@ const GOOD_FOR: Duration = Duration::from_secs(1);
 /// How long a leader may take to answer.
 const ANSWER_LIMIT: Duration = Duration::from_millis(500);
 
-pub type TenantBytes = BTreeMap<TenantId, Charge>;
+pub type TenantBytes = BTreeMap<TenantId, StorageCharge>;
 
-type Charges = BTreeMap<(TenantId, QueueId), Charge>;
+type Charges = BTreeMap<(TenantId, QueueId), StorageCharge>;
 
 /// The answer of a leader of these partitions.
 pub struct LeaderAnswer {
@@ -102,7 +102,7 @@ impl StoredBytes {
     }
 
     /// What the leaders last reported for a tenant.
-    pub fn reported(&self, tenant: TenantId) -> Charge {
+    pub fn reported(&self, tenant: TenantId) -> StorageCharge {
         self.lock()
             .reported
             .get(&tenant)
@@ -112,7 +112,7 @@ impl StoredBytes {
 
     /// Admits so many bytes, unless the tenant would exceed its limit.
     pub fn admit(&self, tenant: TenantId, bytes: u64, limit: u64) -> Result<(), TooManyBytes> {
-        let fits = |charge: Charge| charge.total().saturating_add(bytes) <= limit;
+        let fits = |charge: StorageCharge| charge.total().saturating_add(bytes) <= limit;
         self.admit_if(tenant, bytes, fits)
             .map_err(|charge| TooManyBytes {
                 limit,
@@ -125,8 +125,8 @@ impl StoredBytes {
         &self,
         tenant: TenantId,
         bytes: u64,
-        has_room: impl FnOnce(Charge) -> bool,
-    ) -> Result<(), Charge> {
+        has_room: impl FnOnce(StorageCharge) -> bool,
+    ) -> Result<(), StorageCharge> {
         let mut sums = self.lock();
         let mut charge = sums.reported.get(&tenant).copied().unwrap_or_default();
         let admitted = sums.admitted.entry(tenant).or_default();
@@ -205,7 +205,7 @@ impl Router {
         &self,
         tenant: TenantId,
         catalogue: &Catalogue,
-    ) -> BTreeMap<QueueId, Charge> {
+    ) -> BTreeMap<QueueId, StorageCharge> {
         let leaders: BTreeSet<u64> = self
             .routes()
             .iter()
@@ -214,7 +214,7 @@ impl Router {
         let responses = leaders
             .into_iter()
             .map(|node| self.charges_at(node, Some(tenant), catalogue));
-        let mut queues = BTreeMap::<QueueId, Charge>::new();
+        let mut queues = BTreeMap::<QueueId, StorageCharge>::new();
         for ((owner, queue), charge) in join_all(responses).await.into_iter().flatten().flatten() {
             // An older release responds with all tenants.
             if owner == tenant {
@@ -247,7 +247,9 @@ impl Router {
     }
 }
 
-fn charge_to_wire(((tenant, queue), charge): ((TenantId, QueueId), Charge)) -> wire::TenantBytes {
+fn charge_to_wire(
+    ((tenant, queue), charge): ((TenantId, QueueId), StorageCharge),
+) -> wire::TenantBytes {
     wire::TenantBytes {
         tenant: tenant.to_string(),
         bytes: charge.total(),
@@ -258,9 +260,9 @@ fn charge_to_wire(((tenant, queue), charge): ((TenantId, QueueId), Charge)) -> w
     }
 }
 
-fn charge_from_wire(row: &wire::TenantBytes) -> Option<((TenantId, QueueId), Charge)> {
+fn charge_from_wire(row: &wire::TenantBytes) -> Option<((TenantId, QueueId), StorageCharge)> {
     let parts = [row.history, row.backlog, row.inherited];
-    let charge = Charge {
+    let charge = StorageCharge {
         messages: parts.into_iter().try_fold(row.bytes, u64::checked_sub)?,
         history: row.history,
         backlog: row.backlog,
@@ -282,9 +284,9 @@ mod tests {
 
     /// The answer of a leader of these partitions.
     fn answer(leads: &[u32], bytes: &[(u8, u64)]) -> LeaderAnswer {
-        let charge = |messages| Charge {
+        let charge = |messages| StorageCharge {
             messages,
-            ..Charge::default()
+            ..StorageCharge::default()
         };
         let bytes = bytes
             .iter()
@@ -304,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_charge_keeps_its_parts_between_nodes_and_older_ones_read_its_total() {
-        let charge = Charge {
+        let charge = StorageCharge {
             messages: 1,
             history: 20,
             backlog: 300,

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use hikyaku_admin_api::v1;
-use hikyaku_cluster::{Catalogue, Charge};
+use hikyaku_cluster::{Catalogue, StorageCharge};
 use hikyaku_metadata::{QueueRole, TenantId};
 use hikyaku_queue::QueueId;
 
@@ -14,7 +14,7 @@ const ROWS_MAX: usize = 1_000;
 /// The largest of a tenant's charges, with the names of their holders.
 pub(super) fn largest(
     tenant: TenantId,
-    charges: BTreeMap<QueueId, Charge>,
+    charges: BTreeMap<QueueId, StorageCharge>,
     catalogue: &Catalogue,
 ) -> Vec<v1::StorageUsage> {
     let mut charges: Vec<_> = charges.into_iter().collect();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hikyaku_cluster::Charge;
+use hikyaku_cluster::StorageCharge;
 use hikyaku_metadata::{Limit, SetTenantState, TenantState};
 use serde_json::json;
 use tokio::time::sleep;
@@ -88,8 +88,8 @@ impl Tenants {
         }
     }
 
-    async fn charge(&self, owner: Signer) -> Charge {
-        let mut sum = Charge::default();
+    async fn charge(&self, owner: Signer) -> StorageCharge {
+        let mut sum = StorageCharge::default();
         for charge in self.0.0.node.storage_of(tenant(owner)).await.into_values() {
             sum += charge;
         }
@@ -136,7 +136,7 @@ async fn a_tenant_whose_backlog_fills_its_limit_still_gets_deliveries() {
     assert_eq!(tenants.consume(ALICE).await, ["reply"]);
     tenants.0.drain(BOB, "ballast").await;
     assert_eq!(tenants.consume(BOB).await, published);
-    assert_eq!(tenants.charge(ALICE).await, Charge::default());
+    assert_eq!(tenants.charge(ALICE).await, StorageCharge::default());
 }
 
 #[tokio::test(start_paused = true)]
@@ -161,7 +161,7 @@ async fn unsubscribing_a_full_queue_frees_the_publisher_and_loses_nothing() {
     assert_eq!(tenants.charge(BOB).await.inherited, LIMIT);
     tenants.0.drain(BOB, "ballast").await;
     assert_eq!(tenants.consume(BOB).await, published);
-    assert_eq!(tenants.charge(BOB).await, Charge::default());
+    assert_eq!(tenants.charge(BOB).await, StorageCharge::default());
 }
 
 #[tokio::test(start_paused = true)]
@@ -223,7 +223,7 @@ async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_dele
     };
     tenants.0.0.node.set_tenant_state(deletion).await.unwrap();
     sleep(SETTLED).await;
-    assert_eq!(tenants.charge(BOB).await, Charge::default());
+    assert_eq!(tenants.charge(BOB).await, StorageCharge::default());
     assert_eq!(tenants.charge(ALICE).await.inherited, 3_000);
 
     tenants
