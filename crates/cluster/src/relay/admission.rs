@@ -8,6 +8,7 @@ use hikyaku_metadata::{Limit, QueueRecord, TenantId};
 use hikyaku_queue::{Item, Purpose};
 use tokio::time::Instant;
 
+use super::grace::GracePeriods;
 use super::shared::Relays;
 use crate::metadata::catalogue::Catalogue;
 use crate::partition::StorageCharge;
@@ -73,11 +74,15 @@ impl<'a> Quota<'a> {
         self.admit_if(size_bytes, |charge| !self.is_full(charge))
     }
 
-    /// The fraction of its inherited bytes by which the owner exceeds its limit, if the leaders report its queues as full.
-    pub fn inherited_excess(self) -> Option<f64> {
+    /// The fraction of its inherited bytes by which the owner exceeds its limit, if the leaders report its queues as full
+    /// and its grace period has ended.
+    pub(super) fn inherited_excess(self, grace_periods: &GracePeriods) -> Option<f64> {
         let charge = self.stored.reported(self.owner);
         let excess = charge.inherited.saturating_sub(self.limit);
-        (excess > 0 && self.is_full(charge)).then(|| excess as f64 / charge.inherited as f64)
+        let is_due = excess > 0
+            && self.is_full(charge)
+            && grace_periods.has_ended(self.owner, charge.inherited, Instant::now());
+        is_due.then(|| excess as f64 / charge.inherited as f64)
     }
 
     fn admit_if(self, size_bytes: u32, has_room: impl FnOnce(StorageCharge) -> bool) -> bool {

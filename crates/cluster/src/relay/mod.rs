@@ -7,6 +7,7 @@
 //! Each attempt at a batch takes a turn of [`crate::limits::background`]. A lane holds none between attempts.
 
 pub mod admission;
+mod grace;
 mod lane;
 mod metering;
 pub mod shared;

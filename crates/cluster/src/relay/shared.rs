@@ -7,6 +7,7 @@ use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{DeliveryCounts, Destination, Item, Name, PartitionId, SendMessage};
 use tokio::sync::{Notify, Semaphore};
 
+use super::grace::GracePeriods;
 use crate::partition::PartitionHandle;
 use crate::router::stored_bytes::StoredBytes;
 
@@ -57,6 +58,7 @@ pub struct Relays {
     counts: Mutex<TopicCounts>,
     /// For the storage limits of the tenants that get deliveries.
     pub(super) stored_bytes: StoredBytes,
+    pub(super) grace_periods: GracePeriods,
 }
 
 /// The relay of one partition.
@@ -86,6 +88,7 @@ impl Relays {
             settings: OnceLock::new(),
             counts: Mutex::default(),
             stored_bytes: StoredBytes::default(),
+            grace_periods: GracePeriods::default(),
         }
     }
 

@@ -4,6 +4,7 @@
 //! Each stalled lane gives up the same fraction of its inherited bytes, oldest first, so lanes need no coordination.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use hikyaku_queue::{Destination, Feature, Flow, Operation, QueueId, Reply};
@@ -21,25 +22,32 @@ const TOTALS_DELAY: Duration = Duration::from_secs(2);
 impl Lane<'_> {
     /// Gives up this outbox's part of the inherited bytes above its owner's limit. The next stall retries a failure.
     pub(super) async fn discard_excess(self, destination: Destination) {
-        let Some(fraction) = self.excess(destination).await else {
+        if self.excess(destination).await.is_none() {
             return;
-        };
+        }
         let mut flows = self.inherited_flows(destination);
         // A stale catalogue takes a new subscription for one that has ended.
         if flows.is_empty() || self.view.control.barrier().await.is_err() {
             return;
         }
+        let Some(fraction) = self.excess(destination).await else {
+            return;
+        };
         flows.retain(|flow, _| is_inherited(*flow, &self.view.catalogue));
         let mut bytes_left = (flows.values().sum::<u64>() as f64 * fraction).round() as u64;
         let source = self.source.partition();
         let mut after = self.relays.of(source).taken_by(destination);
+        let now_ms = self.source.now_ms();
         loop {
             let items: Vec<u64> = self.source.with_outboxes(|outboxes| {
                 let waiting = outboxes.items_after(destination, after);
                 let inherited =
                     waiting.filter(|item| flows.contains_key(&Flow::of(destination, item)));
                 let chosen = inherited.take(DISCARDED_MAX).map_while(|item| {
-                    let is_excess = bytes_left > 0;
+                    // Rounds at random: always rounding up would empty every outbox that has one item.
+                    let random =
+                        BuildHasherDefault::<DefaultHasher>::new().hash_one((item.number, now_ms));
+                    let is_excess = bytes_left > random % u64::from(item.size_bytes.max(1));
                     bytes_left = bytes_left.saturating_sub(item.size_bytes.into());
                     is_excess.then_some(item.number)
                 });
@@ -68,7 +76,9 @@ impl Lane<'_> {
             return None;
         }
         let queue = catalogue.get(destination.queue)?;
-        self.quota(&queue).await?.inherited_excess()
+        self.quota(&queue)
+            .await?
+            .inherited_excess(&self.relays.grace_periods)
     }
 
     /// The inherited flows of an outbox, with their bytes.

@@ -16,6 +16,9 @@ const LIMIT: u64 = 10_000;
 /// Longer than the reports of stored bytes and the relay's retries take, on the paused clock.
 const SETTLED: Duration = Duration::from_secs(5);
 
+/// Several grace periods for inherited bytes above the limit.
+const DISCARDED: Duration = Duration::from_secs(60);
+
 /// Alice and Bob, each with the same limit and the queues `inbox` and `ballast`.
 struct Tenants(Fixture);
 
@@ -176,6 +179,7 @@ async fn the_backlogs_of_deleted_topics_are_charged_and_bounded_behind_a_live_on
         let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
         tenants.publish(ALICE, &topic, 9).await;
         tenants.delete_topic(&topic).await;
+        sleep(DISCARDED).await;
         let inherited = tenants.charge(BOB).await.inherited;
         assert_eq!(inherited, (tenants.waiting_items().await - 4) * 1_000);
         // Each of up to four outboxes rounds its part to whole messages.
@@ -202,6 +206,7 @@ async fn a_dead_letter_queue_takes_what_a_full_tenant_cannot_inherit() {
         .await;
     let published = tenants.publish(ALICE, &topic, 15).await;
     tenants.delete_topic(&topic).await;
+    sleep(DISCARDED).await;
 
     let mut arrived = tenants.consume(ALICE).await;
     assert!(arrived.len() >= 5, "{}", arrived.len());
@@ -270,4 +275,20 @@ async fn envelopes_count_when_they_reach_another_tenant() {
     sleep(SETTLED).await;
     assert_eq!(tenants.waiting_items().await, 3);
     assert_eq!(tenants.consume(BOB).await.len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_consumer_keeps_an_inherited_backlog_above_its_limit() {
+    let tenants = Tenants::start().await;
+    tenants
+        .0
+        .set_limit(BOB, Limit::StoredBytes, Some(1_000))
+        .await;
+    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
+    let published = tenants.publish(ALICE, &topic, 8).await;
+    tenants
+        .0
+        .sns(ALICE, "DeleteTopic", json!({ "TopicArn": topic }))
+        .await;
+    assert_eq!(tenants.consume(BOB).await, published);
 }
