@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use hikyaku_cluster::{CallError, ReceiveError, ReceiveRequest};
+use hikyaku_cluster::{CallError, ReceiveError, ReceiveRequest, Received};
 use hikyaku_metadata::TenantState;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -38,6 +38,9 @@ const THROTTLE_SLACK: Duration = Duration::from_millis(50);
 /// The least memory that is reserved for a message, in bytes. One that does not fit costs another receive.
 const RESERVED_BYTES_MIN: usize = 64 << 10;
 
+/// What a request and its log entries cost in a background turn, as bytes of messages.
+const REQUEST_COST_BYTES: usize = 8 << 10;
+
 /// How long a wait for the budget lasts before it is recorded as the subscription's last error.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
 
@@ -57,6 +60,8 @@ impl Pusher {
     pub(super) async fn receive_all(self: Arc<Self>) {
         let mut deliveries = JoinSet::new();
         let (mut reserved_bytes, mut next_at) = (RESERVED_BYTES_MIN, Instant::now());
+        // The cost of a batch is unknown before its receive, so each turn is charged for the one before.
+        let mut cost_bytes = REQUEST_COST_BYTES;
         loop {
             while deliveries.try_join_next().is_some() {}
             sleep_until(next_at).await;
@@ -70,22 +75,12 @@ impl Pusher {
             }
             self.wait_until_active().await;
             let permits = self.permits(reserved_bytes).await;
-            if !self.is_active() {
-                continue;
-            }
-            let request = ReceiveRequest {
-                max: permits.len() as u8,
-                visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
-                attempt_id: None,
-                wait: Duration::ZERO,
-                consumer: None,
-            };
             let bytes_max = permits.len() * reserved_bytes;
-            let received = match self
+            let receive = self.receive(permits.len(), bytes_max);
+            let in_turn = self
                 .node
-                .receive_at_most(&self.buffer, request, bytes_max)
-                .await
-            {
+                .in_background_turn(self.buffer.tenant, cost_bytes, receive);
+            let received = match in_turn.await {
                 Ok(received) => received,
                 Err(ReceiveError::Call(CallError::NoRoom { bytes })) if bytes > bytes_max => {
                     reserved_bytes = reservation_for(bytes);
@@ -100,6 +95,7 @@ impl Pusher {
                 next_at = Instant::now() + EMPTY_PAUSE;
                 continue;
             };
+            cost_bytes = received.len() * (REQUEST_COST_BYTES + largest);
             if let Some(rate) = self.rate() {
                 let due_at = next_at.max(Instant::now() - THROTTLE_SLACK);
                 next_at = due_at + Duration::from_secs(received.len() as u64) / rate;
@@ -114,6 +110,23 @@ impl Pusher {
             }
             reserved_bytes = reservation_for(largest);
         }
+    }
+
+    /// Receives nothing if the tenant was suspended during the wait for slots or for a turn.
+    async fn receive(&self, count: usize, bytes_max: usize) -> Result<Vec<Received>, ReceiveError> {
+        if !self.is_active() {
+            return Ok(Vec::new());
+        }
+        let request = ReceiveRequest {
+            max: count as u8,
+            visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
+            attempt_id: None,
+            wait: Duration::ZERO,
+            consumer: None,
+        };
+        self.node
+            .receive_at_most(&self.buffer, request, bytes_max)
+            .await
     }
 
     /// A tenant that exists only in the configuration has no record.
