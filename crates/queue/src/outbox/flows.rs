@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use super::commands::{Destination, Purpose};
-use super::{Item, Outboxes};
 use crate::ids::{QueueId, SubscriptionId};
 
 /// The items of one subscription or replay in one outbox.
@@ -29,17 +28,6 @@ pub(crate) struct FlowSize {
 #[derive(Debug, Default)]
 pub(super) struct Flows(BTreeMap<Flow, FlowSize>);
 
-impl Flow {
-    /// The flow of an item in this outbox.
-    pub fn of(destination: Destination, item: &Item) -> Self {
-        Self {
-            destination,
-            source: item.topic,
-            subscription: item.subscription,
-        }
-    }
-}
-
 impl FlowSize {
     fn bytes_for(&mut self, purpose: Purpose) -> &mut u64 {
         match purpose {
@@ -50,25 +38,22 @@ impl FlowSize {
 }
 
 impl Flows {
-    pub fn add(&mut self, to: Destination, item: &Item) {
-        let size = self.0.entry(Flow::of(to, item)).or_default();
+    pub fn add(&mut self, flow: Flow, purpose: Purpose, size_bytes: u32) {
+        let size = self.0.entry(flow).or_default();
         size.items += 1;
-        *size.bytes_for(item.purpose) += u64::from(item.size_bytes);
+        *size.bytes_for(purpose) += u64::from(size_bytes);
     }
 
-    pub fn remove(&mut self, to: Destination, item: &Item) {
-        let flow = Flow::of(to, item);
+    pub fn remove(&mut self, flow: Flow, purpose: Purpose, size_bytes: u32) {
         let size = self.0.get_mut(&flow).expect("every item is in a flow");
         size.items -= 1;
-        *size.bytes_for(item.purpose) -= u64::from(item.size_bytes);
+        *size.bytes_for(purpose) -= u64::from(size_bytes);
         if size.items == 0 {
             self.0.remove(&flow);
         }
     }
-}
 
-impl Outboxes {
-    pub(crate) fn flows(&self) -> impl Iterator<Item = (Flow, FlowSize)> {
-        self.flows.0.iter().map(|(flow, size)| (*flow, *size))
+    pub fn iter(&self) -> impl Iterator<Item = (Flow, FlowSize)> {
+        self.0.iter().map(|(flow, size)| (*flow, *size))
     }
 }

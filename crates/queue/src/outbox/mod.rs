@@ -19,7 +19,7 @@ use crate::ids::{Name, PackedName, PartitionId, QueueId, SubscriptionId};
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::replay::ReplayItem;
 use commands::{Destination, Failure, Publish, Purpose, Report, Route, Target};
-use flows::Flows;
+use flows::{Flow, FlowSize, Flows};
 use statistics::{
     Backlog, DeliveryCounts, StatisticsPage, SubscriptionStatistics, TopicStatistics,
 };
@@ -79,6 +79,15 @@ impl Item {
     /// The name under which the log has its body.
     pub fn body(&self) -> Name {
         self.body.name()
+    }
+
+    /// Its flow in this outbox.
+    pub fn flow(&self, destination: Destination) -> Flow {
+        Flow {
+            destination,
+            source: self.topic,
+            subscription: self.subscription,
+        }
     }
 
     /// The `SequenceNumber` of its publish, in a partition of this epoch.
@@ -148,6 +157,10 @@ impl Outboxes {
     pub fn statistics_page(&self, topic: QueueId, after: Option<SubscriptionId>) -> StatisticsPage {
         let topic = self.topics.get(&topic);
         topic.map(|it| it.page(after)).unwrap_or_default()
+    }
+
+    pub(crate) fn flows(&self) -> impl Iterator<Item = (Flow, FlowSize)> {
+        self.flows.iter()
     }
 
     /// Estimated memory, in bytes.
@@ -360,7 +373,7 @@ impl Outboxes {
         statistics.backlog_for(item.purpose).add(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
         topic.backlog.add(item.size_bytes);
-        self.flows.add(to, &item);
+        self.flows.add(item.flow(to), item.purpose, item.size_bytes);
     }
 
     /// Removes the first item of an outbox if its number is at most `through`.
@@ -382,7 +395,8 @@ impl Outboxes {
         statistics.backlog_for(item.purpose).remove(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
         topic.backlog.remove(item.size_bytes);
-        self.flows.remove(to, item);
+        self.flows
+            .remove(item.flow(to), item.purpose, item.size_bytes);
     }
 
     /// Removes the waiting copies of a queue's replays, and returns how many there were.

@@ -41,8 +41,7 @@ impl Lane<'_> {
         loop {
             let items: Vec<u64> = self.source.with_outboxes(|outboxes| {
                 let waiting = outboxes.items_after(destination, after);
-                let inherited =
-                    waiting.filter(|item| flows.contains_key(&Flow::of(destination, item)));
+                let inherited = waiting.filter(|item| flows.contains_key(&item.flow(destination)));
                 let chosen = inherited.take(DISCARDED_MAX).map_while(|item| {
                     // Rounds at random: always rounding up would empty every outbox that has one item.
                     let random =
