@@ -13,8 +13,12 @@ use super::errors::of_call;
 /// How far the clock of a client may be ahead, in ms.
 const CLOCK_SKEW_MS: u64 = 60_000;
 
+/// Two replays that are ordered within this time count as concurrent, in ms.
+const CONCURRENT_MS: u64 = 1_000;
+
 /// The `ReplayStatus` of a replay that has ended early.
 pub(crate) const FAILED: &str = "Failed";
+const IN_PROGRESS: &str = "In progress";
 
 /// Orders the replay that the policy in a subscription's new attributes describes, or removes its order.
 pub(super) fn order(
@@ -40,18 +44,33 @@ pub(super) fn order(
     Ok(())
 }
 
-/// Fails if the latest record of the call's subscription has another replay than when the call began.
-pub(super) fn check_unchanged(
+/// Whether the call's subscription has a running replay that was ordered a moment ago.
+pub(super) async fn has_just_started(call: &Call<'_>) -> Result<bool, SnsError> {
+    let (record, now_ms) = (call.subscription()?, call.node.clock().wall_ms());
+    let is_recent = record
+        .replay()
+        .is_some_and(|order| order.started_ms.abs_diff(now_ms) < CONCURRENT_MS);
+    Ok(is_recent && status(call, record).await? == Some(IN_PROGRESS))
+}
+
+/// Fails if new attributes would replace a concurrent replay of another period, whose caller is told of success.
+pub(super) fn check_concurrent(
     call: &Call<'_>,
     latest: &SubscriptionRecord,
+    attributes: &BTreeMap<String, String>,
+    has_just_started: bool,
 ) -> Result<(), SnsError> {
-    if latest.replay() == call.subscription()?.replay() {
-        return Ok(());
+    let is_concurrent = has_just_started || latest.replay() != call.subscription()?.replay();
+    let periods = latest
+        .replay()
+        .zip(SubscriptionAttributes(attributes).replay_period());
+    if is_concurrent && periods.is_some_and(|(order, new)| (order.from_ms, order.until_ms) != new) {
+        return Err(SnsError::new(
+            ErrorCode::InvalidState,
+            "Invalid state: Another request has just started a replay",
+        ));
     }
-    Err(SnsError::new(
-        ErrorCode::InvalidState,
-        "Invalid state: Another request has just changed the ReplayPolicy",
-    ))
+    Ok(())
 }
 
 /// The `ReplayStatus` of a subscription to the call's topic, if it has a replay.
@@ -67,7 +86,7 @@ pub(crate) async fn status(
     }
     let status = call.node.replay_status(call.topic()?, &order).await;
     Ok(Some(match status.map_err(of_call)?.state {
-        ReplayState::Running => "In progress",
+        ReplayState::Running => IN_PROGRESS,
         ReplayState::Completed => "Completed",
         ReplayState::Cancelled | ReplayState::Failed => FAILED,
     }))

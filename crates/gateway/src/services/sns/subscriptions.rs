@@ -258,6 +258,8 @@ pub(crate) async fn remove(call: &Call<'_>) -> Result<(), SnsError> {
 
 /// Changes attributes of the subscription, all or none.
 pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result<(), SnsError> {
+    let has_just_started =
+        changes.contains_key(REPLAY_POLICY) && replays::has_just_started(call).await?;
     let decide = |record: &SubscriptionRecord| {
         let queue = QueueArn::try_parse(record.endpoint.as_str());
         let is_fifo_queue = queue.is_some_and(|it| it.name.is_fifo());
@@ -267,7 +269,7 @@ pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result
             mark_dead_letter_queue(call, &mut attributes);
         }
         if changes.contains_key(REPLAY_POLICY) {
-            replays::check_unchanged(call, record)?;
+            replays::check_concurrent(call, record, &attributes, has_just_started)?;
             replays::order(call, record, &mut attributes)?;
         }
         Ok((attributes != record.attributes).then_some(SubscriptionChange::Attributes(attributes)))

@@ -178,28 +178,43 @@ async fn new_messages_follow_in_order_and_each_once_while_publishing_continues()
 #[tokio::test(start_paused = true)]
 async fn of_two_replays_that_start_at_once_one_is_rejected() {
     let archive = Archive::start().await;
-    let early = archive.pause().await;
-    archive.publish(0..1).await;
-    let late = archive.pause().await;
-    archive.publish(1..2).await;
-    let subscription = archive.subscribe().await;
-    let start = |from: &str| {
-        let members = json!({
-            "SubscriptionArn": subscription,
-            "AttributeName": "ReplayPolicy",
-            "AttributeValue": { "PointType": "Timestamp", "StartingPoint": from },
-        });
-        archive
-            .fixture
-            .try_sns(BOB, "SetSubscriptionAttributes", members)
+    let fixture = &archive.fixture;
+    let attributes =
+        json!({ "FifoTopic": "true", "ArchivePolicy": r#"{"MessageRetentionPeriod":"1"}"# });
+    let members = json!({ "Name": "own.fifo", "Attributes": attributes });
+    let created = fixture.sns(BOB, "CreateTopic", members).await;
+    let topic = created["TopicArn"].as_str().unwrap();
+    let mut times = Vec::new();
+    for body in ["0", "1"] {
+        times.push(archive.pause().await);
+        let members = json!({ "TopicArn": topic, "Message": body, "MessageGroupId": "g", "MessageDeduplicationId": body });
+        fixture.sns(BOB, "Publish", members).await;
+    }
+    let subscription = fixture.subscribe(BOB, topic, &arn_of(BOB, QUEUE)).await;
+    // Keeps the first replay from completing before the second request.
+    fixture.set_state(BOB, TenantState::Suspended).await;
+    let start = async |from: &str| {
+        let policy = json!({ "PointType": "Timestamp", "StartingPoint": from }).to_string();
+        let input =
+            json!({ "Arn": subscription, "Attributes": { "ReplayPolicy": policy } }).to_string();
+        fixture
+            .0
+            .gateway
+            .operate(tenant(BOB), "UpdateSubscription", input.as_bytes())
+            .await
     };
-    let (expected, (code, _)) = match tokio::join!(start(&early), start(&late)) {
-        (Ok(_), Err(rejection)) => ("01", rejection),
-        (Err(rejection), Ok(_)) => ("1", rejection),
+
+    let (loser, error) = match tokio::join!(start(&times[0]), start(&times[1])) {
+        (Ok(_), Err(error)) => (1, error),
+        (Err(error), Ok(_)) => (0, error),
         results => panic!("{results:?}"),
     };
-    assert_eq!(code, "InvalidState");
-    assert_eq!(archive.arrived().await, expected);
+    assert!(error.to_string().contains("has just started"), "{error}");
+    sleep(Duration::from_secs(2)).await;
+    start(&times[loser]).await.unwrap();
+    fixture.set_state(BOB, TenantState::Active).await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(archive.arrived().await, ["01", "1"][loser]);
 }
 
 #[tokio::test(start_paused = true)]
