@@ -11,7 +11,7 @@ use bytes::Bytes;
 use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{AcceptTransfers, QueueRecord, TenantId};
 use hikyaku_queue::{
-    Deliver, Destination, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
+    Deliver, Destination, Flow, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
 };
 use tokio::time::Instant;
 
@@ -39,6 +39,9 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_
 /// When a stall is first recorded as the subscription's last error, and how often from then on.
 const REPORT_AFTER: Duration = Duration::from_millis(500);
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The most flows behind the first for which a stall is recorded. Each takes a log entry.
+const REPORTED_FLOWS_MAX: usize = 16;
 
 /// What the lanes of one partition use.
 #[derive(Clone, Copy)]
@@ -96,7 +99,13 @@ impl Lane<'_> {
             // A full buffer shows in its count, and a report would replace the endpoint's own error.
             if Instant::now() >= report_at && !matches!(stall, Stall::BufferFull) {
                 report_at = Instant::now() + REPORT_INTERVAL;
-                self.report(&first, stall).await;
+                let first = first.flow(destination);
+                self.report(first, stall).await;
+                if matches!(stall, Stall::Quota) {
+                    for flow in self.flows_behind(first) {
+                        self.report(flow, stall).await;
+                    }
+                }
             }
             if matches!(stall, Stall::Quota) {
                 self.discard_excess(destination).await;
@@ -327,17 +336,27 @@ impl Lane<'_> {
         }
     }
 
-    async fn report(self, first: &Item, stall: Stall) {
+    /// Other subscriptions and replays that wait in the same outbox.
+    fn flows_behind(self, first: Flow) -> Vec<Flow> {
+        self.source.group().with_machine(|machine| {
+            let flows = machine.0.waiting_bytes().map(|(flow, _)| flow);
+            let behind =
+                flows.filter(|flow| flow.destination == first.destination && *flow != first);
+            behind.take(REPORTED_FLOWS_MAX).collect()
+        })
+    }
+
+    async fn report(self, flow: Flow, stall: Stall) {
         let partition = self.source.partition();
-        tracing::debug!(partition = partition.0, topic = first.topic.0, %stall, "a delivery is delayed");
+        tracing::debug!(partition = partition.0, topic = flow.source.0, %stall, "a delivery is delayed");
         let report = Operation::Report(Report {
             error: Some(format!("delayed: {stall}")),
-            ..Report::new(first.subscription)
+            ..Report::new(flow.subscription)
         });
         // The next report follows if this one is lost.
         self.view
             .router
-            .call(&Request::new(partition, first.topic, report))
+            .call(&Request::new(partition, flow.source, report))
             .await
             .ok();
     }

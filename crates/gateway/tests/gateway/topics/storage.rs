@@ -241,6 +241,33 @@ async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_dele
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_replay_behind_a_foreign_message_shows_why_it_waits() {
+    let tenants = Tenants::start().await;
+    let history =
+        json!({ "QueueUrl": "inbox", "Attributes": { "Hikyaku.HistorySeconds": "3600" } });
+    tenants.0.operate(BOB, "SetQueueAttributes", history).await;
+    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
+    tenants.publish(ALICE, &topic, 10).await;
+    assert_eq!(tenants.consume(BOB).await.len(), 10);
+    // Only a topic in the partition of the queue shares an outbox with its replay.
+    for name in ["a", "b", "c", "d"] {
+        let (topic, _) = tenants.connect(ALICE, name, BOB).await;
+        tenants.publish(ALICE, &topic, 1).await;
+    }
+    assert_eq!(tenants.waiting_items().await, 4);
+
+    let inbox = json!({ "QueueUrl": "inbox" });
+    tenants.0.operate(BOB, "StartReplay", inbox.clone()).await;
+    // A lasting delay is recorded every 30 s.
+    sleep(Duration::from_secs(30)).await;
+    let described = tenants.0.operate(BOB, "DescribeReplay", inbox).await;
+    assert_eq!(
+        described["Replay"]["DelayReason"], "the queue's owner is at its limit of stored bytes",
+        "{described}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn envelopes_count_when_they_are_published() {
     let tenants = Tenants::start().await;
     let topic = tenants.0.topic(ALICE, "t").await;
