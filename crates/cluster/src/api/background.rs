@@ -29,7 +29,8 @@ impl Node {
 
     /// Charges a tenant for copies that the relay will deliver, and returns how long their publish has to wait.
     pub fn pace_copies(&self, tenant: TenantId, copies: u32) -> Result<Duration, NoTurn> {
-        self.view().background.pace(tenant, copies)
+        let weight = self.catalogue().limits_of(tenant).weight();
+        self.view().background.pace(tenant, weight, copies)
     }
 
     /// The use of this node's turns for background work.

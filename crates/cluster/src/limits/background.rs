@@ -22,8 +22,8 @@ use super::scheduler::Work;
 /// How long the metadata leader's word on the active tenants holds. Without it, other tenants are assumed to be active.
 const ACTIVITY_LIFETIME: Duration = Duration::from_secs(5);
 
-/// The copies per second and runtime thread that a tenant's publishes may add. The relay delivers more than that in its
-/// turns, so that pacing keeps backlogs, and with them checkpoints, small.
+/// The copies per second, runtime thread and unit of weight that a tenant's publishes may add. It is meant to be below what
+/// the relay delivers in its turns, so that pacing keeps backlogs, and with them checkpoints, small.
 const COPIES_PER_THREAD: u32 = 5_000;
 
 /// How far a tenant may be ahead of that rate.
@@ -96,7 +96,7 @@ impl Background {
     }
 
     /// Charges a tenant for copies of messages, and returns how long their publish has to wait. A failure charges nothing.
-    pub fn pace(&self, tenant: TenantId, copies: u32) -> Result<Duration, NoTurn> {
+    pub fn pace(&self, tenant: TenantId, weight: u32, copies: u32) -> Result<Duration, NoTurn> {
         if copies == 0 || !self.is_contended(tenant) {
             return Ok(Duration::ZERO);
         }
@@ -110,8 +110,8 @@ impl Background {
         if delay > WAIT_MAX {
             return Err(NoTurn);
         }
-        *until =
-            now.max(*until) + Duration::from_secs(copies.into()) / (COPIES_PER_THREAD * threads);
+        *until = now.max(*until)
+            + Duration::from_secs(copies.into()) / (COPIES_PER_THREAD * threads) / weight;
         Ok(delay)
     }
 

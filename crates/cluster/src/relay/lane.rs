@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_backoff::Backoff;
-use hikyaku_metadata::{AcceptTransfers, QueueRecord, TenantId};
+use hikyaku_metadata::{AcceptTransfers, QueueRecord};
 use hikyaku_queue::{
     Deliver, Destination, Flow, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
 };
@@ -141,10 +141,16 @@ impl Lane<'_> {
         to: Destination,
         mut batch: Vec<(Item, u64)>,
     ) -> Result<(), Stall> {
-        let catalogue = &self.view.catalogue;
-        let owner = catalogue
-            .get(to.queue)
-            .map_or(TenantId::NONE, |queue| queue.tenant);
+        let queue = self.queue(to.queue).await?;
+        if queue.is_restoring() {
+            return Err(CallError::Restoring.into());
+        }
+        // Without room, no turn is taken and no body is read.
+        let quota = self.quota(&queue).await;
+        if quota.is_some_and(|quota| !quota.admit(&batch[0].0, 0)) {
+            return Err(Stall::Quota);
+        }
+        let (catalogue, owner) = (&self.view.catalogue, queue.tenant);
         let bytes = batch.iter().map(|(item, _)| weight(item)).sum();
         let owner_weight = catalogue.limits_of(owner).weight();
         let turn = self.view.background.turn(owner, owner_weight, bytes).await;
@@ -164,16 +170,9 @@ impl Lane<'_> {
 
     async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {
         let queue = self.queue(to.queue).await?;
-        if queue.is_restoring() {
-            return Err(CallError::Restoring.into());
-        }
         let quota = self.quota(&queue).await;
         let admit =
             |item: &Item, size_bytes: u32| quota.is_none_or(|quota| quota.admit(item, size_bytes));
-        // Without room, no body is read.
-        if !admit(&batch[0].0, 0) {
-            return Err(Stall::Quota);
-        }
         let bytes: usize = batch.iter().map(|(item, _)| weight(item)).sum();
         let share = u32::try_from(bytes).unwrap_or(WINDOW_BYTES);
         let window = &self.relays.of(to.partition).window;

@@ -28,7 +28,7 @@ async fn a_tenant_is_alone_only_while_the_leader_says_so() {
     background.inform([NOISY]);
     assert!(!background.turn(NOISY, 1, 1 << 20).await.is_taken());
     for _ in 0..2 {
-        assert_eq!(background.pace(NOISY, u32::MAX), Ok(Duration::ZERO));
+        assert_eq!(background.pace(NOISY, 1, u32::MAX), Ok(Duration::ZERO));
     }
 }
 
@@ -55,12 +55,14 @@ async fn publishes_are_delayed_by_their_tenants_copies_and_then_throttled() {
     let per_second = 2 * COPIES_PER_THREAD;
     for second in 0..=WAIT_MAX.as_secs() {
         let delay = Duration::from_secs(second).saturating_sub(COPIES_BURST);
-        assert_eq!(background.pace(NOISY, per_second), Ok(delay));
+        assert_eq!(background.pace(NOISY, 1, per_second), Ok(delay));
     }
-    assert_eq!(background.pace(NOISY, per_second), Err(NoTurn));
-    assert_eq!(background.pace(NOISY, 0), Ok(Duration::ZERO));
-    assert_eq!(background.pace(QUIET, per_second), Ok(Duration::ZERO));
+    assert_eq!(background.pace(NOISY, 1, per_second), Err(NoTurn));
+    assert_eq!(background.pace(NOISY, 1, 0), Ok(Duration::ZERO));
+    assert_eq!(background.pace(QUIET, 2, per_second), Ok(Duration::ZERO));
+    let at_double_weight = Duration::from_millis(500) - COPIES_BURST;
+    assert_eq!(background.pace(QUIET, 2, 1), Ok(at_double_weight));
 
     sleep(Duration::from_secs(1)).await;
-    assert!(background.pace(NOISY, per_second).is_ok());
+    assert!(background.pace(NOISY, 1, per_second).is_ok());
 }
