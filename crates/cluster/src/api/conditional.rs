@@ -1,6 +1,6 @@
 //! Changes of tenants, keys, plans and tokens, with or without conditions.
 
-use hikyaku_metadata::{Change, ChangeError, Conditional, Feature};
+use hikyaku_metadata::{Change, ChangeError, Conditional, Feature, Resource};
 
 use crate::api::queues::ControlError;
 use crate::metadata::control_plane::ControlUnavailable;
@@ -9,19 +9,15 @@ use crate::node::Node;
 impl Node {
     /// Makes changes if their conditions hold. Returns whether a tenant or plan that they would create existed before.
     ///
-    /// Until the cluster is finalized, each change is a command of its own, and conditions are rejected. Only creations
-    /// may have an idempotency key then, because the name or id of a repeated one is taken.
+    /// Until the cluster is finalized, each change is a command of its own, and the idempotency key is not stored. Whether
+    /// the resource exists is then checked beforehand, and a condition on its version is rejected.
     pub async fn change(&self, request: Conditional) -> Result<bool, ControlError<ChangeError>> {
-        let is_keyed = request.idempotency_key.is_some();
-        let needs_feature = !request.preconditions.is_empty()
-            || request.changes.iter().any(|change| match change {
-                Change::ProvisionTenant(_)
-                | Change::CreateRestrictedKey(_)
-                | Change::CreateToken(_) => false,
-                Change::UpdatePlan(_) => true,
-                _ => is_keyed,
-            });
-        if needs_feature || is_keyed {
+        let conditions = &request.preconditions;
+        let needs_feature = conditions
+            .iter()
+            .any(|condition| condition.versions.is_some())
+            || matches!(request.changes[..], [Change::UpdatePlan(_)]);
+        if needs_feature || !conditions.is_empty() || request.idempotency_key.is_some() {
             self.refresh_level().await?;
         }
         if self.supports_conditions() {
@@ -30,11 +26,30 @@ impl Node {
         if needs_feature {
             return Err(ControlError::Refused(ChangeError::NotFinalized));
         }
+        let exists = request
+            .resource
+            .is_some_and(|resource| self.has_resource(&resource));
+        if conditions
+            .iter()
+            .any(|condition| condition.must_match != exists)
+        {
+            return Err(ControlError::Refused(ChangeError::PreconditionFailed));
+        }
         let mut existed = false;
         for change in request.changes {
             existed |= self.change_separately(change).await?;
         }
         Ok(existed)
+    }
+
+    fn has_resource(&self, resource: &Resource) -> bool {
+        let catalogue = self.catalogue();
+        match resource {
+            Resource::Tenant(tenant) => catalogue.tenant_or_default(*tenant).is_some(),
+            Resource::AccessKey(id) => catalogue.owner_of_key(id).is_some(),
+            Resource::Plan(name) => catalogue.plan(name).is_some(),
+            Resource::Token(name) => catalogue.token(name).is_some(),
+        }
     }
 
     fn supports_conditions(&self) -> bool {

@@ -88,6 +88,8 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     assert_eq!(update.await, Err(ControlError::Refused(of_topic)));
     assert_eq!(set.await, Err(ControlError::Refused(rejected.into())));
 
+    check_conditions_before_finalizing(&late).await;
+
     for previous in [held, FormatLevel::LATEST] {
         let done = late.finalize(false).await.expect("has a leader");
         assert_eq!((done.previous, done.level), (previous, FormatLevel::LATEST));
@@ -263,4 +265,47 @@ async fn an_older_router_gets_expired_dead_letters_in_a_form_that_it_can_decode(
         assert_eq!(found, (Some("jobs"), is_expired));
         sleep(SETTLE).await;
     }
+}
+
+/// Clients of earlier releases may send idempotency keys and `*`, but know no versions.
+async fn check_conditions_before_finalizing(node: &Node) {
+    use metadata::{Change, ChangeError, Conditional, IdempotencyKey, Precondition, Resource};
+
+    let tenant = metadata::TenantId::from_random(1);
+    let name = "acme".to_owned();
+    let created = node.create_tenant(metadata::CreateTenant { tenant, name });
+    created.await.expect("the name is free");
+    let state = metadata::TenantState::Suspended;
+    let condition = |versions, must_match| {
+        vec![Precondition {
+            versions,
+            must_match,
+        }]
+    };
+    for (preconditions, expected) in [
+        (Vec::new(), Ok(false)),
+        (condition(None, true), Ok(false)),
+        (condition(None, false), Err(ChangeError::PreconditionFailed)),
+        (
+            condition(Some(vec![1]), true),
+            Err(ChangeError::NotFinalized),
+        ),
+    ] {
+        let changed = node.change(Conditional {
+            resource: Some(Resource::Tenant(tenant)),
+            preconditions,
+            idempotency_key: Some(IdempotencyKey {
+                scope: None,
+                key: 1,
+                request: 1,
+            }),
+            changes: vec![Change::SetTenantState(metadata::SetTenantState {
+                tenant,
+                state,
+            })],
+        });
+        assert_eq!(changed.await, expected.map_err(ControlError::Refused));
+    }
+    let record = node.catalogue().tenant(tenant).expect("it was created");
+    assert_eq!(record.state, state);
 }

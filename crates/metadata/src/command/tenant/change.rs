@@ -44,9 +44,7 @@ pub enum Change {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// The cluster's format level is too low.
-    #[error(
-        "preconditions, idempotency keys and patches of plans require `hikyaku cluster finalize`"
-    )]
+    #[error("conditions on entity tags and patches of plans require `hikyaku cluster finalize`")]
     NotFinalized,
     /// The resource has another version.
     #[error("the resource's current version does not meet the precondition")]
