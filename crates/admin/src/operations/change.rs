@@ -69,9 +69,6 @@ pub(super) fn rejected(name: &str, error: ChangeError) -> Status {
         ChangeError::Repeated(_) | ChangeError::IdempotencyKeyReused => {
             in_field(IDEMPOTENCY_KEY, Status::already_exists(message))
         }
-        ChangeError::TooManyIdempotencyKeys => {
-            in_field(IDEMPOTENCY_KEY, Status::resource_exhausted(message))
-        }
         ChangeError::TenantState(SetTenantStateError::NoSuchTenant(_))
         | ChangeError::KeyState(_) => Status::not_found(message),
         ChangeError::NotFinalized | ChangeError::TenantState(_) | ChangeError::DataKey(_) => {

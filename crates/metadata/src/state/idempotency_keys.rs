@@ -8,7 +8,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
 use crate::record::tenant_id::TenantId;
 
-/// How long a key is kept at least, in ms of log time.
+/// How long a key is kept while its scope has room, in ms of log time.
 pub const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The most keys of one tenant's tokens: eight changes for each access key that it may have.
@@ -59,9 +59,20 @@ impl IdempotencyKeys {
         self.by_scope.get(&key.scope)?.get(&key.key)
     }
 
-    pub(crate) fn is_full(&self, scope: Option<TenantId>) -> bool {
+    /// Drops the oldest key of a full scope. Retries follow their request closely, so it is the least useful.
+    fn make_room(&mut self, scope: Option<TenantId>) {
         let limit = scope.map_or(OPERATOR_KEYS_MAX, |_| IDEMPOTENCY_KEYS_PER_TENANT_MAX);
-        self.by_scope.get(&scope).map_or(0, BTreeMap::len) >= limit
+        let Some(keys) = self
+            .by_scope
+            .get_mut(&scope)
+            .filter(|keys| keys.len() >= limit)
+        else {
+            return;
+        };
+        let expiries = keys.iter().map(|(key, first)| (first.expires_at_ms, *key));
+        let (at_ms, key) = expiries.min().expect("a full scope has keys");
+        keys.remove(&key);
+        self.by_expiry.remove(&(at_ms, scope, key));
     }
 
     /// Stores a key that has no first use.
@@ -71,6 +82,7 @@ impl IdempotencyKeys {
             affected,
             expires_at_ms: now_ms.saturating_add(IDEMPOTENCY_WINDOW_MS),
         };
+        self.make_room(key.scope);
         self.insert(key.scope, key.key, first);
     }
 

@@ -71,18 +71,26 @@ fn only_a_request_that_takes_effect_uses_up_its_key() {
 }
 
 #[test]
-fn a_tenant_has_a_limit_of_its_own_until_its_keys_expire() {
-    let (cluster, scope) = (&mut at_level(ELEVEN), Some(tenant(1)));
+fn a_tenant_keeps_its_latest_keys_until_they_expire() {
+    let (cluster, scope, other) = (&mut at_level(ELEVEN), Some(tenant(1)), Some(tenant(2)));
+    let oldest = u128::MAX;
+    cluster.ask(SECOND, set_queues(other, oldest, 1).into());
+    cluster.ask(2 * SECOND, set_queues(scope, oldest, 1).into());
     let keys = (1..).take(IDEMPOTENCY_KEYS_PER_TENANT_MAX);
     cluster.ask_all(
-        SECOND,
+        3 * SECOND,
         keys.map(|key| set_queues(scope, key, 1).into()).collect(),
     );
-    assert_eq!(run(cluster, set_queues(Some(tenant(2)), 0, 1)), Ok(true));
-    for (late_ms, expected) in [(0, Err(ChangeError::TooManyIdempotencyKeys)), (1, Ok(true))] {
-        let now = SECOND + IDEMPOTENCY_WINDOW_MS + late_ms;
-        let reply = cluster.ask(now, set_queues(scope, 0, 1).into());
-        assert_eq!(reply, Reply::Changed(expected));
+    let repeated = Err(ChangeError::Repeated(Affected::default()));
+    for (later_ms, scope, key, expected) in [
+        (0, other, oldest, repeated),
+        (0, scope, 1, repeated),
+        (0, scope, oldest, Ok(true)),
+        (IDEMPOTENCY_WINDOW_MS, scope, 2, repeated),
+        (IDEMPOTENCY_WINDOW_MS + 1, scope, 2, Ok(true)),
+    ] {
+        let reply = cluster.ask(3 * SECOND + later_ms, set_queues(scope, key, 1).into());
+        assert_eq!(reply, Reply::Changed(expected), "{key} after {later_ms} ms");
     }
 }
 

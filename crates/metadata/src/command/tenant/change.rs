@@ -55,9 +55,6 @@ pub enum ChangeError {
     /// Another request has used the idempotency key.
     #[error("this idempotency key was already used for another request")]
     IdempotencyKeyReused,
-    /// The caller's scope has no room for another idempotency key.
-    #[error("too many idempotency keys in the last 24 hours; retry later, or without one")]
-    TooManyIdempotencyKeys,
     /// A tenant was not created or changed.
     #[error(transparent)]
     Tenant(#[from] UpdateTenantError),
@@ -140,7 +137,6 @@ variants!(ChangeError, "error of a conditional change", {
     2 => PreconditionFailed,
     3 => Repeated(affected),
     4 => IdempotencyKeyReused,
-    5 => TooManyIdempotencyKeys,
     6 => Tenant(error),
     7 => TenantState(error),
     8 => Plan(error),

@@ -121,12 +121,6 @@ impl Conditional {
         {
             return Err(ChangeError::PreconditionFailed);
         }
-        if self
-            .idempotency_key
-            .is_some_and(|key| keys.is_full(key.scope))
-        {
-            return Err(ChangeError::TooManyIdempotencyKeys);
-        }
         Ok(())
     }
 }
