@@ -66,6 +66,27 @@ pub(crate) fn to_metadata(changes: &AttributeChanges, result: &QueueAttributes) 
     }
 }
 
+/// Like [`to_metadata`], for an existing queue. It writes back no encryption attribute that was only read, which would
+/// undo a concurrent change; the metadata replaces one kind of encryption by the other itself.
+pub(crate) fn to_update(changes: &AttributeChanges, result: &QueueAttributes) -> Attributes {
+    let mut update = to_metadata(changes, result);
+    if !changes.mentions(Name::KmsMasterKeyId) {
+        update.kms_master_key_id = None;
+    }
+    if !changes.mentions(Name::SqsManagedSseEnabled) {
+        update.sqs_managed_sse = None;
+    }
+    let sets_period = match result.get(Name::KmsMasterKeyId) {
+        Some(_) => changes.mentions(Name::KmsDataKeyReusePeriodSeconds),
+        // Removing the key resets its period.
+        None => update.kms_master_key_id.is_some() || update.sqs_managed_sse == Some(true),
+    };
+    if !sets_period {
+        update.kms_data_key_reuse_seconds = None;
+    }
+    update
+}
+
 /// A default is stored as no field, so that older routers can still serve the queue.
 fn tagged(changes: &AttributeChanges) -> Extensions {
     let mut tagged = Extensions::default();

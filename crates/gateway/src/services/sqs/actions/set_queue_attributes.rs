@@ -19,7 +19,7 @@ pub(super) async fn run(
     dead_letter_target::check(call, &request.queue.name, &changes, Some(&current)).await?;
     let change = SetAttributes {
         queue: queue.descriptor.id,
-        attributes: attributes::to_metadata(&changes, &changed),
+        attributes: attributes::to_update(&changes, &changed),
     };
     let changed = call.node.set_attributes(change).await;
     changed.map(|()| NO_OUTPUT).map_err(attributes::of_change)

@@ -13,7 +13,7 @@ use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Name;
 use hikyaku_sqs::queue_name::QueueName;
 use proptest::prelude::*;
 
-use super::{facts_of, of_record, to_metadata};
+use super::{facts_of, of_record, to_metadata, to_update};
 
 const VALUES: [(&str, &[&str]); 11] = [
     ("VisibilityTimeout", &["0", "43200"]),
@@ -127,7 +127,7 @@ proptest! {
 
         let changed = created.with(&second);
         prop_assume!(changed.is_ok());
-        let attributes = to_metadata(&second, changed.as_ref().unwrap());
+        let attributes = to_update(&second, changed.as_ref().unwrap());
         let set = SetAttributes { queue: queue.queue, attributes };
         let reply = ask(&mut metadata, 3, Command::SetAttributes(set));
         prop_assert!(matches!(reply, Reply::AttributesSet(Ok(_))), "{:?}", reply);
@@ -187,7 +187,7 @@ fn every_attribute_of_the_table_survives_a_checkpoint() {
                 let pairs = [(name.as_str(), &*value)].into_iter().chain(required);
                 let changes = AttributeChanges::parse(pairs).unwrap();
                 expected = expected.with(&changes).unwrap();
-                let attributes = to_metadata(&changes, &expected);
+                let attributes = to_update(&changes, &expected);
                 index += 1;
                 ask(
                     &mut metadata,
@@ -204,5 +204,39 @@ fn every_attribute_of_the_table_survives_a_checkpoint() {
                 assert_eq!(read, expected, "{name:?}");
             }
         }
+    }
+}
+
+#[test]
+fn concurrent_changes_of_encryption_attributes_all_take_effect() {
+    let mut pairs = [
+        ("KmsMasterKeyId", "new"),
+        ("KmsDataKeyReusePeriodSeconds", "60"),
+        ("SqsManagedSseEnabled", "false"),
+    ];
+    for _ in 0..pairs.len() {
+        pairs.rotate_left(1);
+        let (mut metadata, queue) = (founded(), QueueId(1));
+        let first = AttributeChanges::parse([("KmsMasterKeyId", "old")]).unwrap();
+        let read = QueueAttributes::defaults(false).with(&first).unwrap();
+        let create = CreateQueue {
+            tenant: TenantId::DEFAULT,
+            name: "orders".to_owned(),
+            fifo: false,
+            attributes: to_metadata(&first, &read),
+            tags: [].into(),
+        };
+        ask(&mut metadata, 2, create.into());
+        for (index, pair) in (3..).zip(pairs) {
+            let changes = AttributeChanges::parse([pair]).unwrap();
+            let attributes = to_update(&changes, &read.with(&changes).unwrap());
+            ask(
+                &mut metadata,
+                index,
+                SetAttributes { queue, attributes }.into(),
+            );
+        }
+        let expected = read.with(&AttributeChanges::parse(pairs).unwrap()).unwrap();
+        assert_eq!(of_record(metadata.queue(queue).unwrap()), expected);
     }
 }
