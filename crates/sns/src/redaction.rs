@@ -18,6 +18,14 @@ pub fn redacted(endpoint: &str) -> String {
     }
 }
 
+/// A subscription's id or ARN with only the first two groups of the id: enough to tell subscriptions apart, but not for
+/// an unsubscribe link.
+#[must_use]
+pub fn redacted_subscription(name: &str) -> String {
+    let start = name.rsplitn(4, '-').last().unwrap_or_default();
+    format!("{start}-{MASK}")
+}
+
 fn scheme_and_host(url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
     if !scheme.bytes().all(|byte| byte.is_ascii_alphabetic()) {

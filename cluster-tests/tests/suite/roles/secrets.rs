@@ -1,11 +1,11 @@
 //! What a role must not get from the operations that it may run.
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 
 use super::fixture::{ADMIN_TOKEN, Fixture};
 
-/// Only the roles that can change a subscription see more of its URL than the host.
+/// Only the roles that can change a subscription see more of its URL than the host, or its whole id.
 pub async fn check_urls(fixture: &Fixture) -> anyhow::Result<()> {
     let own = fixture.tenant().await?;
     // The router's admin port rejects the confirmation request.
@@ -14,10 +14,18 @@ pub async fn check_urls(fixture: &Fixture) -> anyhow::Result<()> {
         fixture.servers[1].admin()
     );
     let subscribe = json!({ "Topic": "events", "Endpoint": url });
-    fixture
+    let subscribed = fixture
         .sqs(ADMIN_TOKEN, &own.id, "Subscribe", &subscribe)
         .await
         .json()?;
+    let arn = subscribed["Arn"].as_str().context("an ARN")?;
+    let (_, id) = arn.rsplit_once(':').context("an id")?;
+    let update = json!({ "Arn": arn, "Attributes": { "RawMessageDelivery": "true" } });
+    fixture
+        .sqs(ADMIN_TOKEN, &own.id, "UpdateSubscription", &update)
+        .await
+        .json()?;
+    let audit = format!("GET /v1/audit?tenant={}", own.id);
     let whole = url.replace("password", "****");
     let host = format!("https://{}/****1", fixture.servers[1].admin().ip());
     let line = format!("POST /console/api/sqs/{}/DescribeTopic", own.id);
@@ -32,12 +40,16 @@ pub async fn check_urls(fixture: &Fixture) -> anyhow::Result<()> {
             .http(&token, &line, &json!({ "Name": "events" }))
             .await?;
         assert_eq!(topic.text.contains("private"), *shown == whole, "{topic:?}");
+        let log = fixture.http(&token, &audit, &Value::Null).await?;
+        for text in [&topic.text, &log.text] {
+            assert_eq!(text.contains(id), *shown == whole, "{role}: {text}");
+        }
+        assert!(topic.text.contains(&own.subscription_id), "{topic:?}");
         let subscriptions = topic.json()?["Subscriptions"].take();
         assert_eq!(subscriptions[0]["Endpoint"], own.arn("orders"));
         assert_eq!(subscriptions[1]["Endpoint"], *shown);
     }
-    let line = format!("GET /v1/audit?tenant={}", own.id);
-    let log = fixture.admin(&line, &Value::Null).await?.text;
+    let log = fixture.admin(&audit, &Value::Null).await?.text;
     ensure!(
         log.contains("https://") && !log.contains("private"),
         "{log}"

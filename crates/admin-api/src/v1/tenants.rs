@@ -191,7 +191,7 @@ pub struct TenantLimits {
 pub struct StorageUsage {
     /// `queue`, `topic` or `webhook`.
     pub kind: String,
-    /// The name of the queue or topic. For a webhook, `TOPIC:ID`, which is the end of its subscription's ARN.
+    /// The name of the queue or topic. For a webhook, `TOPIC:ID`, with the start of its subscription's id.
     pub name: String,
     /// Messages in the queue, or in the webhook's buffer.
     pub message_bytes: u64,

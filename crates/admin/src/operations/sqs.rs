@@ -4,10 +4,11 @@ use futures_util::future::BoxFuture;
 use hikyaku_admin_api::operations::QueueOperation;
 use hikyaku_admin_api::topics::{DescribeTopic, TopicDescription};
 use hikyaku_admin_api::{Declaration, Permission};
+use hikyaku_aws::arn::Arn;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use hikyaku_sns::endpoint::Protocol;
-use hikyaku_sns::redaction::{MASK, redacted};
+use hikyaku_sns::redaction::{MASK, redacted, redacted_subscription};
 use hikyaku_sqs::error::ErrorCode;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -65,15 +66,15 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
     call.audit.begin(audit.rule).await?;
     // A tenant's token must not pass as a local client under another tenant's queue policy.
     let source = call.caller.scope.and(call.caller.source);
-    let hides_urls = request.action == DescribeTopic::DECLARATION.name
+    let hides_secrets = request.action == DescribeTopic::DECLARATION.name
         && !call.caller.role.grants(Permission::ManageQueues);
     let result = match actions
         .run(tenant, source, &request.action, &request.input)
         .await
     {
-        Ok(output) if hides_urls => {
+        Ok(output) if hides_secrets => {
             let redacted =
-                redact_urls(&output).map_err(|error| Status::internal(error.to_string()));
+                redact_topic(&output).map_err(|error| Status::internal(error.to_string()));
             SqsResult::Output(redacted?.into())
         }
         Ok(output) => {
@@ -94,8 +95,19 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
 }
 
 /// Reduces the URLs of a topic to `SCHEME://HOST/****NUMBER`. The number keeps them distinct in an export.
-fn redact_urls(description: &[u8]) -> serde_json::Result<Vec<u8>> {
+/// Shortens the ARNs that an unsigned link may accept: all but those of a subscriber's own queues.
+fn redact_topic(description: &[u8]) -> serde_json::Result<Vec<u8>> {
     let mut topic: TopicDescription = serde_json::from_slice(description)?;
+    let account = |arn: &str| Arn::parse(arn).map(|arn| arn.account.to_owned());
+    for subscription in &mut topic.subscriptions {
+        let subscriber = subscription
+            .other_owner
+            .clone()
+            .or_else(|| account(&topic.arn));
+        if account(&subscription.endpoint) != subscriber {
+            subscription.arn = redacted_subscription(&subscription.arn);
+        }
+    }
     let subscriptions = topic.subscriptions.iter_mut();
     let webhooks =
         subscriptions.filter(|subscription| subscription.protocol != Protocol::Sqs.name());

@@ -1,7 +1,7 @@
 //! Lists the audit log.
 
-use hikyaku_admin_api::OPERATION_NAMES;
 use hikyaku_admin_api::v1::{self, time};
+use hikyaku_admin_api::{OPERATION_NAMES, Permission};
 use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
 use hikyaku_sns::action::Action as SnsAction;
 use hikyaku_sns::redaction;
@@ -65,7 +65,13 @@ pub(crate) async fn list(
                 || request.actor == record.actor.name && !is_foreign(record))
     };
     let page = node.read_audit_log(&query, is_wanted).await;
-    let page = page.map_err(not_read)?;
+    let mut page = page.map_err(not_read)?;
+    if !call.caller.role.grants(Permission::ManageQueues) {
+        let records = page.records.iter_mut();
+        for id in records.filter_map(|record| record.details.get_mut("subscription")) {
+            *id = redaction::redacted_subscription(id);
+        }
+    }
     let records = page
         .records
         .into_iter()

@@ -7,6 +7,7 @@ use hikyaku_admin_api::v1;
 use hikyaku_cluster::{Catalogue, StorageCharge};
 use hikyaku_metadata::{QueueRole, TenantId};
 use hikyaku_queue::QueueId;
+use hikyaku_sns::redaction::redacted_subscription;
 
 /// The most rows, which keeps a response below 500 KB.
 const ROWS_MAX: usize = 1_000;
@@ -49,7 +50,7 @@ fn webhook_names(tenant: TenantId, catalogue: &Catalogue) -> BTreeMap<QueueId, S
         let buffer = catalogue.buffer_of(subscription)?;
         let topic = catalogue.get(subscription.key.topic)?;
         let name = format!("{}:{}", topic.topic_name()?, subscription.key.id);
-        Some((buffer.descriptor.id, name))
+        Some((buffer.descriptor.id, redacted_subscription(&name)))
     });
     names.collect()
 }
