@@ -7,6 +7,7 @@ mod frames;
 mod handler_responses;
 mod handles;
 mod metadata;
+mod metadata_conditions;
 mod metadata_restore;
 mod metadata_topics;
 mod names;
