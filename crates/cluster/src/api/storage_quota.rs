@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_queue::QueueId;
-use tokio::time::Instant;
 
 use crate::node::Node;
 use crate::partition::StorageCharge;
@@ -33,10 +32,9 @@ impl Node {
         limit: u64,
     ) -> Vec<Result<(), TooManyBytes>> {
         let stored = self.stored_bytes();
-        if stored.must_ask(Instant::now()) {
-            let answers = self.router().stored_bytes_everywhere(self.catalogue());
-            stored.update(answers.await);
-        }
+        stored
+            .refresh(|| self.router().stored_bytes_everywhere(self.catalogue()))
+            .await;
         let messages = messages.into_iter();
         messages
             .map(|bytes| stored.admit(tenant, bytes, limit))

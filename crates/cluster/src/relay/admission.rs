@@ -43,9 +43,9 @@ impl<'a> Quota<'a> {
             .and_then(|settings| settings.stored_bytes_max);
         let limit = own.into_iter().chain(configured).min()?;
         let stored = &relays.stored_bytes;
-        if stored.must_ask(Instant::now()) {
-            stored.update(router.stored_bytes_everywhere(catalogue).await);
-        }
+        stored
+            .refresh(|| router.stored_bytes_everywhere(catalogue))
+            .await;
         Some(Self {
             catalogue,
             stored,

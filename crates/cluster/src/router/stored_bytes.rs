@@ -17,7 +17,8 @@ use futures_util::future::join_all;
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
-use tokio::time::Instant;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
 
 use super::Router;
 use super::pages::{all_pages, page};
@@ -26,6 +27,9 @@ use crate::partition::StorageCharge;
 
 /// How long sums are used.
 const GOOD_FOR: Duration = Duration::from_secs(1);
+
+/// The age from which sums are not used even while the leaders are being asked.
+const OUTDATED_AFTER: Duration = Duration::from_secs(2);
 
 /// How long a leader may take to answer.
 const ANSWER_LIMIT: Duration = Duration::from_millis(500);
@@ -53,11 +57,23 @@ pub struct TooManyBytes {
 
 /// The latest sums.
 #[derive(Default)]
-pub struct StoredBytes(Mutex<Sums>);
+pub struct StoredBytes {
+    sums: Mutex<Sums>,
+    updated: Notify,
+}
+
+/// What a caller does before it uses the sums.
+enum Refresh {
+    Skip,
+    Ask,
+    WaitUntil(Instant),
+}
 
 #[derive(Default)]
 struct Sums {
     asked_at: Option<Instant>,
+    /// Set while outdated sums are being replaced.
+    wait_until: Option<Instant>,
     /// The last answer of each leader, and the partitions that it led then.
     by_node: BTreeMap<u64, (BTreeSet<PartitionId>, TenantBytes)>,
     /// All answers together.
@@ -68,22 +84,38 @@ struct Sums {
 
 impl StoredBytes {
     fn lock(&self) -> MutexGuard<'_, Sums> {
-        self.0.lock().expect("no panic under this lock")
+        self.sums.lock().expect("no panic under this lock")
     }
 
-    /// Whether the caller has to ask the leaders, since no other caller did lately.
-    pub fn must_ask(&self, now: Instant) -> bool {
-        let mut sums = self.lock();
-        let is_old = sums.asked_at.is_none_or(|at| now >= at + GOOD_FOR);
-        if is_old {
-            sums.asked_at = Some(now);
+    /// Makes the sums recent. One caller a second asks the leaders; the others wait for it only after an idle period.
+    pub async fn refresh<F>(&self, ask: impl FnOnce() -> F)
+    where
+        F: Future<Output = BTreeMap<u64, LeaderAnswer>>,
+    {
+        let updated = self.updated.notified();
+        match self.next_step(Instant::now()) {
+            Refresh::Skip => {}
+            Refresh::Ask => self.update(ask().await),
+            // The caller that asks may be cancelled.
+            Refresh::WaitUntil(deadline) => _ = timeout_at(deadline, updated).await,
         }
-        is_old
+    }
+
+    fn next_step(&self, now: Instant) -> Refresh {
+        let mut sums = self.lock();
+        let age = sums.asked_at.map_or(Duration::MAX, |at| now - at);
+        if age < GOOD_FOR {
+            let deadline = sums.wait_until.filter(|deadline| now < *deadline);
+            return deadline.map_or(Refresh::Skip, Refresh::WaitUntil);
+        }
+        sums.asked_at = Some(now);
+        sums.wait_until = (age >= OUTDATED_AFTER).then(|| now + ANSWER_LIMIT);
+        Refresh::Ask
     }
 
     /// Takes in the answers of all leaders. One that did not answer keeps its last answer if it still leads
     /// those partitions.
-    pub fn update(&self, answers: BTreeMap<u64, LeaderAnswer>) {
+    fn update(&self, answers: BTreeMap<u64, LeaderAnswer>) {
         let mut sums = self.lock();
         let mut before = std::mem::take(&mut sums.by_node);
         let by_node = answers.into_iter().filter_map(|(node, answer)| {
@@ -99,6 +131,8 @@ impl StoredBytes {
         }
         sums.reported = all;
         sums.admitted.clear();
+        sums.wait_until = None;
+        self.updated.notify_waiters();
     }
 
     /// What the leaders last reported for a tenant.
@@ -317,12 +351,28 @@ mod tests {
         assert_eq!(charge_from_wire(&charge_to_wire(row)), Some(row));
     }
 
-    #[test]
-    fn one_caller_asks_once_a_second() {
-        let (stored, now) = (StoredBytes::default(), Instant::now());
-        assert!(stored.must_ask(now));
-        assert!(!stored.must_ask(now));
-        assert!(stored.must_ask(now + GOOD_FOR));
+    /// Whether a byte is admitted under a limit of 100, while another caller learns that so many are stored.
+    async fn admits_during_refresh(stored: &StoredBytes, bytes: u64) -> bool {
+        let first = stored.refresh(|| async {
+            tokio::task::yield_now().await;
+            BTreeMap::from([(1, answer(&[0], &[(1, bytes)]))])
+        });
+        let second = async {
+            stored.refresh(|| async { panic!("two callers ask") }).await;
+            stored.admit(tenant(1), 1, 100).is_ok()
+        };
+        futures_util::future::join(first, second).await.1
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_caller_asks_once_a_second_and_others_wait_only_after_an_idle_period() {
+        let stored = StoredBytes::default();
+        assert!(!admits_during_refresh(&stored, 100).await);
+        tokio::time::advance(OUTDATED_AFTER).await;
+        assert!(admits_during_refresh(&stored, 0).await);
+        tokio::time::advance(GOOD_FOR).await;
+        assert!(admits_during_refresh(&stored, 100).await);
+        assert!(stored.admit(tenant(1), 1, 100).is_err());
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::tenants::Load;
 use crate::{access_keys, replicas};
 
 /// Longer than nodes use the stored bytes that leaders have reported.
-pub const QUOTA_REFRESH: Duration = Duration::from_millis(1_200);
+pub const QUOTA_REFRESH: Duration = Duration::from_millis(2_200);
 
 /// Enough for an election, and for the grace periods before an inherited backlog is discarded.
 const CONVERGENCE: Duration = Duration::from_secs(60);
