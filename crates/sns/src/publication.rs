@@ -259,7 +259,7 @@ impl<'a> Publication<'a> {
 
     /// The publication of a raw request, with the same text for all protocols. If the request has not stored it, it has no
     /// attributes and no signature, and the time at which the request was buffered.
-    pub(crate) fn of_raw_request(request: &'a WebhookRequest<'a>, buffered_at_ms: u64) -> Self {
+    fn of_raw_request(request: &'a WebhookRequest<'a>, buffered_at_ms: u64) -> Self {
         let stored = request.publication.as_deref().and_then(Self::decode);
         let mut message = request.clone().into_message(request.id);
         let header = match stored {
@@ -356,6 +356,33 @@ impl<'a> Publication<'a> {
                 recipient.filter(|it| it.is_replayed).map(|_| "true"),
             ),
         ])
+    }
+}
+
+impl WebhookRequest<'_> {
+    /// Passes its dead letter, with this id, to `using`. That of a raw request has the published attributes, and is in an
+    /// envelope if a queue cannot hold it raw.
+    pub fn with_dead_letter<T>(
+        &self,
+        subscription: [u8; 16],
+        id: MessageId,
+        buffered_at_ms: u64,
+        using: impl FnOnce(&StoredMessage<'_>) -> T,
+    ) -> T {
+        if !self.is_raw {
+            return using(&self.clone().into_message(id));
+        }
+        let recipient = Recipient {
+            subscription,
+            format: Format {
+                protocol: Protocol::Http,
+                is_raw: true,
+            },
+            sequence: 0,
+            is_replayed: false,
+        };
+        let publication = Publication::of_raw_request(self, buffered_at_ms);
+        using(&publication.for_dead_letter_queue(recipient, id, false))
     }
 }
 

@@ -9,9 +9,7 @@ use std::borrow::Cow;
 use hikyaku_sqs::message::attributes::{AttributeValue, MessageAttribute, MessageAttributes};
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 
-use crate::endpoint::Protocol;
 use crate::policy::SERVICE_PRINCIPAL;
-use crate::publication::{Format, Publication, Recipient};
 
 /// The `Type` of a published message.
 pub(crate) const NOTIFICATION: &str = "Notification";
@@ -33,7 +31,7 @@ pub struct WebhookRequest<'a> {
     pub trace_header: Option<Cow<'a, str>>,
     /// For a confirmation, the delivery policy at the time of its request. Notifications follow the current one.
     pub delivery_policy: Option<Cow<'a, str>>,
-    /// The encoded [`Publication`] without its text, if the request is raw and its dead letter needs more than the body.
+    /// The encoded publication without its text, if the request is raw and its dead letter needs more than the body.
     pub publication: Option<Cow<'a, [u8]>>,
     /// The body.
     pub body: Cow<'a, str>,
@@ -79,31 +77,6 @@ impl<'a> WebhookRequest<'a> {
             body: self.body,
             attributes: MessageAttributes::default(),
         }
-    }
-
-    /// Passes its dead letter, with this id, to `using`. That of a raw request has the published attributes, and is in an
-    /// envelope if a queue cannot hold it raw.
-    pub fn with_dead_letter<T>(
-        &self,
-        subscription: [u8; 16],
-        id: MessageId,
-        buffered_at_ms: u64,
-        using: impl FnOnce(&StoredMessage<'_>) -> T,
-    ) -> T {
-        if !self.is_raw {
-            return using(&self.clone().into_message(id));
-        }
-        let recipient = Recipient {
-            subscription,
-            format: Format {
-                protocol: Protocol::Http,
-                is_raw: true,
-            },
-            sequence: 0,
-            is_replayed: false,
-        };
-        let publication = Publication::of_raw_request(self, buffered_at_ms);
-        using(&publication.for_dead_letter_queue(recipient, id, false))
     }
 
     /// The message to store in a buffer.

@@ -21,33 +21,12 @@ use hikyaku_metadata::TenantId;
 use tokio::sync::oneshot;
 
 use self::wait_queue::{WaitQueue, Waiter};
+use super::claim::{Claim, Class};
 use super::endpoint::Origin;
 
 /// The slots of one process. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Budget(Arc<Mutex<State>>);
-
-/// Who wants a slot, and for what.
-#[derive(Clone)]
-pub(super) struct Claim {
-    pub(super) tenant: TenantId,
-    pub(super) weight: u32,
-    pub(super) origin: Origin,
-    pub(super) class: Class,
-}
-
-/// Selects the part of its tenant's share that a request may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Class {
-    /// The only request of its subscription.
-    First,
-    /// Its subscription has another request in progress.
-    Additional,
-    /// Like `First`, after a slow attempt.
-    SlowFirst,
-    /// Like `Additional`, after a slow attempt.
-    SlowAdditional,
-}
 
 /// The right to have one request in progress, until it is dropped.
 pub(super) struct Slot {
@@ -155,24 +134,6 @@ impl Budget {
     // Destructors take this lock, so a poisoned one is used as it is.
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Class {
-    const ALL: [Self; 4] = [
-        Self::First,
-        Self::Additional,
-        Self::SlowFirst,
-        Self::SlowAdditional,
-    ];
-
-    /// Its part of a share. The last three together leave room for first requests to the same server.
-    const fn eighths(self) -> usize {
-        match self {
-            Self::First => 8,
-            Self::Additional | Self::SlowFirst => 2,
-            Self::SlowAdditional => 1,
-        }
     }
 }
 

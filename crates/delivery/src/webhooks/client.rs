@@ -32,7 +32,7 @@ use tokio_rustls::TlsConnector;
 use self::pool::Pool;
 use self::resolver::Resolver;
 use super::addresses::is_allowed;
-use super::budget::{Claim, Class};
+use super::claim::{Claim, Class};
 use super::config::WebhookConfig;
 use super::endpoint::Endpoint;
 use crate::ports::{Dialer, TcpDialer};

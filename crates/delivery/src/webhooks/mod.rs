@@ -5,6 +5,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod budget;
+mod claim;
 pub(crate) mod client;
 pub(crate) mod config;
 pub(crate) mod endpoint;

@@ -17,8 +17,8 @@ use hikyaku_sqs::message::stored::MessageId;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
-use self::intake::RequestPermit;
-use super::budget::Claim;
+use super::budget::Slot;
+use super::claim::Claim;
 use super::client::PostError;
 use super::endpoint::{Endpoint, Origin};
 use crate::topics::Topics;
@@ -62,6 +62,18 @@ struct Settings {
     topic: Arc<QueueRecord>,
     subscription: Arc<SubscriptionRecord>,
     policy: DeliveryPolicy,
+}
+
+/// A slot that also counts among the requests of its subscription.
+struct RequestPermit {
+    slot: Slot,
+    in_progress: watch::Sender<usize>,
+}
+
+impl Drop for RequestPermit {
+    fn drop(&mut self) {
+        self.in_progress.send_modify(|count| *count -= 1);
+    }
 }
 
 impl Pusher {

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use tokio::sync::oneshot;
 
-use super::Claim;
+use crate::webhooks::claim::Claim;
 use crate::webhooks::endpoint::Origin;
 
 #[derive(Default)]

@@ -8,7 +8,7 @@ use hikyaku_metadata::TenantId;
 use hikyaku_net::HttpConnection;
 use tokio::time::Instant;
 
-use crate::webhooks::budget::Claim;
+use crate::webhooks::claim::Claim;
 use crate::webhooks::endpoint::Origin;
 
 /// The idle connections to all origins, oldest first.

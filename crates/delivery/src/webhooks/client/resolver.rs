@@ -11,7 +11,8 @@ use std::thread;
 
 use tokio::sync::watch;
 
-use crate::webhooks::budget::{Budget, Claim, Slot};
+use crate::webhooks::budget::{Budget, Slot};
+use crate::webhooks::claim::Claim;
 
 /// Resolves host names, without a cache.
 pub(super) struct Resolver {
@@ -83,7 +84,7 @@ mod tests {
     use hikyaku_metadata::TenantId;
 
     use super::{Claim, Resolver};
-    use crate::webhooks::budget::Class;
+    use crate::webhooks::claim::Class;
     use crate::webhooks::endpoint::Endpoint;
 
     #[tokio::test]

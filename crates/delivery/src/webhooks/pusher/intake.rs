@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use hikyaku_cluster::{CallError, ReceiveError, ReceiveRequest, Received};
 use hikyaku_metadata::TenantState;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::{PAUSE, Pusher};
-use crate::webhooks::budget::{Claim, Class, Slot};
+use super::{PAUSE, Pusher, RequestPermit};
+use crate::webhooks::budget::Slot;
+use crate::webhooks::claim::{Claim, Class};
 
 /// The requests of one subscription at a time.
 const REQUESTS_MAX: usize = 32;
@@ -43,18 +43,6 @@ const REQUEST_COST_BYTES: usize = 8 << 10;
 
 /// How long a wait for the budget lasts before it is recorded as the subscription's last error.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
-
-/// A slot that also counts among the requests of its subscription.
-pub(super) struct RequestPermit {
-    pub(super) slot: Slot,
-    in_progress: watch::Sender<usize>,
-}
-
-impl Drop for RequestPermit {
-    fn drop(&mut self) {
-        self.in_progress.send_modify(|count| *count -= 1);
-    }
-}
 
 impl Pusher {
     pub(super) async fn receive_all(self: Arc<Self>) {
