@@ -86,7 +86,17 @@ pub fn default_for(topic: &TopicArn) -> String {
 
 /// Checks a policy that a client sets, and returns the text to store. The error follows `Invalid parameter: `.
 pub(crate) fn submitted(text: &str) -> Result<String, String> {
-    ResourcePolicy::submitted(text, LIMITS, is_for_topics, &known_actions()).map_err(describe)
+    ResourcePolicy::submitted(text, LIMITS, is_for_topics).map_err(describe)
+}
+
+/// Rejects a policy with a restriction that can match nothing, unless it is the `stored` one: applications set their
+/// policies again at every start.
+pub fn check_restrictions(given: Option<&str>, stored: Option<&str>) -> Result<(), SnsError> {
+    let Some(text) = given.filter(|text| !text.is_empty() && given != stored) else {
+        return Ok(());
+    };
+    ResourcePolicy::check_restrictions(text, LIMITS, &known_actions())
+        .map_err(|fault| SnsError::invalid(describe(fault)))
 }
 
 fn is_for_topics(action: &str) -> bool {

@@ -83,14 +83,22 @@ impl ResourcePolicy {
         Ok(Self(statements))
     }
 
+    /// Fails for a name that can match nothing, where that would grant access.
+    pub fn check_restrictions(
+        text: &str,
+        limits: PolicyLimits,
+        known: &[KnownAction],
+    ) -> Result<(), PolicyFault> {
+        restrictions::check(&read(text, limits)?, known)
+    }
+
     /// Checks a policy that a client sets for a resource, and returns the text to store: the client's
     /// own, except that accounts given by their digits are replaced by the ARNs of their roots.
-    /// `is_valid_action` tells which action names the service accepts, and `known` which of them exist.
+    /// `is_valid_action` tells which action names the service accepts.
     pub fn submitted(
         text: &str,
         limits: PolicyLimits,
         is_valid_action: fn(&str) -> bool,
-        known: &[KnownAction],
     ) -> Result<String, PolicyFault> {
         let mut document = read(text, limits)?;
         if document.statement.is_empty() {
@@ -100,7 +108,6 @@ impl ResourcePolicy {
             return Err(PolicyFault::Action(name));
         }
         Self::parse_within(text, limits)?;
-        restrictions::check(&document, known)?;
         let kept = match document.name_roots() {
             true => document.to_text(),
             false => text.to_owned(),

@@ -23,10 +23,14 @@ pub struct KnownAction {
 
 /// Services that policies written for AWS often restrict too. Any other prefix is taken for a misspelling.
 #[rustfmt::skip] // short names
-const OTHER_SERVICES: [&str; 24] = [
-    "account", "cloudformation", "cloudtrail", "cloudwatch", "dynamodb", "ec2", "ecr", "ecs", "eks", "events",
-    "firehose", "iam", "kinesis", "kms", "lambda", "logs", "organizations", "rds", "s3", "scheduler",
-    "secretsmanager", "ssm", "states", "sts",
+const OTHER_SERVICES: &[&str] = &[
+    "account", "acm", "apigateway", "appsync", "athena", "autoscaling", "aws-portal", "backup", "batch", "bedrock",
+    "billing", "budgets", "ce", "cloudformation", "cloudfront", "cloudtrail", "cloudwatch", "codebuild",
+    "codepipeline", "cognito-identity", "cognito-idp", "config", "dynamodb", "ec2", "ecr", "ecs", "eks",
+    "elasticache", "elasticfilesystem", "elasticloadbalancing", "es", "events", "execute-api", "firehose", "glue",
+    "guardduty", "iam", "iot", "kafka", "kinesis", "kms", "lambda", "logs", "mq", "organizations", "pipes", "rds",
+    "redshift", "route53", "s3", "sagemaker", "scheduler", "secretsmanager", "ses", "ssm", "sso", "states", "sts",
+    "support", "tag", "xray",
 ];
 
 /// The ARNs of queues and topics: `R` is a region, `D` a digit and `N` a name.

@@ -55,8 +55,16 @@ pub fn submitted(text: &str) -> Result<String, SqsError> {
         text,
         PolicyLimits::QUEUE,
         is_for_queues,
-        &known_actions(),
     )?)
+}
+
+/// Rejects a policy with a restriction that can match nothing, unless it is the `stored` one: applications set their
+/// policies again at every start.
+pub fn check_restrictions(text: &str, stored: Option<&str>) -> Result<(), SqsError> {
+    if stored != Some(text) {
+        ResourcePolicy::check_restrictions(text, PolicyLimits::QUEUE, &known_actions())?;
+    }
+    Ok(())
 }
 
 /// Whether the policy of a queue may name actions so: one of those that permit something, or all of them.

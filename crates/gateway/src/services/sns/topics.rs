@@ -12,6 +12,7 @@ use hikyaku_metadata::{
 use hikyaku_sns::archive::timestamp;
 use hikyaku_sns::arn::{FIFO_SUFFIX, TopicArn};
 use hikyaku_sns::error::{ErrorCode, SnsError};
+use hikyaku_sns::policy::check_restrictions;
 use hikyaku_sns::request::GivenAttributes;
 use hikyaku_sns::response::{AttributeMap, PAGE, Topic, Topics, end_page};
 use hikyaku_sns::tags::{self, Tags};
@@ -66,6 +67,7 @@ pub(crate) async fn create(
             }
             return Ok(arn);
         }
+        check_restrictions(given.get("Policy"), None)?;
         let created = call.node.create_topic(command.clone()).await;
         if !is_conflict(&created) {
             return created.map(|_| arn).map_err(|error| of_change(call, error));
@@ -133,9 +135,10 @@ pub(crate) async fn set_attributes(
 ) -> Result<(), SnsError> {
     let depends_on_record = given.contains_key("FifoThroughputScope");
     let change = |topic: &QueueRecord| {
-        attributes_of(topic)
-            .change(given.clone(), topic.is_fifo())
-            .map(Some)
+        let stored = attributes_of(topic);
+        let changes = stored.change(given.clone(), topic.is_fifo())?;
+        check_restrictions(changes.get("Policy"), stored.get("Policy"))?;
+        Ok(Some(changes))
     };
     update(call, depends_on_record, change).await
 }

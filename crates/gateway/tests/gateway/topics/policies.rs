@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use hikyaku_gateway::{Access, GatewayConfig};
+use hikyaku_metadata::{Attributes, ReplacePolicy, UpdateTopic};
 use serde_json::json;
 
-use super::fixture::Fixture;
+use super::fixture::{Fixture, tenant};
 use crate::signers::{ALICE, FixedClock};
 use crate::tenant_isolation::arn_of;
 
@@ -76,5 +77,54 @@ async fn a_mistake_in_a_policy_file_is_a_condition_until_it_is_corrected() {
         fixture.0.gateway.set_access(access);
         let series = r#"hikyaku_condition{kind="policy_mistake"}"#;
         assert_eq!(fixture.metric(series).await, raised);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mistaken_policy_that_an_older_release_stored_can_be_set_again() {
+    let fixture = Fixture::start().await;
+    let node = &fixture.0.node;
+    let deny = |action: &str| {
+        let statement = json!({ "Effect": "Deny", "Principal": "*", "Action": action, "Resource": "arn:aws:q" });
+        json!({ "Statement": [statement] }).to_string()
+    };
+
+    let created = fixture
+        .operate(ALICE, "CreateQueue", json!({ "QueueName": "q" }))
+        .await;
+    let queue = node.catalogue().find(tenant(ALICE), "q").unwrap();
+    let policy = deny("sqs:SendMessage");
+    let members = json!({ "QueueName": "q", "QueueUrl": created["QueueUrl"], "Attributes": { "Policy": policy } });
+    let store = ReplacePolicy {
+        queue: queue.descriptor.id,
+        current: String::new(),
+        policy,
+    };
+    node.replace_policy(store).await.unwrap();
+    assert_eq!(
+        fixture.operate(ALICE, "CreateQueue", members.clone()).await,
+        created
+    );
+    fixture.operate(ALICE, "SetQueueAttributes", members).await;
+
+    let arn = fixture.topic(ALICE, "t").await;
+    let topic = node.catalogue().topic(tenant(ALICE), "t").unwrap();
+    let policy = deny("SNS:Publish");
+    let attributes = Attributes {
+        policy: Some(policy.clone()),
+        ..Attributes::default()
+    };
+    let store = UpdateTopic {
+        topic: topic.descriptor.id,
+        revision: None,
+        attributes,
+    };
+    node.update_topic(store).await.unwrap();
+    let set = json!({ "TopicArn": arn, "AttributeName": "Policy", "AttributeValue": policy });
+    fixture.sns(ALICE, "SetTopicAttributes", set).await;
+    for (name, is_accepted) in [("t", true), ("new", false)] {
+        let members = json!({ "Name": name, "Attributes": { "Policy": policy } });
+        let response = fixture.try_sns(ALICE, "CreateTopic", members).await;
+        assert_eq!(response.is_ok(), is_accepted, "{name}");
     }
 }

@@ -2,7 +2,7 @@
 
 use hikyaku_aws::policy::ResourcePolicy;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
-use hikyaku_sqs::policy::submitted;
+use hikyaku_sqs::policy::{check_restrictions, submitted};
 use serde_json::{Value, json};
 
 fn statement() -> Value {
@@ -140,10 +140,10 @@ fn a_client_names_actions_one_by_one_and_says_something() {
 #[test]
 fn a_deny_on_a_malformed_arn_is_rejected_but_still_loads() {
     let allow = with("Resource", json!("arn:aws:sqs:us-east-1:orders"));
-    submitted(&allow).unwrap();
+    check_restrictions(&allow, None).unwrap();
     let deny = allow.replace("Allow", "Deny");
     assert_eq!(
-        submitted(&deny).unwrap_err().code,
+        check_restrictions(&deny, Some(&allow)).unwrap_err().code,
         ErrorCode::InvalidAttributeValue
     );
     ResourcePolicy::parse(&deny).unwrap();

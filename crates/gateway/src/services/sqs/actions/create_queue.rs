@@ -50,7 +50,7 @@ fn check(request: &CreateQueue, existing: &QueueRecord, call: &Call<'_>) -> Resu
 
 async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> {
     quotas::admit_queue(call)?;
-    queue_policy::check(call, &request.asked)?;
+    queue_policy::check(call, &request.asked, None)?;
     dead_letter_target::check(call, &request.name, &request.asked, None).await?;
     let command = metadata::CreateQueue {
         tenant: call.tenant.id,

@@ -18,11 +18,16 @@ const ATTEMPTS: usize = 32;
 
 /// Refuses a policy that names users of the account that do not exist, or, during an upgrade, one that nodes of the
 /// previous release could not parse.
-pub(super) fn check(call: &Call<'_>, changes: &AttributeChanges) -> Result<(), SqsError> {
+pub(super) fn check(
+    call: &Call<'_>,
+    changes: &AttributeChanges,
+    stored: Option<&str>,
+) -> Result<(), SqsError> {
     let Some(text) = changes.values().policy() else {
         return Ok(());
     };
     let policy = ResourcePolicy::parse(text)?;
+    hikyaku_sqs::policy::check_restrictions(text, stored)?;
     if !policy.is_first(Action::SERVICE) && !is_understood(call) {
         let reason = "the policy uses features that nodes of the previous release do not support";
         return Err(SqsError::service_unavailable().because(reason));

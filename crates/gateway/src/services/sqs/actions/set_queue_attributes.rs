@@ -15,7 +15,7 @@ pub(super) async fn run(
     let changes = request.changes()?;
     let current = attributes::of_record(&queue);
     let changed = current.with(&changes)?;
-    queue_policy::check(call, &changes)?;
+    queue_policy::check(call, &changes, Some(&queue.settings.policy))?;
     dead_letter_target::check(call, &request.queue.name, &changes, Some(&current)).await?;
     let change = SetAttributes {
         queue: queue.descriptor.id,
