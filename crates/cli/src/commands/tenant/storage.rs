@@ -9,7 +9,12 @@ use crate::output::table::{Cell, Table};
 
 pub async fn show(args: &ConnectionArgs, tenant: String) -> anyhow::Result<()> {
     let mut connection = Connection::open(args).await?;
-    let storage = connection.request(&v1::GetLimits { tenant }).await?.storage;
+    let v1::TenantLimits { storage, usage, .. } =
+        connection.request(&v1::GetLimits { tenant }).await?;
+    anyhow::ensure!(
+        !storage.is_empty() || usage.stored_bytes.unwrap_or(0) == 0,
+        "the server does not list stored bytes; that needs version 0.10.0"
+    );
     let mut table = Table::new(&[
         "NAME",
         "KIND",
