@@ -26,6 +26,8 @@ pub struct Quota<'a> {
     stored: &'a StoredBytes,
     owner: TenantId,
     has_history: bool,
+    /// The bytes of histories that do not count.
+    history_allowance: u64,
     limit: u64,
 }
 
@@ -51,8 +53,18 @@ impl<'a> Quota<'a> {
             stored,
             owner: queue.tenant,
             has_history: queue.options().history_seconds.is_some(),
+            history_allowance: 0,
             limit,
         })
+    }
+
+    /// Lets histories grow to twice the limit for an outbox that holds copies of a replay. A history does not age out
+    /// during its replay, so the items ahead of the copies would otherwise wait for room for ever.
+    pub(super) fn with_room_for_replay(mut self, has_copies: impl FnOnce() -> bool) -> Self {
+        if self.has_history && self.is_full(self.stored.reported(self.owner)) && has_copies() {
+            self.history_allowance = self.limit;
+        }
+        self
     }
 
     /// Whether an item may be delivered now. If so, it counts with its rendered size.
@@ -94,6 +106,6 @@ impl<'a> Quota<'a> {
     /// Consuming does not shrink a history, so histories count only if the delivery adds to one.
     fn is_full(self, charge: StorageCharge) -> bool {
         let history = if self.has_history { charge.history } else { 0 };
-        charge.messages + history >= self.limit
+        charge.messages + history.saturating_sub(self.history_allowance) >= self.limit
     }
 }

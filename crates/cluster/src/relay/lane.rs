@@ -146,7 +146,7 @@ impl Lane<'_> {
             return Err(CallError::Restoring.into());
         }
         // Without room, no turn is taken and no body is read.
-        let quota = self.quota(&queue).await;
+        let quota = self.quota(&queue, to).await;
         if quota.is_some_and(|quota| !quota.admit(&batch[0].0, 0)) {
             return Err(Stall::Quota);
         }
@@ -170,7 +170,7 @@ impl Lane<'_> {
 
     async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {
         let queue = self.queue(to.queue).await?;
-        let quota = self.quota(&queue).await;
+        let quota = self.quota(&queue, to).await;
         let admit =
             |item: &Item, size_bytes: u32| quota.is_none_or(|quota| quota.admit(item, size_bytes));
         let bytes: usize = batch.iter().map(|(item, _)| weight(item)).sum();
@@ -236,8 +236,12 @@ impl Lane<'_> {
         Ok(self.view.catalogue.get(queue).ok_or(CallError::QueueGone)?)
     }
 
-    async fn quota(&self, queue: &QueueRecord) -> Option<Quota<'_>> {
-        Quota::of(queue, self.relays, &self.view.router, &self.view.catalogue).await
+    async fn quota(&self, queue: &QueueRecord, to: Destination) -> Option<Quota<'_>> {
+        let quota = Quota::of(queue, self.relays, &self.view.router, &self.view.catalogue).await?;
+        let source = self.source.group();
+        Some(quota.with_room_for_replay(|| {
+            source.with_machine(|machine| machine.0.has_waiting_copies(to))
+        }))
     }
 
     /// Reads and decrypts the bodies of the first items of a batch. If the batch begins with items whose key is gone for

@@ -129,6 +129,13 @@ impl Partition {
         })
     }
 
+    /// Whether copies of a replay wait in an outbox.
+    pub fn has_waiting_copies(&self, destination: crate::Destination) -> bool {
+        self.outboxes
+            .flows()
+            .any(|(flow, size)| flow.destination == destination && size.replayed_bytes > 0)
+    }
+
     /// The bytes of memory the partition holds, estimated.
     pub fn state_bytes(&self) -> usize {
         self.slice_bytes + self.requests.bytes() + self.outboxes.bytes()

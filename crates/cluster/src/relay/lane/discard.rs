@@ -75,7 +75,7 @@ impl Lane<'_> {
             return None;
         }
         let queue = catalogue.get(destination.queue)?;
-        self.quota(&queue)
+        self.quota(&queue, destination)
             .await?
             .inherited_excess(&self.relays.grace_periods)
     }

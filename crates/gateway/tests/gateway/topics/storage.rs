@@ -241,7 +241,7 @@ async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_dele
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replay_behind_a_foreign_message_shows_why_it_waits() {
+async fn a_replay_behind_a_foreign_message_shows_why_it_waits_and_proceeds_with_a_full_history() {
     let tenants = Tenants::start().await;
     let history =
         json!({ "QueueUrl": "inbox", "Attributes": { "Hikyaku.HistorySeconds": "3600" } });
@@ -256,6 +256,10 @@ async fn a_replay_behind_a_foreign_message_shows_why_it_waits() {
     }
     assert_eq!(tenants.waiting_items().await, 4);
 
+    tenants
+        .0
+        .set_limit(BOB, Limit::StoredBytes, Some(LIMIT / 2))
+        .await;
     let inbox = json!({ "QueueUrl": "inbox" });
     tenants.0.operate(BOB, "StartReplay", inbox.clone()).await;
     // A lasting delay is recorded every 30 s.
@@ -265,6 +269,13 @@ async fn a_replay_behind_a_foreign_message_shows_why_it_waits() {
         described["Replay"]["DelayReason"], "the queue's owner is at its limit of stored bytes",
         "{described}"
     );
+
+    tenants
+        .0
+        .set_limit(BOB, Limit::StoredBytes, Some(LIMIT))
+        .await;
+    let arrived = tenants.consume(BOB).await;
+    assert!((0..10).all(|number| arrived.contains(&body(number))));
 }
 
 #[tokio::test(start_paused = true)]
