@@ -64,6 +64,7 @@ impl Endpoints {
                 descriptors: DESCRIPTORS,
                 ..WebhookConfig::default()
             },
+            inherited_grace_ms: 10_000,
             ..TopicConfig::default()
         }
     }

@@ -9,6 +9,7 @@ mod tenant_tokens;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
+use std::time::Duration;
 
 use hikyaku_cluster::{ConditionKind, Node, RelaySettings};
 use hikyaku_delivery::policies::PolicyCache;
@@ -108,6 +109,7 @@ impl Gateway {
             describe,
             stored_bytes_max: self.config.limits.tenant_stored_bytes.map(Into::into),
             buffer_capacity: self.config.topics.backlog_messages,
+            inherited_grace: Duration::from_millis(self.config.topics.inherited_grace_ms),
         });
         let first = self.node.set(node).is_ok();
         assert!(first, "an endpoint has one node");

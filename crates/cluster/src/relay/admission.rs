@@ -4,6 +4,8 @@
 //! and two tenants that subscribe to each other would wait for each other. Nor does the size of the message count: one
 //! that is larger than the room, or than the limit, would block its outbox although the queue is empty.
 
+use std::time::Duration;
+
 use hikyaku_metadata::{Limit, QueueRecord, TenantId};
 use hikyaku_queue::{Item, Purpose};
 use tokio::time::Instant;
@@ -88,12 +90,16 @@ impl<'a> Quota<'a> {
 
     /// The fraction of its inherited bytes by which the owner exceeds its limit, if the leaders report its queues as full
     /// and its grace period has ended.
-    pub(super) fn inherited_excess(self, grace_periods: &GracePeriods) -> Option<f64> {
+    pub(super) fn inherited_excess(
+        self,
+        grace_periods: &GracePeriods,
+        period: Duration,
+    ) -> Option<f64> {
         let charge = self.stored.reported(self.owner);
         let excess = charge.inherited.saturating_sub(self.limit);
         let is_due = excess > 0
             && self.is_full(charge)
-            && grace_periods.has_ended(self.owner, charge.inherited, Instant::now());
+            && grace_periods.has_ended(self.owner, charge.inherited, period, Instant::now());
         is_due.then(|| excess as f64 / charge.inherited as f64)
     }
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 use hikyaku_metadata::TenantId;
 use tokio::time::Instant;
 
-/// How long a tenant may make no progress. Publishers can leave more behind for as long.
-const GRACE_PERIOD: Duration = Duration::from_secs(10);
+/// After this long without an excess, a tenant gets a new grace period.
+const FORGET_AFTER: Duration = Duration::from_secs(10);
 
 /// The tenants that were recently full and had inherited more than their limit.
 #[derive(Default)]
@@ -25,9 +25,15 @@ struct Progress {
 
 impl GracePeriods {
     /// Records the inherited bytes of such a tenant, and returns whether its grace period has ended.
-    pub fn has_ended(&self, tenant: TenantId, inherited_bytes: u64, now: Instant) -> bool {
+    pub fn has_ended(
+        &self,
+        tenant: TenantId,
+        inherited_bytes: u64,
+        period: Duration,
+        now: Instant,
+    ) -> bool {
         let mut tenants = self.0.lock().expect("no panic under this lock");
-        tenants.retain(|_, progress| now < progress.seen_at + GRACE_PERIOD);
+        tenants.retain(|_, progress| now < progress.seen_at + FORGET_AFTER);
         let progress = tenants.entry(tenant).or_insert(Progress {
             lowest_bytes: inherited_bytes,
             lowest_at: now,
@@ -37,7 +43,7 @@ impl GracePeriods {
             (progress.lowest_bytes, progress.lowest_at) = (inherited_bytes, now);
         }
         progress.seen_at = now;
-        now >= progress.lowest_at + GRACE_PERIOD
+        now - progress.lowest_at >= period
     }
 }
 
@@ -57,7 +63,7 @@ mod tests {
         ] {
             let now = start + Duration::from_secs(seconds);
             assert_eq!(
-                periods.has_ended(TenantId::NONE, bytes, now),
+                periods.has_ended(TenantId::NONE, bytes, Duration::from_secs(10), now),
                 has_ended,
                 "{seconds}"
             );

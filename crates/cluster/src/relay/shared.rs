@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::Duration;
 
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{DeliveryCounts, Destination, Item, Name, PartitionId, SendMessage};
@@ -34,6 +35,8 @@ pub struct RelaySettings {
     pub stored_bytes_max: Option<u64>,
     /// The most messages in the buffer of an HTTP subscription.
     pub buffer_capacity: u32,
+    /// How long a full tenant keeps inherited bytes above its limit while they do not shrink.
+    pub inherited_grace: Duration,
 }
 
 /// What this process has seen of published messages.

@@ -59,6 +59,8 @@ pub struct TopicConfig {
     pub allowed_networks: Vec<Network>,
     /// The most messages that may wait for one subscription in one partition.
     pub backlog_messages: u32,
+    /// How long a full tenant keeps inherited bytes above its limit while they do not shrink, in ms.
+    pub inherited_grace_ms: u64,
     /// Whether a publish waits briefly until its messages are in the subscribed queues.
     pub await_delivery: bool,
     /// What HTTP subscriptions may hold.
@@ -73,6 +75,8 @@ impl Default for TopicConfig {
             require_queue_policy: false,
             allowed_networks: Vec::new(),
             backlog_messages: 1_000_000,
+            // Longer than the restart of a consumer.
+            inherited_grace_ms: 300_000,
             await_delivery: false,
             webhooks: WebhookConfig::default(),
         }

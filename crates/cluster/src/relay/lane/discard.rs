@@ -77,7 +77,7 @@ impl Lane<'_> {
         let queue = catalogue.get(destination.queue)?;
         self.quota(&queue, destination)
             .await?
-            .inherited_excess(&self.relays.grace_periods)
+            .inherited_excess(&self.relays.grace_periods, self.settings.inherited_grace)
     }
 
     /// The inherited flows of an outbox, with their bytes.

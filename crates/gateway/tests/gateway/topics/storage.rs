@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hikyaku_cluster::StorageCharge;
+use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{Limit, SetTenantState, TenantState};
 use serde_json::json;
 use tokio::time::sleep;
@@ -29,7 +30,13 @@ fn body(number: usize) -> String {
 
 impl Tenants {
     async fn start() -> Self {
-        let fixture = Fixture::start().await;
+        let mut config = GatewayConfig::default();
+        config.topics.inherited_grace_ms = 10_000;
+        Self::start_with(config).await
+    }
+
+    async fn start_with(config: GatewayConfig) -> Self {
+        let fixture = Fixture::start_with(config).await;
         for owner in [ALICE, BOB] {
             for name in ["inbox", "ballast"] {
                 fixture.queue(owner, name, "arn:aws:sns:*:*:*").await;
@@ -313,6 +320,20 @@ async fn envelopes_count_when_they_reach_another_tenant() {
     sleep(SETTLED).await;
     assert_eq!(tenants.waiting_items().await, 3);
     assert_eq!(tenants.consume(BOB).await.len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn by_default_an_inherited_backlog_outlasts_the_restart_of_its_consumer() {
+    let tenants = Tenants::start_with(GatewayConfig::default()).await;
+    tenants
+        .0
+        .set_limit(BOB, Limit::StoredBytes, Some(1_000))
+        .await;
+    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
+    let published = tenants.publish(ALICE, &topic, 4).await;
+    tenants.delete_topic(&topic).await;
+    sleep(DISCARDED).await;
+    assert_eq!(tenants.consume(BOB).await, published);
 }
 
 #[tokio::test(start_paused = true)]
