@@ -1,5 +1,7 @@
 //! The catalogue of a cluster or of a backup.
 
+use std::time::Duration;
+
 use hikyaku_metadata::{RecordChange, RecordKind, Records};
 use hikyaku_proto::{Message, admin as wire};
 
@@ -8,6 +10,9 @@ use crate::error::{BackupError, Result};
 use crate::manifest::Manifest;
 use crate::pace::Pace;
 use crate::repository::Repository;
+
+/// For how many seconds a restore waits for a new cluster, which finalizes itself once all its nodes have joined.
+const FINALIZE_SECONDS: u32 = 10;
 
 /// The catalogue of a running cluster.
 pub(crate) struct Catalogue {
@@ -34,6 +39,24 @@ pub(crate) async fn of_cluster(
         format_level: whole.format_level,
         records,
     })
+}
+
+/// The catalogue of a cluster that has reached a format level.
+pub(crate) async fn at_level(
+    cluster: &mut impl Cluster,
+    level: u32,
+    pace: &mut Pace<'_>,
+) -> Result<Catalogue> {
+    for _ in 0..FINALIZE_SECONDS {
+        let catalogue = of_cluster(cluster, pace).await?;
+        if catalogue.format_level >= level {
+            return Ok(catalogue);
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    Err(BackupError::Invalid(format!(
+        "the restore needs format level {level}; upgrade the cluster and run `hikyaku cluster finalize`"
+    )))
 }
 
 pub(crate) async fn of_backup(repository: &Repository, manifest: &Manifest) -> Result<Records> {

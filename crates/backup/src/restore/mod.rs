@@ -9,7 +9,7 @@ mod reader;
 mod records;
 mod revocations;
 
-use hikyaku_metadata::{Feature, FormatLevel, QueueRole, RestoreError, TenantId};
+use hikyaku_metadata::{Feature, QueueRole, TenantId};
 use hikyaku_proto::admin as wire;
 use serde::Serialize;
 
@@ -90,14 +90,8 @@ pub async fn restore(
     }
     let mut saved = catalogue::of_backup(repository, manifest).await?;
     let revocations = Revocations::apply(repository, backup, &mut saved).await?;
-    let target = catalogue::of_cluster(cluster, pace).await?;
-    if manifest.format_level > target.format_level.max(Feature::Restore.level().0) {
-        let text = format!(
-            "the backup needs format level {}; upgrade and finalize the cluster",
-            manifest.format_level
-        );
-        return Err(BackupError::Invalid(text));
-    }
+    let level = manifest.format_level.max(Feature::Restore.level().0);
+    let target = catalogue::at_level(cluster, level, pace).await?;
     let sides = Sides {
         backup: &backup.id,
         saved: &saved,
@@ -114,15 +108,6 @@ pub async fn restore(
         revives: matches!(options.selection, Selection::Tenant(_)),
         ..Default::default()
     };
-    if !FormatLevel(target.format_level).supports(Feature::Restore) {
-        // A new cluster is finalized within seconds, which the node waits for.
-        let check = wire::RestoreRecordsRequest {
-            dry_run: true,
-            ..request.clone()
-        };
-        let checked = cluster.restore_records(check).await;
-        checked.map_err(|_| BackupError::Invalid(RestoreError::NotFinalized.to_string()))?;
-    }
     let mut records = RecordWriter { cluster, request };
     records
         .check_keys(&mut plan, options.skips_unreadable)
