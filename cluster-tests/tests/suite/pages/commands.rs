@@ -87,8 +87,9 @@ pub(super) async fn run(page: &Page, script: &str, folder: &TempDir) -> anyhow::
 async fn settled(servers: &[Server], address: &str) -> anyhow::Result<()> {
     let admins: Vec<SocketAddr> = servers.iter().map(Server::admin).collect();
     loop {
-        let status = operate(&admins, &["cluster", "status"]).await?;
         let nodes = operate(&admins, &["node", "list"]).await?.shown;
+        // Read second: before the first move begins, nothing is moving either.
+        let status = operate(&admins, &["cluster", "status"]).await?;
         let mut nodes = nodes.as_array().into_iter().flatten();
         let node = nodes.find(|node| node["address"] == address);
         let has_replicas = node.is_some_and(|node| node["replicas"] != 0);

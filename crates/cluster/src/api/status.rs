@@ -121,7 +121,7 @@ impl Node {
             for (node, answer) in self.ask_all(lags.keys().copied().collect()).await {
                 lags.insert(node, behind(node, &answer, &reached, &groups));
             }
-            lags.retain(|_, lag| !lag.is_empty());
+            retain_voters(&mut lags, &self.catalogue().groups());
         }
         let space = answers.iter();
         let space = space
@@ -223,11 +223,9 @@ fn behind(
     reached: &BTreeMap<GroupKey, u64>,
     groups: &BTreeMap<GroupKey, Replicas>,
 ) -> BTreeMap<GroupKey, u64> {
-    let votes = |group: &GroupKey| {
-        let placed = groups.get(group).and_then(|replicas| replicas.on(node));
-        placed.is_some_and(|(_, member)| member.role == Role::Voter)
-    };
-    let expected = reached.iter().filter(|(group, _)| votes(group));
+    let expected = reached
+        .iter()
+        .filter(|(group, _)| is_voter(node, **group, groups));
     // A voter that is not open has applied nothing. A node that names no release may not report its progress at all.
     let not_open = (!answer.release.is_empty()).then_some(0);
     let lacks = expected.filter_map(|(group, furthest)| {
@@ -235,6 +233,22 @@ fn behind(
         Some((*group, furthest.saturating_sub(index)))
     });
     lacks.filter(|(_, entries)| *entries > 0).collect()
+}
+
+fn is_voter(node: u64, group: GroupKey, groups: &BTreeMap<GroupKey, Replicas>) -> bool {
+    let placed = groups.get(&group).and_then(|replicas| replicas.on(node));
+    placed.is_some_and(|(_, member)| member.role == Role::Voter)
+}
+
+/// Drops the lag of replicas that have been moved away since it was measured: they receive no further entries.
+fn retain_voters(
+    lags: &mut BTreeMap<u64, BTreeMap<GroupKey, u64>>,
+    groups: &BTreeMap<GroupKey, Replicas>,
+) {
+    lags.retain(|node, lag| {
+        lag.retain(|group, _| is_voter(*node, *group, groups));
+        !lag.is_empty()
+    });
 }
 
 async fn is_current(control: &ControlPlane) -> bool {
@@ -250,4 +264,26 @@ async fn known(catalogue: &Catalogue) -> Option<(ClusterRecord, BTreeMap<GroupKe
     let _ = tokio::time::timeout(ANSWER_LIMIT, founded).await;
     let cluster = catalogue.cluster()?;
     Some((cluster, catalogue.groups()))
+}
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_metadata::{Member, ReplicaId};
+
+    use super::*;
+
+    #[test]
+    fn a_replica_that_was_moved_away_does_not_lag() {
+        let group = group_with_number(1);
+        let members = [(1, Role::Voter), (2, Role::Leaving)];
+        let members = members.map(|(node, role)| (ReplicaId(node), Member { node, role }));
+        let replicas = Replicas {
+            members: members.into(),
+            version: 2,
+            revision: 2,
+        };
+        let mut lags = [1, 2, 3].map(|node| (node, [(group, 5)].into())).into();
+        retain_voters(&mut lags, &[(group, replicas)].into());
+        assert_eq!(lags, [(1, [(group, 5)].into())].into());
+    }
 }
