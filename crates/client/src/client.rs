@@ -24,12 +24,19 @@ use crate::signer::{HashedBody, Signer};
 /// A signing client that makes one call after the other.
 pub struct SqsClient {
     renewals: watch::Receiver<Settings>,
-    endpoint: Arc<Endpoint>,
+    sqs: Link,
+    /// `None` if SNS has the same endpoint.
+    sns: Option<Link>,
     signer: Signer,
     timeout: Duration,
+    last_date: Option<HeaderValue>,
+}
+
+/// An endpoint, and the connection to it.
+struct Link {
+    endpoint: Arc<Endpoint>,
     /// A call takes the connection, so the response to a cancelled call never reaches the next one.
     idle: Option<HttpConnection>,
-    last_date: Option<HeaderValue>,
 }
 
 /// Makes clients that share an endpoint and credentials.
@@ -39,6 +46,9 @@ pub struct SqsConnector(watch::Sender<Settings>);
 #[derive(Clone)]
 struct Settings {
     endpoint: Arc<Endpoint>,
+    sns_endpoint: Option<Arc<Endpoint>>,
+    sqs_url: Arc<str>,
+    sns_url: Arc<str>,
     credentials: Arc<Credentials>,
     timeout: Duration,
 }
@@ -56,9 +66,35 @@ impl SqsConnector {
     ) -> Result<Self, EndpointError> {
         Ok(Self(watch::Sender::new(Settings {
             endpoint: Arc::new(Endpoint::parse(url, ca)?),
+            sns_endpoint: None,
+            sqs_url: url.into(),
+            sns_url: url.into(),
             credentials: Arc::new(credentials),
             timeout,
         })))
+    }
+
+    /// Sends SNS actions to this URL. Fails as [`SqsClient::new`].
+    pub fn with_sns(self, url: &str, ca: Option<&Path>) -> Result<Self, EndpointError> {
+        if url != self.sns_url() {
+            let endpoint = Arc::new(Endpoint::parse(url, ca)?);
+            self.0.send_modify(|settings| {
+                (settings.sns_endpoint, settings.sns_url) = (Some(endpoint), url.into());
+            });
+        }
+        Ok(self)
+    }
+
+    /// The URL of the SQS endpoint.
+    #[must_use]
+    pub fn sqs_url(&self) -> String {
+        self.0.borrow().sqs_url.to_string()
+    }
+
+    /// The URL of the SNS endpoint.
+    #[must_use]
+    pub fn sns_url(&self) -> String {
+        self.0.borrow().sns_url.to_string()
     }
 
     /// A client with a connection of its own.
@@ -99,10 +135,10 @@ impl SqsClient {
         let settings = renewals.borrow_and_update().clone();
         Self {
             renewals,
-            endpoint: settings.endpoint,
+            sqs: Link::new(settings.endpoint),
+            sns: settings.sns_endpoint.map(Link::new),
             signer: Signer::new(settings.credentials),
             timeout: settings.timeout,
-            idle: None,
             last_date: None,
         }
     }
@@ -159,7 +195,7 @@ impl SqsClient {
     /// The host and port of the endpoint, as in the `Host` header.
     #[must_use]
     pub fn authority(&self) -> &str {
-        self.endpoint.authority()
+        self.sqs.endpoint.authority()
     }
 
     /// The `Date` header of the last answer, by the service's clock.
@@ -175,14 +211,27 @@ impl SqsClient {
         }
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let second = now.expect("the clock is past 1970").as_secs();
-        let host = self.endpoint.authority();
+        let link = match (api, &mut self.sns) {
+            (Api::Sns, Some(sns)) => sns,
+            (Api::Sns, None) | (Api::Sqs(_), _) => &mut self.sqs,
+        };
+        let host = link.endpoint.authority();
         let request = self.signer.sign(host, api, body, second);
-        let response = timeout(self.timeout, self.exchange(request)).await;
+        let response = timeout(self.timeout, link.exchange(request)).await;
         let (head, body) = response.map_err(|_| CallError::TooSlow(self.timeout))??;
         self.last_date = head.headers.get(header::DATE).cloned();
         match head.status.is_success() {
             true => Ok(body),
             false => Err(CallError::refused(&head, &body)),
+        }
+    }
+}
+
+impl Link {
+    fn new(endpoint: Arc<Endpoint>) -> Self {
+        Self {
+            endpoint,
+            idle: None,
         }
     }
 

@@ -7,6 +7,7 @@ mod batch;
 mod client;
 mod credential_process;
 mod credentials;
+pub mod endpoints;
 mod error;
 mod policy;
 pub mod profile;

@@ -54,6 +54,11 @@ pub fn credentials_of(name: &str) -> anyhow::Result<(Credentials, Option<SystemT
     )
 }
 
+/// The region that a profile itself has.
+pub fn region_of(name: &str) -> anyhow::Result<Option<String>> {
+    Ok(Profile::read(Some(name))?.text("region"))
+}
+
 /// The region of the environment wins over `configured`.
 fn in_region(
     key: AccessKey,
@@ -108,34 +113,54 @@ fn reject(sources: &[&str], value: impl Fn(&str) -> Option<String>) -> anyhow::R
 }
 
 /// An environment variable; `None` if it is empty.
-fn variable(name: &str) -> Option<String> {
+pub(crate) fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// The settings of a profile, from both files.
-struct Profile(BTreeMap<String, String>);
+pub(crate) struct Profile {
+    settings: BTreeMap<String, String>,
+    /// The `services` section that it names.
+    services: BTreeMap<String, String>,
+}
 
 impl Profile {
     /// Reads a profile, or the default one, which need not exist.
-    fn read(named: Option<&str>) -> anyhow::Result<Self> {
-        let name = named.unwrap_or("default");
-        let config = match name {
-            "default" => name.to_owned(),
-            name => format!("profile {name}"),
-        };
-        let mut settings = BTreeMap::new();
-        for (variable, file, section) in [
-            ("AWS_CONFIG_FILE", ".aws/config", &*config),
-            ("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials", name),
-        ] {
-            if let Some(text) = read(variable, file)? {
-                settings.extend(section_of(&text, section));
-            }
-        }
-        if let Some(name) = named.filter(|_| settings.is_empty()) {
+    pub(crate) fn read(named: Option<&str>) -> anyhow::Result<Self> {
+        let config = read("AWS_CONFIG_FILE", ".aws/config")?.unwrap_or_default();
+        let keys = read("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials")?.unwrap_or_default();
+        let profile = Self::parse(named.unwrap_or("default"), &config, &keys);
+        if let Some(name) = named.filter(|_| profile.settings.is_empty()) {
             bail!("profile {name} not found in ~/.aws/credentials or ~/.aws/config");
         }
-        Ok(Self(settings))
+        Ok(profile)
+    }
+
+    pub(crate) fn parse(name: &str, config: &str, credentials: &str) -> Self {
+        let mut settings = match name {
+            "default" => section_of(config, name),
+            name => section_of(config, &format!("profile {name}")),
+        };
+        settings.extend(section_of(credentials, name));
+        let services = settings.get("services");
+        let services = services.map(|name| section_of(config, &format!("services {name}")));
+        Self {
+            settings,
+            services: services.unwrap_or_default(),
+        }
+    }
+
+    /// A setting of one service. Fails if the profile names a `services` section that does not exist.
+    pub(crate) fn service_setting(
+        &self,
+        service: &str,
+        key: &str,
+    ) -> anyhow::Result<Option<String>> {
+        if let Some(name) = self.text("services").filter(|_| self.services.is_empty()) {
+            bail!("section [services {name}] not found in ~/.aws/config");
+        }
+        let value = self.services.get(&format!("{service}.{key}"));
+        Ok(value.filter(|value| !value.is_empty()).cloned())
     }
 
     /// The profile's access key, if it has a source for one.
@@ -162,8 +187,11 @@ impl Profile {
         Ok(None)
     }
 
-    fn text(&self, key: &str) -> Option<String> {
-        self.0.get(key).filter(|value| !value.is_empty()).cloned()
+    pub(crate) fn text(&self, key: &str) -> Option<String> {
+        self.settings
+            .get(key)
+            .filter(|value| !value.is_empty())
+            .cloned()
     }
 }
 
@@ -180,19 +208,29 @@ fn read(name: &str, below_home: &str) -> anyhow::Result<Option<Zeroizing<String>
     }
 }
 
-/// The settings under `[section]`: lines of `key = value`. Comments are lines of their own.
+/// The settings under `[section]`: lines of `key = value`. Comments are lines of their own. A setting that is
+/// indented below a key without a value is named `parent.key`.
 fn section_of(text: &str, section: &str) -> BTreeMap<String, String> {
     let mut settings = BTreeMap::new();
     let mut is_meant = false;
-    for line in text.lines().map(str::trim) {
+    let mut parent: Option<(String, usize)> = None;
+    for line in text.lines() {
+        let indent = line.len() - line.trim_start().len();
+        let line = line.trim();
         if let Some(name) = line.strip_prefix('[') {
             let name = name.split(']').next().unwrap_or_default();
+            parent = None;
             is_meant = name.split_whitespace().eq(section.split_whitespace());
         } else if is_meant
             && !line.starts_with(['#', ';'])
             && let Some((key, value)) = line.split_once('=')
         {
-            settings.insert(key.trim().to_lowercase(), value.trim().to_owned());
+            let (mut key, value) = (key.trim().to_lowercase(), value.trim());
+            match &parent {
+                Some((name, outer)) if indent > *outer => key = format!("{name}.{key}"),
+                _ => parent = value.is_empty().then(|| (key.clone(), indent)),
+            }
+            settings.insert(key, value.to_owned());
         }
     }
     settings

@@ -3,10 +3,11 @@
 use super::context::{self, Context as Chosen};
 use super::defaults::{ADMIN_CA_FILE, CONTEXT};
 use super::endpoint::credentials;
+use crate::output::note;
 use anyhow::{Context, ensure};
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
-use hikyaku_client::SqsConnector;
+use hikyaku_client::{SqsConnector, endpoints};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
@@ -28,7 +29,8 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// The flags that select an SQS endpoint.
 #[derive(Debug, Args)]
 pub struct ConnectorArgs {
-    /// The SQS endpoint, http[s]://HOST[:PORT]. Defaults to the context's, or http://127.0.0.1:9324. Credentials come
+    /// The SQS endpoint, http[s]://HOST[:PORT]. Defaults to the context's, then to `AWS_ENDPOINT_URL_SQS`,
+    /// `AWS_ENDPOINT_URL` and the profile's as in the AWS SDKs, then to http://127.0.0.1:9324. Credentials come
     /// from `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or from the profile named by `AWS_PROFILE`.
     #[arg(long, global = true, value_name = "URL")]
     endpoint_url: Option<String>,
@@ -48,19 +50,76 @@ pub struct ConnectorArgs {
     context: Option<String>,
 }
 
+/// The endpoints of a connector, and the source of its credentials.
+#[derive(Clone, Debug)]
+pub struct Target {
+    sqs_url: String,
+    sns_url: String,
+    chosen: Chosen,
+}
+
 impl ConnectorArgs {
     /// Runs a command with a connector, and renews its credentials meanwhile.
     pub async fn with_connector<T>(
         &self,
         command: impl AsyncFnOnce(SqsConnector) -> T,
     ) -> anyhow::Result<T> {
-        let chosen = self.chosen()?;
-        let (connector, mut expires_at) = connect(&chosen)?;
+        self.target()?.with_connector(command).await
+    }
+
+    /// The endpoint of the flag, or else of the context, or else the one that an SDK would use.
+    pub fn target(&self) -> anyhow::Result<Target> {
+        let given = Chosen {
+            endpoint_url: self.endpoint_url.clone(),
+            ca_file: self.ca_file.clone().filter(|it| !it.as_os_str().is_empty()),
+            ..Chosen::default()
+        };
+        let named = self.context.as_deref().filter(|name| !name.is_empty());
+        let chosen = context::resolve(given, named)?;
+        let configured = |service| endpoints::configured(service, chosen.profile.as_deref());
+        if let Some(url) = &chosen.endpoint_url {
+            if self.endpoint_url.is_none()
+                && named.is_none()
+                && matches!(configured("sqs"), Ok(Some(other)) if other != *url)
+            {
+                note(&format!(
+                    "warning: the current context overrides the endpoint of the AWS configuration; using {url}"
+                ));
+            }
+            return Ok(Target::new(url, chosen.clone()));
+        }
+        let (sqs_url, sns_url) = (configured("sqs")?, configured("sns")?);
+        ensure!(
+            chosen.admin.is_empty() || (named.is_none() && sqs_url.is_some()),
+            "the context is for an admin port, but this command needs an SQS endpoint: use --endpoint-url"
+        );
+        let mut target = Target::new(sqs_url.as_deref().unwrap_or(DEFAULT_ENDPOINT), chosen);
+        target.sns_url = sns_url.unwrap_or(target.sns_url);
+        Ok(target)
+    }
+}
+
+impl Target {
+    /// An SQS endpoint, with the SNS endpoint that belongs to it.
+    pub fn new(url: &str, chosen: Chosen) -> Self {
+        Self {
+            sqs_url: url.to_owned(),
+            sns_url: endpoints::sns_beside(url),
+            chosen,
+        }
+    }
+
+    /// Runs a command with a connector, and renews its credentials meanwhile.
+    pub async fn with_connector<T>(
+        &self,
+        command: impl AsyncFnOnce(SqsConnector) -> T,
+    ) -> anyhow::Result<T> {
+        let (connector, mut expires_at) = self.connect()?;
         let renewal = async {
             loop {
                 sleep(RENEWAL_INTERVAL).await;
                 if expires_at.is_some_and(|at| at < SystemTime::now() + RENEWAL_MARGIN) {
-                    match renew(chosen.clone(), &connector).await {
+                    match self.clone().renew(&connector).await {
                         Ok(next) => expires_at = next,
                         Err(error) => warn!(
                             error = format!("{error:#}"),
@@ -76,34 +135,20 @@ impl ConnectorArgs {
         }
     }
 
-    fn chosen(&self) -> anyhow::Result<Chosen> {
-        let given = Chosen {
-            endpoint_url: self.endpoint_url.clone(),
-            ca_file: self.ca_file.clone().filter(|it| !it.as_os_str().is_empty()),
-            ..Chosen::default()
-        };
-        let chosen = context::resolve(given, self.context.as_deref().filter(|it| !it.is_empty()))?;
-        ensure!(
-            chosen.endpoint_url.is_some() || chosen.admin.is_empty(),
-            "the context is for an admin port, but this command needs an SQS endpoint: use --endpoint-url"
-        );
-        Ok(chosen)
+    /// A connector, and when its credentials expire.
+    fn connect(&self) -> anyhow::Result<(SqsConnector, Option<SystemTime>)> {
+        let (credentials, expires_at) = credentials(&self.chosen, &self.sqs_url)?;
+        let ca_file = self.chosen.ca_file.as_deref();
+        let connector = SqsConnector::new(&self.sqs_url, ca_file, credentials, RESPONSE_LIMIT)?;
+        Ok((connector.with_sns(&self.sns_url, ca_file)?, expires_at))
     }
-}
 
-/// A connector, and when its credentials expire.
-fn connect(chosen: &Chosen) -> anyhow::Result<(SqsConnector, Option<SystemTime>)> {
-    let url = chosen.endpoint_url.as_deref().unwrap_or(DEFAULT_ENDPOINT);
-    let (credentials, expires_at) = credentials(chosen, url)?;
-    let connector = SqsConnector::new(url, chosen.ca_file.as_deref(), credentials, RESPONSE_LIMIT)?;
-    Ok((connector, expires_at))
-}
-
-/// Loads new credentials, and returns when they expire.
-async fn renew(chosen: Chosen, connector: &SqsConnector) -> anyhow::Result<Option<SystemTime>> {
-    let (renewed, expires_at) = spawn_blocking(move || connect(&chosen)).await??;
-    // On loopback, a failed `credential_process` yields a placeholder key, which must not replace a real one.
-    let expires_at = expires_at.context("the new credentials have no expiry")?;
-    connector.renew(renewed);
-    Ok(Some(expires_at))
+    /// Loads new credentials, and returns when they expire.
+    async fn renew(self, connector: &SqsConnector) -> anyhow::Result<Option<SystemTime>> {
+        let (renewed, expires_at) = spawn_blocking(move || self.connect()).await??;
+        // On loopback, a failed `credential_process` yields a placeholder key, which must not replace a real one.
+        let expires_at = expires_at.context("the new credentials have no expiry")?;
+        connector.renew(renewed);
+        Ok(Some(expires_at))
+    }
 }

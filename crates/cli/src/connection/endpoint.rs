@@ -11,7 +11,7 @@ use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
 use hikyaku_admin_api::{Declaration, QueueStats};
 use hikyaku_client::profile::{self, Fallback};
 use hikyaku_client::retry::{Transient, retry};
-use hikyaku_client::{CallError, Credentials, SqsClient};
+use hikyaku_client::{CallError, Credentials, SqsClient, endpoints};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -173,7 +173,12 @@ pub fn credentials(
         true => Fallback::Placeholder(note),
         false => Fallback::Fail,
     };
-    profile::credentials(chosen.profile.clone(), chosen.region.clone(), fallback)
+    let (credentials, expires_at) =
+        profile::credentials(chosen.profile.clone(), chosen.region.clone(), fallback)?;
+    match endpoints::amazon_region(url) {
+        Some(region) => Ok((credentials.in_region(region)?, expires_at)),
+        None => Ok((credentials, expires_at)),
+    }
 }
 
 /// What to say of a URL that answers something else.

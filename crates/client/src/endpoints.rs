@@ -1,0 +1,118 @@
+//! The endpoints that the AWS SDKs would use, from the environment and the user's profile.
+
+use crate::profile::{Profile, variable};
+
+/// The URL that is configured for a service, `sqs` or `sns`. `profile` defaults to `AWS_PROFILE`.
+///
+/// As in the SDKs, the first of these wins: `AWS_ENDPOINT_URL_<SERVICE>`, `AWS_ENDPOINT_URL`, the profile's `services`
+/// section, and its `endpoint_url`.
+pub fn configured(service: &str, profile: Option<&str>) -> anyhow::Result<Option<String>> {
+    let of_environment = variable("AWS_PROFILE");
+    let profile = Profile::read(profile.or(of_environment.as_deref()))?;
+    resolve(service, &profile, variable)
+}
+
+/// The URL that a profile itself has for a service, whatever the environment says.
+pub fn of_profile(service: &str, name: &str) -> anyhow::Result<Option<String>> {
+    resolve(service, &Profile::read(Some(name))?, |_| None)
+}
+
+fn resolve(
+    service: &str,
+    profile: &Profile,
+    variable: impl Fn(&str) -> Option<String>,
+) -> anyhow::Result<Option<String>> {
+    let ignore = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
+        .or_else(|| profile.text("ignore_configured_endpoint_urls"));
+    if ignore.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        return Ok(None);
+    }
+    let specific = variable(&format!("AWS_ENDPOINT_URL_{}", service.to_uppercase()));
+    if let Some(url) = specific.or_else(|| variable("AWS_ENDPOINT_URL")) {
+        return Ok(Some(url));
+    }
+    let specific = profile.service_setting(service, "endpoint_url")?;
+    Ok(specific.or_else(|| profile.text("endpoint_url")))
+}
+
+/// The SNS endpoint that belongs to an SQS endpoint. Amazon has a host for each service; other servers have one for both.
+pub fn sns_beside(sqs_url: &str) -> String {
+    match amazon_region(sqs_url) {
+        Some(_) => sqs_url.replacen("://sqs", "://sns", 1),
+        None => sqs_url.to_owned(),
+    }
+}
+
+/// The region in a URL of Amazon SQS, which accepts signatures for no other.
+pub fn amazon_region(url: &str) -> Option<&str> {
+    let host = url.split_once("://")?.1.split(['/', ':']).next()?;
+    let (service, rest) = host.split_once('.')?;
+    let (region, domain) = rest.split_once('.')?;
+    let is_amazon = matches!(domain, "amazonaws.com" | "amazonaws.com.cn" | "api.aws");
+    (is_amazon && matches!(service, "sqs" | "sqs-fips")).then_some(region)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::proptest;
+
+    use super::{Profile, amazon_region, resolve, sns_beside};
+
+    const CONFIG: &str = "[default]\nendpoint_url = profile\nservices = local\ns3 =\n  endpoint_url = s3\n\
+        [services local]\nsqs =\n  # ours\n  endpoint_url = section\ns3 =\n\tendpoint_url = s3\n";
+
+    fn url(service: &str, config: &str, variables: &[(&str, &str)]) -> Option<String> {
+        let variable = |name: &str| {
+            let found = variables.iter().find(|(key, _)| *key == name);
+            found.map(|(_, value)| (*value).to_owned())
+        };
+        resolve(service, &Profile::parse("default", config, ""), variable).unwrap()
+    }
+
+    #[test]
+    fn endpoints_have_the_precedence_of_the_sdks() {
+        let variables = [
+            ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "True"),
+            ("AWS_ENDPOINT_URL_SQS", "specific"),
+            ("AWS_ENDPOINT_URL", "global"),
+        ];
+        for (skipped, sqs, sns) in [
+            (0, None, None),
+            (1, Some("specific"), Some("global")),
+            (2, Some("global"), Some("global")),
+            (3, Some("section"), Some("profile")),
+        ] {
+            assert_eq!(url("sqs", CONFIG, &variables[skipped..]).as_deref(), sqs);
+            assert_eq!(url("sns", CONFIG, &variables[skipped..]).as_deref(), sns);
+        }
+        let ignoring = "[default]\nignore_configured_endpoint_urls = true";
+        assert_eq!(url("sqs", ignoring, &variables[1..]), None);
+        assert_eq!(url("sqs", "", &[]), None);
+    }
+
+    #[test]
+    fn a_missing_services_section_is_an_error() {
+        let profile = Profile::parse("default", "[default]\nservices = typo", "");
+        let error = resolve("sqs", &profile, |_| None).unwrap_err();
+        assert!(error.to_string().contains("[services typo]"));
+    }
+
+    #[test]
+    fn only_amazon_has_a_region_in_its_host_and_another_host_for_sns() {
+        let amazon = "https://sqs.eu-west-1.amazonaws.com";
+        assert_eq!(amazon_region(amazon), Some("eu-west-1"));
+        assert_eq!(sns_beside(amazon), "https://sns.eu-west-1.amazonaws.com");
+        for other in ["https://sqs.eu.example.com", "http://127.0.0.1:9324"] {
+            assert_eq!(amazon_region(other), None);
+            assert_eq!(sns_beside(other), other);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn other_sections_do_not_change_an_endpoint(noise in "([ \t\u{a0}é=#\n]|sqs|endpoint_url){0,30}") {
+            let config = format!("[other]\n{noise}\n{CONFIG}[other]\n{noise}");
+            assert_eq!(url("sqs", &config, &[]).as_deref(), Some("section"));
+        }
+    }
+}
