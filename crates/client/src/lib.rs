@@ -9,6 +9,7 @@ mod credential_process;
 mod credentials;
 pub mod endpoints;
 mod error;
+pub mod monitoring;
 mod policy;
 pub mod profile;
 pub mod query;
