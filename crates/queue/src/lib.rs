@@ -20,6 +20,7 @@ mod descriptor;
 mod extensions;
 mod format;
 mod handle;
+mod holds;
 mod ids;
 mod messages;
 mod operation;

@@ -44,7 +44,7 @@ pub async fn router_supports_queue(
     {
         return Ok(false);
     }
-    let supports = |it: &Descriptor| it.extensions.required_level() <= level;
+    let supports = |it: &Descriptor| it.is_routable_at(level);
     let if_current =
         |it: &Descriptor| (it.version >= command.descriptor_version).then(|| supports(it));
     let local = partition

@@ -66,7 +66,7 @@ impl Slice {
         }
     }
 
-    /// Adds a restored message. Its retention starts now, and its earlier receives do not count towards the queue's limit.
+    /// Adds a restored message. It counts as sent now, and its earlier receives do not count towards the queue's limit.
     /// `log` converts a wall-clock time to log time.
     pub fn restore(
         &mut self,

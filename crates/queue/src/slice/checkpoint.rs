@@ -30,6 +30,9 @@ impl Slice {
     pub fn write(&self, writer: &mut Writer) {
         writer.blob(&self.descriptor.encode());
         writer.number(self.used_at);
+        if self.descriptor.defers_retention() {
+            writer.number(self.retention_start);
+        }
         match &self.messages {
             Messages::Standard(standard) => standard.write(writer),
             Messages::Fifo(fifo) => fifo.write(writer),
@@ -39,6 +42,10 @@ impl Slice {
     pub fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let descriptor = Descriptor::decode(reader.blob("descriptor")?)?;
         let used_at = reader.number("used at")?;
+        let retention_start = match descriptor.defers_retention() {
+            true => reader.number("start of retention")?,
+            false => 0,
+        };
         let messages = match descriptor.kind {
             QueueKind::Standard => Messages::Standard(Box::new(Standard::read(reader)?)),
             QueueKind::Fifo { dedup_scope } => Messages::Fifo(Box::new(Fifo::read(
@@ -53,6 +60,7 @@ impl Slice {
             messages,
             option_state: None,
             used_at,
+            retention_start,
             moving: None,
             expired: 0,
         })

@@ -47,6 +47,9 @@ pub(crate) struct Slice {
     pub option_state: Option<Box<OptionState>>,
     /// Log time of the last command.
     pub used_at: u64,
+    /// The retention of no message starts before this log time: when a restore opened the queue, `u64::MAX` until then, and
+    /// 0 for other queues.
+    retention_start: u64,
     /// Progress of the move task that the descriptor orders.
     pub moving: Option<TaskProgress>,
     /// Messages that retention has dropped since the partition last took this count. It is not stored.
@@ -70,9 +73,11 @@ impl Slice {
             descriptor,
             option_state: None,
             used_at: now,
+            retention_start: 0,
             moving: None,
             expired: 0,
         };
+        slice.update_retention_start(now);
         slice.apply_options();
         slice
     }
@@ -215,6 +220,7 @@ impl Slice {
             (kind, _) => kind,
         };
         self.descriptor = Descriptor { kind, ..newer };
+        self.update_retention_start(now);
         if purged {
             self.messages = Messages::new(&self.descriptor);
             if let Some(state) = &mut self.option_state {
@@ -236,6 +242,16 @@ impl Slice {
             }
         }
         self.apply_options();
+    }
+
+    fn update_retention_start(&mut self, now: u64) {
+        self.retention_start = if self.descriptor.is_closed() {
+            u64::MAX
+        } else if self.descriptor.defers_retention() {
+            self.retention_start.min(now)
+        } else {
+            0
+        };
     }
 
     /// Follows the options and the replay orders of the descriptor.
@@ -281,6 +297,7 @@ impl Slice {
     /// The same, dropping at most `budget`.
     pub fn advance_within(&mut self, now: u64, budget: &mut usize) {
         let horizon = now.checked_sub(self.descriptor.retention_ms);
+        let horizon = horizon.filter(|horizon| *horizon >= self.retention_start);
         let Some(state) = &mut self.option_state else {
             self.expired += self.messages.advance_to(now, horizon, budget);
             return;
@@ -373,7 +390,7 @@ impl Slice {
         };
         let expiry = self
             .oldest()
-            .map(|sent_at| sent_at.saturating_add(retention));
+            .map(|sent_at| sent_at.max(self.retention_start).saturating_add(retention));
         let first = others.into_iter().flatten().chain(expiry).min();
         first.unwrap_or_else(|| match self.is_empty() {
             true => self.used_at.saturating_add(IDLE_LIFE_MS),

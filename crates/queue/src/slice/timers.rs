@@ -28,6 +28,12 @@ impl Slice {
         let Some(state) = &self.option_state else {
             return NextWork::default();
         };
+        if self.descriptor.holds_timers() {
+            return NextWork {
+                timers: [None; 2],
+                is_replaying: state.is_replaying(),
+            };
+        }
         let expiries = self
             .by_priority()
             .filter_map(|it| it.expiries().next_check());
@@ -51,6 +57,9 @@ impl Slice {
 
     /// Removes expired messages while there is room, and trims the history.
     pub fn drop_due(&mut self, moment: Moment, dead_lettering: &mut DeadLettering) {
+        if self.descriptor.holds_timers() {
+            return;
+        }
         self.by_priority_mut()
             .for_each(|it| it.expire(moment.now, dead_lettering));
         if let Some(state) = &mut self.option_state

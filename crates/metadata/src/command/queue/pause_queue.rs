@@ -40,7 +40,7 @@ impl PauseQueue {
         let is_fifo = record.is_fifo();
         let paused = &mut record.descriptor.paused;
         match self.message_group {
-            None => paused.queue = self.paused,
+            None => record.descriptor.set_own_pause(self.paused),
             Some(_) if !is_fifo => return Err(PauseQueueError::NoFifoQueue),
             Some(group) if self.paused => {
                 paused.message_groups.insert(group);

@@ -83,7 +83,10 @@ impl RestoreQueue {
         let mut record = create.place(width, Hint::NONE, state);
         record.created_at_ms = self.created_at_ms;
         record.modified_at_ms = self.modified_at_ms;
-        record.descriptor.paused.queue = true;
+        record.descriptor.set_own_pause(true);
+        if state.formats.supports(Feature::RestoreHolds) {
+            record.descriptor.set_closed(true);
+        }
         record.descriptor.paused.message_groups = self.paused_groups;
         let origin = RestoreOrigin {
             backup: self.backup,
@@ -110,9 +113,16 @@ impl FinishRestore {
                 .descriptor
                 .extensions
                 .set(RESTORE_ORIGIN, Some(origin.encode()));
-            record.descriptor.paused.queue = self.is_paused;
+            record.descriptor.set_own_pause(self.is_paused);
         }
-        Ok(state.change(record))
+        if !record.descriptor.is_closed() {
+            return Ok(state.change(record));
+        }
+        record.descriptor.set_closed(false);
+        let (tenant, name) = (record.tenant, record.name.clone());
+        let version = state.change(record);
+        state.update_sources_of(tenant, &name);
+        Ok(version)
     }
 }
 

@@ -54,6 +54,15 @@ impl ClusterState {
     pub(crate) fn update_descriptor(&self, record: &mut QueueRecord) {
         record.descriptor.redrive = self.redrive(record);
         record.descriptor.kind = self.kind(record);
+        let is_held = self.has_closed_fifo_target(record);
+        record.descriptor.set_held_source(is_held);
+    }
+
+    /// Whether its dead letters would overtake those that a restore has yet to add.
+    fn has_closed_fifo_target(&self, record: &QueueRecord) -> bool {
+        let redrive = record.descriptor.redrive.as_ref();
+        let target = redrive.and_then(|redrive| self.queue(redrive.target));
+        target.is_some_and(|target| target.is_fifo() && target.descriptor.is_closed())
     }
 
     /// The kind that a queue's settings ask for. Partitions of the first release cannot change the
@@ -151,6 +160,7 @@ impl ClusterState {
         let record = self.records.queues.get(&queue)?;
         let is_current = self.missing_guests(record).next().is_none()
             && self.redrive(record) == record.descriptor.redrive
+            && self.has_closed_fifo_target(record) == record.descriptor.is_held_source()
             && self.kind(record) == record.descriptor.kind;
         (!is_current).then_some(record)
     }
