@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_chaos::history::{Mark, lines};
+use hikyaku_chaos::history::{History, Mark, lines};
 use hikyaku_cluster_tests::forgotten_time::ForgottenTime;
 use hikyaku_cluster_tests::replay;
 use hikyaku_storage::{CrashKind, Operation, SimDisk};
@@ -48,6 +48,7 @@ const AWAY: Duration = Duration::from_secs(1);
 
 /// Wall clocks of nodes differ by up to this much, but for the one that is wrong.
 const MOST_SKEW_MS: i64 = 200;
+pub const CLOCK_BOUND_MS: u64 = 2 * MOST_SKEW_MS.unsigned_abs();
 
 /// How far the wrong one jumps, and how much faster or slower it runs, in parts per million.
 const JUMP_MS: i64 = 3_600_000;
@@ -142,19 +143,7 @@ pub fn run(
     spread: Spread,
     dead_letters: Option<DeadLetters>,
 ) -> Outcome {
-    let mut rng = StdRng::seed_from_u64(seed);
-    let mut sim = simulation(seed, LONGEST_RUN);
     let site = Arc::new(Site::new(topology));
-    let servers = &HOSTS[..topology.spare() as usize];
-    let slept = Slept::default();
-    let mut machines = BTreeMap::new();
-    for (server, number) in servers.iter().copied().zip(1..) {
-        let off_ms = rng.random_range(-MOST_SKEW_MS..=MOST_SKEW_MS);
-        let ppm = rng.random_range(-MONOTONIC_PPM..=MONOTONIC_PPM);
-        let disk = SimDisk::new(rng.random());
-        let clocks = MachineClocks::new(off_ms, ppm, slept.clone());
-        machines.insert(server, Machine::add(&mut sim, number, disk, clocks, &site));
-    }
     site.tenants.set_load(Load::SendAndReceive);
     let work = clients::Work {
         kind,
@@ -164,20 +153,44 @@ pub fn run(
         messages_per_producer: MESSAGES_PER_PRODUCER,
         pause: PAUSE,
     };
-    let clock_bound_ms = 2 * MOST_SKEW_MS.unsigned_abs();
+    let history = under_faults(seed, &site, |sim, servers, client| {
+        clients::start(sim, servers, work, CLOCK_BOUND_MS, Some((client, seed)))
+    });
+    if let Some(file) = std::env::var_os(ENTRIES) {
+        std::fs::write(file, site.applied.text()).expect("the file can be written");
+    }
+    if let Err(wrong) = replay::check(&site.applied, &history) {
+        panic!("{wrong:#?}; {}", lines::kept(&history));
+    }
+    Outcome::History(history)
+}
+
+/// Runs a new cluster until its clients have ended, its faults are over and its replicas agree.
+pub fn under_faults(
+    seed: u64,
+    site: &Arc<Site>,
+    start_clients: impl FnOnce(&mut Sim<'_>, &'static [&'static str], Client) -> clients::RecorderSlot,
+) -> History {
+    let mut rng = StdRng::seed_from_u64(seed);
+    let mut sim = simulation(seed, LONGEST_RUN);
+    let topology = site.topology;
+    let servers = &HOSTS[..topology.spare() as usize];
+    let slept = Slept::default();
+    let mut machines = BTreeMap::new();
+    for (server, number) in servers.iter().copied().zip(1..) {
+        let off_ms = rng.random_range(-MOST_SKEW_MS..=MOST_SKEW_MS);
+        let ppm = rng.random_range(-MONOTONIC_PPM..=MONOTONIC_PPM);
+        let disk = SimDisk::new(rng.random());
+        let clocks = MachineClocks::new(off_ms, ppm, slept.clone());
+        machines.insert(server, Machine::add(&mut sim, number, disk, clocks, site));
+    }
     let client = Client::new(Dialer::new(servers), slept.clone(), site.operator.clone());
-    let slot = clients::start(
-        &mut sim,
-        servers,
-        work,
-        clock_bound_ms,
-        Some((client, seed)),
-    );
+    let slot = start_clients(&mut sim, servers, client);
     let (founders, others) = servers.split_at(topology.founders as usize);
     let mut faults = Faults::of(seed, &FAULT_PLAN, founders, others);
     let place = RefCell::new(Place::new(
         machines,
-        Arc::clone(&site),
+        Arc::clone(site),
         slept,
         Arc::clone(&slot),
         rng,
@@ -225,13 +238,7 @@ pub fn run(
     // The clients' host starts with the simulation, and its recorder with it.
     history.marks.extend(place.memory.marks());
     history.marks.extend(place.gone);
-    if let Some(file) = std::env::var_os(ENTRIES) {
-        std::fs::write(file, site.applied.text()).expect("the file can be written");
-    }
-    if let Err(wrong) = replay::check(&site.applied, &history) {
-        panic!("{wrong:#?}; {}", lines::kept(&history));
-    }
-    Outcome::History(history)
+    history
 }
 
 impl Place {

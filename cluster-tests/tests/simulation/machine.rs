@@ -8,11 +8,13 @@ use std::time::Duration;
 use anyhow::Context;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hikyaku_cluster::{
-    Clock, MemoryCopy, Node, NodeParts, NodeSettings, PartitionLimits, PeerWallClock, SystemEntropy,
+    Clock, MemoryCopy, Node, NodeParts, NodeSettings, PartitionLimits, PeerWallClock,
+    SystemEntropy, WrappingKeys,
 };
 use hikyaku_gateway::{Access, Gateway, GatewayConfig, GatewayLimits};
 use hikyaku_metadata::{
-    Command, JoinNode, JoinNodeError, NodeState, PlacementLimits, SetNodeState,
+    Command, JoinNode, JoinNodeError, NodeState, PlacementLimits, SealingKey, SealingKeys,
+    SetNodeState,
 };
 use hikyaku_proto::founding;
 use hikyaku_raft::{FoundingCalls, Identity, Peers, RaftConfig, RaftNode};
@@ -21,13 +23,12 @@ use tokio::sync::{mpsc, watch};
 use turmoil::Sim;
 use turmoil::net::TcpListener;
 
-use super::access_keys;
 use super::ports::{ClientListener, MachineClocks, NodeClock, Notes, SimulatedNet};
 use super::queues::PORT;
 use super::site::{Site, Topology, host};
+use super::{access_keys, admin_port};
 
 const PEER_PORT: u16 = 9325;
-const CLUSTER: u128 = 0x5eed;
 pub const PARTITIONS: u32 = 3;
 const MEMORY_BYTES: usize = 64 << 20;
 
@@ -116,6 +117,15 @@ fn log_config(topology: Topology) -> LogConfig {
         scrub_bytes_per_second: 64 << 20,
         scrub_pause_ms: SCRUB_PAUSE_MS,
         ..LogConfig::small()
+    }
+}
+
+fn wrapping_keys(topology: Topology) -> WrappingKeys {
+    let keys = || SealingKeys::new(SealingKey::new([7_u8; 64].into()), None);
+    WrappingKeys {
+        sealing: topology.encrypts.then(keys),
+        service: None,
+        on_bootstrap: true,
     }
 }
 
@@ -294,7 +304,7 @@ impl Machine {
             entropy: Arc::new(SystemEntropy),
             catalogue,
             time_notes: log.is_some().then(|| Arc::clone(&self.notes) as _),
-            wrapping: hikyaku_cluster::WrappingKeys::default(),
+            wrapping: wrapping_keys(topology),
             observer: Some(Arc::new(self.site.applied.clone())),
         };
         let node = Node::start(settings, parts).await.context("the node")?;
@@ -336,7 +346,7 @@ impl Machine {
         NodeSettings {
             node: self.number,
             release: String::new(),
-            cluster_id: CLUSTER,
+            cluster_id: self.site.topology.cluster_id,
             copy_of: None,
             founders,
             contacts: Vec::new(),
@@ -378,6 +388,7 @@ impl Machine {
         let gateway = Arc::new(Gateway::new(Arc::clone(node), config, access));
         let (close, closed) = watch::channel(false);
         let serving = Arc::clone(&gateway).serve(listener, closed);
+        let _admin_port = admin_port::open(node).await?;
         let mut stop = self.stop.subscribe();
         let run_jobs = async {
             while let Some(job) = jobs.recv().await {

@@ -28,6 +28,8 @@ use std::process::ExitCode;
 use hikyaku_chaos::history_checker::Rule;
 
 mod access_keys;
+mod admin_port;
+mod backups;
 mod bit_rot;
 mod clients;
 mod cluster;
@@ -134,6 +136,11 @@ const CASES: &[Case] = &[
                 None,
             )
         },
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "backups_of_encrypted_messages_are_taken_and_restored_under_faults",
+        run: backups::run,
         expected: Expected::Kept,
     },
     Case {

@@ -1,4 +1,4 @@
-//! Carries admin operations to the gateways, in place of the admin port.
+//! Carries operations on queues to the gateways, without the admin port.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -36,6 +36,9 @@ pub struct Topology {
     pub request_budget: Duration,
     /// Whether requests need an access key. Otherwise all are the default tenant's.
     pub requires_signatures: bool,
+    /// Whether nodes have a sealing key, and so encrypt messages.
+    pub encrypts: bool,
+    pub cluster_id: u128,
 }
 
 /// Shared by all machines of a run.
@@ -62,6 +65,8 @@ impl Topology {
         // Shorter than the clients' timeout, so that most outcomes are known.
         request_budget: Duration::from_secs(4),
         requires_signatures: false,
+        encrypts: false,
+        cluster_id: 0x5eed,
     };
 
     pub const FIVE_REPLICAS: Self = Self {
@@ -70,7 +75,7 @@ impl Topology {
         ..Self::THREE_REPLICAS
     };
 
-    pub fn with_small_messages(self) -> Self {
+    pub const fn with_small_messages(self) -> Self {
         Self {
             message_bytes: Some(SMALL_MESSAGE_BYTES),
             ..self

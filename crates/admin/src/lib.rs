@@ -40,6 +40,7 @@ mod tenant_actions;
 mod token;
 mod usage_metrics;
 
+pub use authentication::Authenticator;
 pub use operation::Operation;
 pub use operations::v1::key_policy::check_key_policy;
 pub use port::{AdminPort, serve};

@@ -36,6 +36,14 @@ impl Repository {
         Ok(Self { location, store })
     }
 
+    /// An empty location in this process's memory; used by the simulation.
+    pub fn in_memory() -> Self {
+        Self {
+            location: Location::Directory("memory".into()),
+            store: Arc::new(object_store::memory::InMemory::new()),
+        }
+    }
+
     /// All backups, oldest first, and the ids and problems of those whose manifests are corrupted.
     ///
     /// # Errors

@@ -193,7 +193,7 @@ impl Client {
         }
     }
 
-    async fn call(&mut self, action: &str, request: &Value) -> anyhow::Result<Value> {
+    pub async fn call(&mut self, action: &str, request: &Value) -> anyhow::Result<Value> {
         let mut connection = self.connect().await?;
         let response = connection.call(action, request).await;
         let response = response.context(action.to_owned())?;

@@ -1,0 +1,174 @@
+//! Restores every backup into one new cluster, and checks what its queues deliver.
+//!
+//! One backup is restored whole, and the others queue by queue under other names. Restores are interrupted and resumed.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hikyaku_backup::{Backup, Pace, Repository, RestoreOptions, Selection, restore};
+use rand::RngExt;
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use super::admin::Admin;
+use super::source::Source;
+use super::workload::{Flow, url};
+use crate::options::client::{Client, Retry};
+use crate::runner::FIRED;
+
+/// When the restore of a backup begins: within the faults.
+const START_MS: Range<u64> = 1_000..12_000;
+
+/// How often a restore is dropped, as if its command were killed, and after how long.
+const INTERRUPTIONS: Range<u32> = 0..3;
+const INTERRUPTION_MS: Range<u64> = 100..1_500;
+
+/// Returns the messages of each backup in the order of their delivery.
+pub async fn run(client: Client, mut admin: Admin, source: &Source) -> Vec<Vec<usize>> {
+    let whole = admin.rng.random_range(0..source.backups.len());
+    let checks = source
+        .backups
+        .iter()
+        .enumerate()
+        .map(|(position, (backup, period))| {
+            let restore = Restore {
+                repository: &source.repository,
+                backup,
+                prefix: (position != whole).then(|| format!("backup-{position}-")),
+                admin: admin.fork(),
+                client: client.clone(),
+            };
+            restore.check(source, period)
+        });
+    join_all(checks).await
+}
+
+/// The restore of one backup.
+struct Restore<'a> {
+    repository: &'a Repository,
+    backup: &'a Backup,
+    /// Begins the names of its queues; `None` if it is restored whole.
+    prefix: Option<String>,
+    admin: Admin,
+    client: Client,
+}
+
+impl Restore<'_> {
+    async fn check(mut self, source: &Source, period: &Range<Duration>) -> Vec<usize> {
+        sleep(Duration::from_millis(self.admin.rng.random_range(START_MS))).await;
+        for selection in self.selections() {
+            self.restore(selection).await;
+        }
+        self.remove_redrive_policy().await;
+        let delivered = join_all(Flow::ALL.map(|flow| self.drain(flow))).await;
+        for ((flow, ledger), restored) in Flow::ALL.iter().zip(&source.ledgers).zip(&delivered) {
+            let violations = ledger.violations(period, restored);
+            assert!(
+                violations.is_empty(),
+                "{flow:?} in the backup of {period:?}: {violations:?}"
+            );
+            println!("{FIRED}Required{flow:?} {}", ledger.required(period).len());
+            println!(
+                "{FIRED}Forbidden{flow:?} {}",
+                ledger.forbidden(period).len()
+            );
+        }
+        let delivered = delivered.concat();
+        let reported = self.backup.manifest.contents.messages;
+        assert_eq!(
+            delivered.len() as u64,
+            reported,
+            "messages in the backup of {period:?}"
+        );
+        delivered
+    }
+
+    fn name(&self, queue: &str) -> String {
+        self.prefix.clone().unwrap_or_default() + queue
+    }
+
+    fn selections(&self) -> Vec<Selection> {
+        if self.prefix.is_none() {
+            return vec![Selection::Everything];
+        }
+        let queues = Flow::ALL.into_iter().flat_map(Flow::queues);
+        let selections = queues.map(|queue| Selection::Queue {
+            tenant: "default".to_owned(),
+            name: (*queue).to_owned(),
+            new_name: Some(self.name(queue)),
+        });
+        selections.collect()
+    }
+
+    async fn restore(&mut self, selection: Selection) {
+        let options = RestoreOptions {
+            selection,
+            ..RestoreOptions::default()
+        };
+        for _ in 0..self.admin.rng.random_range(INTERRUPTIONS) {
+            let limit = Duration::from_millis(self.admin.rng.random_range(INTERRUPTION_MS));
+            let is_interrupted = timeout(limit, self.attempt(&options)).await.is_err();
+            println!("{FIRED}InterruptedRestore {}", u8::from(is_interrupted));
+        }
+        self.attempt(&options).await;
+    }
+
+    /// Only a full disk may stop a restore. The operator then runs it again.
+    async fn attempt(&mut self, options: &RestoreOptions) {
+        let mut report = |_| ();
+        let (mut pace, mut retry) = (Pace::new(None, &mut report), Retry::new("restore"));
+        loop {
+            let restored = restore(
+                self.repository,
+                self.backup,
+                &mut self.admin,
+                options,
+                &mut pace,
+            );
+            match Box::pin(restored).await {
+                Ok(_) => return,
+                Err(error) if error.to_string().contains("the disk is full") => {
+                    retry.after(error).await
+                }
+                Err(error) => panic!("restore of {:?}: {error}", options.selection),
+            }
+        }
+    }
+
+    /// Otherwise receives without a response would move messages to the dead-letter queue of another backup.
+    async fn remove_redrive_policy(&mut self) {
+        let url = url(&self.name(Flow::Standard.queues()[0]));
+        let request = json!({ "QueueUrl": url, "Attributes": { "RedrivePolicy": "" } });
+        let mut retry = Retry::new(&url);
+        while let Err(error) = self.client.call("SetQueueAttributes", &request).await {
+            retry.after(error).await;
+        }
+    }
+
+    /// Leaves out redeliveries. They have a higher receive count, unlike a second copy of a message.
+    async fn drain(&self, flow: Flow) -> Vec<usize> {
+        let (mut client, mut delivered) = (self.client.clone(), Vec::new());
+        for queue in flow.queues() {
+            let url = url(&self.name(queue));
+            let (mut retry, mut receive_counts) = (Retry::new(&url), BTreeMap::new());
+            loop {
+                let received = client.receive(&url, 10).await.unwrap_or_default();
+                if received.is_empty() && client.is_empty(&url).await {
+                    break;
+                }
+                for message in &received {
+                    let count = message.number("ApproximateReceiveCount");
+                    let before = receive_counts.insert(message.id.clone(), count);
+                    if before.is_none_or(|before| count <= before) {
+                        delivered.push(flow.number(message));
+                    }
+                }
+                client.delete(&url, &received).await;
+                retry.after("it is not empty").await;
+            }
+        }
+        delivered
+    }
+}
