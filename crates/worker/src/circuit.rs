@@ -1,11 +1,11 @@
 //! The circuit breaker, which keeps a handler that is down from turning the queue into dead letters.
 //!
 //! Each receive counts towards a message's `maxReceiveCount`. So while the circuit is open the worker holds the messages
-//! that the handler failed on instead of returning them, and makes one invocation at a time, with backoff. The first
+//! that the handler did not take instead of returning them, and makes one invocation at a time, with backoff. The first
 //! result closes the circuit, and the held messages are delivered again.
 //!
-//! A poison message that crashes the handler looks like an outage. It is returned to the queue, and so reaches the
-//! dead-letter queue, if few messages crashed the handler, or if it fails again after the handler processed another one.
+//! A proxy responds to a poison message that crashes its service as it does in an outage. Such a message fails if that
+//! happens again after the handler processed another one, and is released after [`REJECTED_HOLD_LIMIT`] at the latest.
 //!
 //! An overloaded handler processes some messages and rejects others, so that proves nothing about them. Its rejections
 //! open the circuit only if no other invocation is running, and a message fails only after repeated strikes.
@@ -20,9 +20,6 @@ use hikyaku_client::retry::jittered;
 use crate::handler::{BACKOFF, Fault};
 use crate::message::{Message, Rejection, chains};
 
-/// Crashes on this many different messages, with no result in between, open the circuit.
-const SUSPECTS_MAX: usize = 3;
-
 /// A rejected message fails with this many strikes, if no other rejected message has had a result since the first.
 const STRIKES_MAX: u32 = 3;
 
@@ -35,14 +32,15 @@ const HELD_MAX: usize = 100;
 /// After this time a held message is released, so that another worker can process it.
 const HOLD_LIMIT: Duration = Duration::from_secs(60);
 
+/// After this time a message that a service has rejected is released even if it becomes a dead letter: it may be the cause.
+const REJECTED_HOLD_LIMIT: Duration = Duration::from_secs(900);
+
 /// The health of the handler, and the messages that wait for it.
 #[derive(Debug, Default)]
 pub(crate) struct Circuit {
     open: Option<Open>,
     /// Chains of received messages that wait for an invocation, oldest first.
     held: VecDeque<Vec<Message>>,
-    /// The ids of the messages that crashed the handler since its last result.
-    suspects: Vec<String>,
     /// The number of invocations that have begun.
     begun: u64,
     /// The highest number of an invocation that had a result.
@@ -80,11 +78,6 @@ impl Circuit {
         self.open.is_some()
     }
 
-    /// Whether the handler crashed since its last result. Batches then have one message, to put fewer at risk.
-    pub(crate) fn has_suspects(&self) -> bool {
-        !self.suspects.is_empty()
-    }
-
     pub(crate) fn has_held(&self) -> bool {
         !self.held.is_empty()
     }
@@ -116,7 +109,12 @@ impl Circuit {
             self.last_recovery = self.begun;
         }
         self.last_result = self.last_result.max(attempt.number);
-        self.suspects.clear();
+        self.open = None;
+    }
+
+    /// Registers a crash. The handler was reached, which closes the circuit, but proves nothing about other messages.
+    pub(crate) fn record_crash(&mut self) {
+        self.running -= 1;
         self.open = None;
     }
 
@@ -132,20 +130,12 @@ impl Circuit {
         if fault == Fault::Overloaded {
             return self.record_overload(attempt, messages, now);
         }
-        let chains = chains(messages);
-        for chain in chains.iter().filter(|_| fault == Fault::Crashed) {
-            if self.suspects.len() < SUSPECTS_MAX && !self.suspects.contains(&chain[0].id) {
-                self.suspects.push(chain[0].id.clone());
-            }
-        }
-        if fault != Fault::Crashed || self.suspects.len() == SUSPECTS_MAX || self.is_open() {
-            self.postpone(attempt, now);
-        }
+        self.postpone(attempt, now);
         let mut failed = Vec::new();
-        for mut chain in chains {
+        for mut chain in chains(messages) {
             let is_poison = fault != Fault::Undelivered
                 && attempt.last_result > *chain[0].failed_after.get_or_insert(self.begun);
-            if is_poison || !self.is_open() {
+            if is_poison {
                 failed.extend(chain);
             } else {
                 self.held.push_back(chain);
@@ -214,19 +204,26 @@ impl Circuit {
         self.held.pop_front()
     }
 
-    /// Takes the messages that have been held too long, except those that the next receive would dead-letter.
+    /// Takes the messages that have been held too long. Those that the next receive would dead-letter wait longer.
     pub(crate) fn take_overdue(
         &mut self,
         max_receive_count: Option<u32>,
         now: Instant,
     ) -> Vec<Message> {
-        let is_overdue = |message: &Message| {
-            now.duration_since(message.received_at) >= HOLD_LIMIT
-                && max_receive_count.is_none_or(|max| message.receive_count() < max)
+        let is_overdue = |chain: &Vec<Message>| {
+            let held_for = now.duration_since(chain[0].received_at);
+            let was_rejected = chain[0].failed_after.is_some() || chain[0].rejection.is_some();
+            if chain
+                .iter()
+                .any(|message| message.is_last_receive(max_receive_count))
+            {
+                was_rejected && held_for >= REJECTED_HOLD_LIMIT
+            } else {
+                held_for >= HOLD_LIMIT
+            }
         };
         let held = mem::take(&mut self.held).into_iter();
-        let (overdue, kept): (VecDeque<_>, _) =
-            held.partition(|chain| chain.iter().all(is_overdue));
+        let (overdue, kept): (VecDeque<_>, _) = held.partition(is_overdue);
         self.held = kept;
         overdue.into_iter().flatten().collect()
     }
@@ -245,8 +242,8 @@ mod tests {
     use proptest::collection::vec;
     use proptest::prelude::{any, proptest};
 
-    use super::{Circuit, HOLD_LIMIT, STRIKES_MAX, SUSPECTS_MAX};
-    use crate::handler::Fault::{self, Crashed, Overloaded, Unavailable, Undelivered};
+    use super::{Circuit, HOLD_LIMIT, REJECTED_HOLD_LIMIT, STRIKES_MAX};
+    use crate::handler::Fault::{self, Overloaded, Unavailable, Undelivered};
     use crate::message::Message;
 
     fn batch(ids: &str) -> Vec<Message> {
@@ -275,28 +272,30 @@ mod tests {
     }
 
     #[test]
-    fn repeated_crashes_on_two_messages_are_their_failures() {
+    fn a_handler_that_crashes_is_not_down() {
         let mut circuit = Circuit::default();
-        for id in ["a", "b", "a", "b"] {
-            assert_eq!(fail(&mut circuit, Crashed, batch(id)), id);
-        }
-        assert!(!circuit.is_open() && circuit.has_suspects());
+        assert_eq!(fail(&mut circuit, Unavailable, batch("a")), "");
+        circuit.begin();
+        circuit.record_crash();
+        assert!(!circuit.is_open());
+        assert_eq!(retry(&mut circuit, Unavailable), "");
     }
 
     #[test]
-    fn crashes_on_three_messages_are_an_outage() {
-        let mut circuit = Circuit::default();
-        assert_eq!(fail(&mut circuit, Crashed, batch("a b c")), "");
-        assert!(circuit.is_open());
-        for _ in 0..10 {
-            assert_eq!(retry(&mut circuit, Crashed), "");
+    fn a_rejected_message_is_not_held_indefinitely() {
+        for (fault, released) in [(Unavailable, "a"), (Overloaded, "a"), (Undelivered, "")] {
+            let (mut circuit, messages) = (Circuit::default(), batch("a"));
+            let now = messages[0].received_at;
+            fail(&mut circuit, fault, messages);
+            assert_eq!(ids(&circuit.take_overdue(Some(1), now + HOLD_LIMIT)), "");
+            let overdue = circuit.take_overdue(Some(1), now + REJECTED_HOLD_LIMIT);
+            assert_eq!(ids(&overdue), released);
         }
-        assert_eq!(circuit.take_all().len(), 3);
     }
 
     #[test]
     fn a_message_is_poison_if_it_fails_again_after_another_succeeded() {
-        for (fault, failed) in [(Crashed, "a"), (Unavailable, "a"), (Undelivered, "")] {
+        for (fault, failed) in [(Unavailable, "a"), (Undelivered, "")] {
             let mut circuit = Circuit::default();
             assert_eq!(fail(&mut circuit, Unavailable, batch("a")), "");
             succeed(&mut circuit);
@@ -372,9 +371,9 @@ mod tests {
     }
 
     proptest! {
-        /// The handler crashes on everything for a while, and on poison messages permanently. Each message has one receive.
+        /// A proxy is unavailable for everything for a while, and for poison messages permanently.
         #[test]
-        fn an_outage_fails_at_most_two_good_messages(
+        fn an_outage_fails_no_good_message(
             is_poison in vec(any::<bool>(), 1..40),
             batch_size in 1..=10_usize,
             outage in 0..60_usize,
@@ -385,7 +384,7 @@ mod tests {
             let (mut circuit, mut failed, mut processed) = (Circuit::default(), Vec::new(), 0);
             for step in 0..300 {
                 let prefers_new = circuit.is_open() && !queue.is_empty();
-                let size = if circuit.has_suspects() { 1 } else { batch_size }.min(queue.len());
+                let size = batch_size.min(queue.len());
                 let held = if prefers_new { None } else { circuit.take_next() };
                 let messages = held.unwrap_or_else(|| queue.drain(..size).collect());
                 if messages.is_empty() {
@@ -393,8 +392,8 @@ mod tests {
                 }
                 let attempt = circuit.begin();
                 if step < outage || messages.iter().any(crashes) {
-                    failed.extend(circuit.record_fault(attempt, Crashed, messages, now));
-                    assert!(step >= outage || failed.len() < SUSPECTS_MAX);
+                    failed.extend(circuit.record_fault(attempt, Unavailable, messages, now));
+                    assert!(failed.iter().all(crashes));
                 } else {
                     circuit.record_result(attempt, &messages);
                     processed += messages.len();

@@ -34,11 +34,13 @@ pub(crate) enum Outcome {
     Processed(HashSet<String>),
     /// The handler reported that the whole batch failed.
     Failed(String),
-    /// The handler reported nothing about the batch.
+    /// The handler took the batch and then exited, disconnected or timed out, so the whole batch failed.
+    Crashed(String),
+    /// The handler did not take the batch.
     Fault(Fault, String),
 }
 
-/// The ways in which a handler does not report a result.
+/// The ways in which a handler does not take a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// The batch did not reach the handler.
@@ -47,6 +49,4 @@ pub(crate) enum Fault {
     Unavailable,
     /// The service or its proxy rejected the request for now, perhaps because of the other requests.
     Overloaded,
-    /// The handler exited, disconnected or timed out, perhaps because of a message.
-    Crashed,
 }

@@ -216,11 +216,11 @@ impl Handler for Instance<'_> {
             Ok(Ok(response)) => self.function.outcome(&response, messages),
             Ok(Err(cause)) => match timeout(EXIT_WAIT, runtime.requested()).await {
                 Ok(Err(exit)) => {
-                    return Outcome::Fault(Fault::Crashed, format!("{cause}, and {exit}"));
+                    return Outcome::Crashed(format!("{cause}, and {exit}"));
                 }
                 Ok(Ok(())) | Err(_) => Outcome::Failed(cause),
             },
-            Err(cause) => return Outcome::Fault(Fault::Crashed, cause),
+            Err(cause) => return Outcome::Crashed(cause),
         };
         self.runtime = Some(runtime);
         outcome

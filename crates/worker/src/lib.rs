@@ -2,7 +2,7 @@
 //!
 //! A worker has one `slot` per concurrent invocation. A slot waits until its `handler` is ready, receives a batch,
 //! invokes the handler, and deletes or returns the messages. All slots run in one task and share the `queue`, the
-//! `leases` that keep received messages invisible, the `circuit` breaker and the `throttle`.
+//! `leases` that keep received messages invisible, the `circuit` breaker, the record of `crashes` and the `throttle`.
 //!
 //! Invariants:
 //!
@@ -12,6 +12,7 @@
 //! - No handler process outlives the worker (`watchdog`).
 
 mod circuit;
+mod crashes;
 mod error;
 mod event;
 mod handler;

@@ -64,6 +64,11 @@ impl Message {
         count.and_then(|it| it.parse().ok()).unwrap_or(1)
     }
 
+    /// Whether the redrive policy moves it to the dead-letter queue if it returns.
+    pub(crate) fn is_last_receive(&self, max_receive_count: Option<u32>) -> bool {
+        max_receive_count.is_some_and(|max| self.receive_count() >= max)
+    }
+
     /// The group whose order it must keep. Standard queues have groups too, but no order and no sequence numbers.
     fn ordered_group(&self) -> Option<&str> {
         self.attribute("SequenceNumber")?;

@@ -139,12 +139,8 @@ impl Handler for Caller<'_> {
         .await;
         match (status, result) {
             (Some(status), _) => outcome(status),
-            (None, Ok(Err(error))) => {
-                Outcome::Fault(Fault::Crashed, format!("no response: {error}"))
-            }
-            (None, Ok(Ok(())) | Err(_)) => {
-                Outcome::Fault(Fault::Crashed, format!("timed out after {limit:?}"))
-            }
+            (None, Ok(Err(error))) => Outcome::Crashed(format!("no response: {error}")),
+            (None, Ok(Ok(())) | Err(_)) => Outcome::Crashed(format!("timed out after {limit:?}")),
         }
     }
 
@@ -199,7 +195,7 @@ fn outcome(status: StatusCode) -> Outcome {
         200 => Outcome::Processed(HashSet::new()),
         429 | 503 => Outcome::Fault(Fault::Overloaded, cause),
         502 => Outcome::Fault(Fault::Unavailable, cause),
-        504 => Outcome::Fault(Fault::Crashed, cause),
+        504 => Outcome::Crashed(cause),
         201..300 => Outcome::Failed(format!("{cause}; only 200 deletes a message")),
         _ => Outcome::Failed(cause),
     }

@@ -10,6 +10,7 @@ use tokio::time::{sleep, sleep_until, timeout_at};
 use tracing::{debug, info, warn};
 
 use crate::circuit::{Attempt, Circuit};
+use crate::crashes::Crashes;
 use crate::error::WorkerError;
 use crate::event::fitting;
 use crate::handler::{Fault, Handler, Outcome};
@@ -44,6 +45,7 @@ pub(crate) struct Shared<'a> {
     pub(crate) leases: Leases<'a>,
     pub(crate) circuit: RefCell<Circuit>,
     circuit_closed: Notify,
+    crashes: RefCell<Crashes>,
     throttle: Throttle,
     /// Whether the log says that the handler is down.
     is_logged_down: Cell<bool>,
@@ -70,6 +72,7 @@ impl<'a> Shared<'a> {
             leases: Leases::new(queue),
             circuit: RefCell::default(),
             circuit_closed: Notify::new(),
+            crashes: RefCell::default(),
             throttle: Throttle::default(),
             is_logged_down: Cell::new(false),
             overload_logged_at: Cell::new(None),
@@ -114,7 +117,14 @@ impl<'a> Shared<'a> {
 
     /// Waits for a message, then receives more until the batch is full or its window ends.
     async fn gather(&self) -> Result<Vec<Message>, WorkerError> {
-        let size = self.batch_size();
+        // A poll that began before a crash can outlast the retry delay, and so receive the suspects.
+        let may_get_suspects =
+            self.options.concurrency() > 1 && self.retry_seconds() <= WAIT_SECONDS_MAX;
+        let size = if may_get_suspects && self.dead_letters_chains() {
+            1
+        } else {
+            self.batch_size()
+        };
         let mut batch = self.receive(size, WAIT_SECONDS_MAX).await?;
         let closes_at = Instant::now() + self.options.batch_window();
         while (1..size).contains(&batch.len()) && fitting(&batch) == batch.len() {
@@ -133,29 +143,73 @@ impl<'a> Shared<'a> {
     }
 
     fn batch_size(&self) -> usize {
-        if self.circuit.borrow().has_suspects() {
+        let crashes = self.crashes.borrow();
+        if crashes.has_crashed_since_result()
+            || (self.dead_letters_chains() && crashes.expects_suspects(Instant::now()))
+        {
             1
         } else {
             self.options.batch_size()
         }
     }
 
-    /// Deletes what the handler processed and returns what failed. It did not get the messages from index `delivered`.
-    async fn apply_result(
-        &self,
-        attempt: Attempt,
-        messages: Vec<Message>,
-        delivered: usize,
-        failed_ids: &HashSet<String>,
-    ) -> Result<(), WorkerError> {
+    /// Whether the messages behind a poison message in a receive follow it to the dead-letter queue.
+    fn dead_letters_chains(&self) -> bool {
+        self.queue.is_fifo() && self.queue.settings().max_receive_count.is_some()
+    }
+
+    /// The longest time that the worker leaves a failed message invisible.
+    fn retry_seconds(&self) -> u64 {
+        let lease_seconds = self.queue.settings().lease_seconds();
+        self.options
+            .error_visibility_timeout
+            .unwrap_or(lease_seconds)
+    }
+
+    /// How many of the first messages share an invocation: those that fit into an event, but a suspect goes alone.
+    fn deliverable(&self, messages: &[Message]) -> usize {
+        let crashes = self.crashes.borrow();
+        let unsuspected = messages
+            .iter()
+            .take_while(|message| !crashes.is_suspect(message));
+        fitting(messages).min(unsuspected.count().max(1))
+    }
+
+    /// Logs the end of an outage, and wakes the slots that wait for it. The caller closes the circuit.
+    fn announce_recovery(&self) {
         if self.is_logged_down.take() {
             info!("the handler is available again");
         }
         if self.circuit.borrow().is_open() {
             self.circuit_closed.notify_waiters();
         }
-        self.circuit.borrow_mut().record_result(attempt, &messages);
+    }
+
+    fn record_result(&self, attempt: Attempt, batch: &[Message]) {
+        self.announce_recovery();
+        self.circuit.borrow_mut().record_result(attempt, batch);
+        self.crashes.borrow_mut().record_result(batch);
         self.throttle.record_result();
+    }
+
+    /// Returns how long the slot pauses.
+    fn record_crash(&self, batch: &[Message]) -> Duration {
+        self.announce_recovery();
+        self.circuit.borrow_mut().record_crash();
+        let visible_at = Instant::now() + Duration::from_secs(self.retry_seconds());
+        let max_receive_count = self.queue.settings().max_receive_count;
+        self.crashes
+            .borrow_mut()
+            .record_crash(batch, max_receive_count, visible_at)
+    }
+
+    /// Deletes what the handler processed and returns what failed. It did not get the messages from index `delivered`.
+    async fn apply_result(
+        &self,
+        messages: Vec<Message>,
+        delivered: usize,
+        failed_ids: &HashSet<String>,
+    ) -> Result<(), WorkerError> {
         let undelivered: HashSet<String> = messages[delivered..]
             .iter()
             .map(|it| it.receipt_handle.clone())
@@ -175,7 +229,7 @@ impl<'a> Shared<'a> {
         deleted
     }
 
-    /// Holds the messages of an invocation without a result, or returns them as failed.
+    /// Holds the messages that the handler did not take, or returns them as failed.
     async fn apply_fault(
         &self,
         attempt: Attempt,
@@ -219,7 +273,7 @@ pub(crate) async fn run<'a>(
     let mut slot = Slot {
         shared,
         handler,
-        has_backlog: false,
+        has_backlog: shared.dead_letters_chains(),
     };
     let mut result = Ok(());
     while result.is_ok() && !shared.shutdown.has_reached(Phase::Draining) {
@@ -333,7 +387,7 @@ impl<H: Handler> Slot<'_, H> {
         if messages.is_empty() {
             return Ok(());
         }
-        let batch = &messages[..fitting(&messages)];
+        let batch = &messages[..shared.deliverable(&messages)];
         // A release costs a receive, so a shutdown still delivers to a handler that is up.
         if shared.shutdown.has_reached(Phase::Draining) && shared.circuit.borrow().is_open() {
             shared.release(&messages).await;
@@ -355,6 +409,7 @@ impl<H: Handler> Slot<'_, H> {
                 "the visibility timeout expired during the invocation"
             );
         }
+        let mut pause = None;
         let failed_ids = match outcome {
             Outcome::Processed(failed_ids) => {
                 if !failed_ids.is_empty() {
@@ -365,11 +420,18 @@ impl<H: Handler> Slot<'_, H> {
                         "the handler reported failed messages"
                     );
                 }
+                shared.record_result(attempt, batch);
                 failed_ids
             }
             Outcome::Failed(cause) => {
                 warn!(cause, ids = ids(batch), "invocation failed");
+                shared.record_result(attempt, batch);
                 batch.iter().map(|it| it.id.clone()).collect()
+            }
+            Outcome::Crashed(cause) => {
+                warn!(cause, ids = ids(batch), "invocation failed");
+                pause = Some(shared.record_crash(batch));
+                batch.iter().map(|message| message.id.clone()).collect()
             }
             Outcome::Fault(fault, cause) => {
                 if fault != Fault::Overloaded {
@@ -381,8 +443,12 @@ impl<H: Handler> Slot<'_, H> {
         };
         let delivered = batch.len();
         shared
-            .apply_result(attempt, messages, delivered, &failed_ids)
-            .await
+            .apply_result(messages, delivered, &failed_ids)
+            .await?;
+        if let Some(pause) = pause {
+            shared.shutdown.until(Phase::Draining, sleep(pause)).await;
+        }
+        Ok(())
     }
 }
 
