@@ -2,6 +2,9 @@
 //!
 //! A lease that has run out is lost permanently: another consumer may have the message, so its visibility is not changed
 //! again.
+//!
+//! A Lambda handler may change a message's visibility itself. SQS does not reveal that, and an extension would overwrite
+//! it, so the first extension during an invocation is deferred.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -33,6 +36,9 @@ const LIMIT_MARGIN_SECONDS: u64 = 30;
 /// The shortest time for the response to an extension.
 const EXTENSION_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
+/// A lease that was renewed within this time is not renewed for an invocation.
+const FRESH: Duration = Duration::from_secs(1);
+
 /// How long a return is retried. Afterwards the message returns when its lease runs out.
 const RETURN_LIMIT: Duration = Duration::from_secs(5);
 
@@ -48,6 +54,8 @@ struct Lease {
     received_at: Instant,
     extend_at: Instant,
     expires_at: Instant,
+    /// Set during an invocation.
+    deferred_until: Option<Instant>,
     /// Whether it is in the current round of extensions.
     is_extending: bool,
 }
@@ -58,6 +66,7 @@ impl Lease {
             received_at,
             extend_at: received_at,
             expires_at: received_at,
+            deferred_until: None,
             is_extending: false,
         };
         lease.renew(received_at, seconds);
@@ -70,6 +79,16 @@ impl Lease {
         (self.extend_at, self.expires_at) = (from + duration / 3, from + duration);
     }
 
+    /// Skips the next extension if the lease outlasts `deadline`, and otherwise leaves a third of the time for it.
+    fn defer(&mut self, lease_seconds: u64, deadline: Instant) {
+        let margin = (Duration::from_secs(lease_seconds) / 3).max(EXTENSION_TIMEOUT_MIN);
+        self.deferred_until = if deadline < self.expires_at {
+            Some(self.expires_at)
+        } else {
+            self.expires_at.checked_sub(margin)
+        };
+    }
+
     /// The longest visibility timeout that SQS still accepts.
     fn seconds_max(&self, now: Instant) -> u64 {
         let used = now.duration_since(self.received_at).as_secs() + LIMIT_MARGIN_SECONDS;
@@ -79,7 +98,8 @@ impl Lease {
     /// The visibility timeout to request now, if an extension is due.
     fn extension(&self, lease_seconds: u64, now: Instant) -> Option<u64> {
         let seconds = lease_seconds.min(self.seconds_max(now));
-        let is_due = (self.extend_at..self.expires_at).contains(&now);
+        let is_due = (self.extend_at..self.expires_at).contains(&now)
+            && self.deferred_until.is_none_or(|until| until <= now);
         (is_due && now + Duration::from_secs(seconds) > self.expires_at).then_some(seconds)
     }
 }
@@ -118,16 +138,59 @@ impl<'a> Leases<'a> {
         lease.is_none_or(|it| it.expires_at <= Instant::now())
     }
 
+    /// Prepares leases to last as long as possible without an extension, for an invocation of at most `timeout`.
+    pub(crate) async fn defer(&self, messages: &[Message], timeout: Duration) {
+        let (lease_seconds, now) = (self.queue.settings().lease_seconds(), Instant::now());
+        let mut changes = Vec::new();
+        self.update(messages, |handle, lease| {
+            let seconds = lease_seconds.min(lease.seconds_max(now));
+            let wanted = Duration::from_secs(seconds)
+                .saturating_sub(FRESH)
+                .min(timeout + FRESH);
+            if (now..now + wanted).contains(&lease.expires_at) {
+                changes.push((handle.to_owned(), seconds));
+            }
+        });
+        self.extend_all(&changes, lease_seconds).await;
+        let (deadline, mut is_extending) = (Instant::now() + timeout, false);
+        self.update(messages, |_, lease| {
+            lease.defer(lease_seconds, deadline);
+            is_extending |= lease.is_extending;
+        });
+        if is_extending {
+            self.round_ended.notified().await;
+        }
+    }
+
+    /// Ends the effect of [`Self::defer`].
+    pub(crate) fn resume(&self, messages: &[Message]) {
+        self.update(messages, |_, lease| lease.deferred_until = None);
+    }
+
+    fn update(&self, messages: &[Message], mut change: impl FnMut(&str, &mut Lease)) {
+        let mut leases = self.by_handle.borrow_mut();
+        for message in messages {
+            if let Some(lease) = leases.get_mut(&message.receipt_handle) {
+                change(&message.receipt_handle, lease);
+            }
+        }
+    }
+
+    /// Stops extending leases. The messages return when their current visibility timeout ends.
+    pub(crate) fn forget(&self, messages: &[Message]) {
+        let mut leases = self.by_handle.borrow_mut();
+        for message in messages {
+            leases.remove(&message.receipt_handle);
+        }
+    }
+
     /// Deletes messages, and keeps them invisible until that has succeeded.
     pub(crate) async fn delete(&self, messages: &[Message]) -> Result<(), WorkerError> {
         let requests = stream::iter(messages.chunks(REQUEST_MESSAGES_MAX)).map(Ok);
         let result = requests
             .try_for_each_concurrent(REQUESTS_MAX, |it| self.queue.delete(it))
             .await;
-        let mut leases = self.by_handle.borrow_mut();
-        for message in messages {
-            leases.remove(&message.receipt_handle);
-        }
+        self.forget(messages);
         result
     }
 
@@ -172,12 +235,7 @@ impl<'a> Leases<'a> {
             sleep(TICK).await;
             let lease_seconds = self.queue.settings().lease_seconds();
             let changes = self.begin_round(lease_seconds);
-            let requests = stream::iter(changes.chunks(REQUEST_MESSAGES_MAX)).map(Ok);
-            let result =
-                requests.try_for_each_concurrent(REQUESTS_MAX, |it| self.extend(it, lease_seconds));
-            if let Err(error) = result.await {
-                self.queue.sqs.warn("ChangeMessageVisibilityBatch", &error);
-            }
+            self.extend_all(&changes, lease_seconds).await;
             for lease in self.by_handle.borrow_mut().values_mut() {
                 lease.is_extending = false;
             }
@@ -194,6 +252,15 @@ impl<'a> Leases<'a> {
             Some((handle.clone(), seconds))
         });
         changes.collect()
+    }
+
+    async fn extend_all(&self, changes: &[(String, u64)], lease_seconds: u64) {
+        let requests = stream::iter(changes.chunks(REQUEST_MESSAGES_MAX)).map(Ok);
+        let result =
+            requests.try_for_each_concurrent(REQUESTS_MAX, |it| self.extend(it, lease_seconds));
+        if let Err(error) = result.await {
+            self.queue.sqs.warn("ChangeMessageVisibilityBatch", &error);
+        }
     }
 
     async fn extend(&self, changes: &[(String, u64)], lease_seconds: u64) -> Result<(), CallError> {
@@ -231,6 +298,18 @@ mod tests {
         let extensions =
             [9, 10, 29, 30].map(|it| lease.extension(30, start + Duration::from_secs(it)));
         assert_eq!(extensions, [None, Some(30), Some(30), None]);
+    }
+
+    #[test]
+    fn an_invocation_defers_the_extension_or_needs_none() {
+        let start = Message::sample("a", None).received_at;
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for (timeout, expected) in [(900, Some(20)), (29, None)] {
+            let mut lease = Lease::new(start, 30);
+            lease.defer(30, at(timeout));
+            let first = (0..60).find(|&seconds| lease.extension(30, at(seconds)).is_some());
+            assert_eq!(first, expected);
+        }
     }
 
     proptest! {

@@ -50,7 +50,7 @@ pub struct Options {
     #[arg(long, value_name = "SECONDS", default_value_t = 900, value_parser = within(seconds, 1..=VISIBILITY_SECONDS_MAX))]
     timeout: u64,
 
-    /// How long a failed message stays invisible. Defaults to the rest of the queue's visibility timeout.
+    /// How long a failed message stays invisible. By default its visibility timeout, which the handler may change, runs out.
     #[arg(long, value_name = "SECONDS", value_parser = within(seconds, 0..=VISIBILITY_SECONDS_MAX))]
     pub(crate) error_visibility_timeout: Option<u64>,
 

@@ -88,12 +88,11 @@ impl<'a> Shared<'a> {
 
     /// Returns failed messages to the queue, for a later retry.
     async fn retry_later(&self, messages: &[Message]) {
-        let visibility_seconds = self.queue.settings().visibility_seconds;
-        let seconds = |message: &Message| {
-            let rest = visibility_seconds.saturating_sub(message.received_at.elapsed().as_secs());
-            self.options.error_visibility_timeout.unwrap_or(rest)
-        };
-        self.leases.give_back(messages, seconds).await;
+        match self.options.error_visibility_timeout {
+            Some(seconds) => self.leases.give_back(messages, |_| seconds).await,
+            // The handler may have set a delay of its own.
+            None => self.leases.forget(messages),
+        }
     }
 
     /// One receive, which a shutdown ends early.
@@ -223,9 +222,8 @@ impl<'a> Shared<'a> {
             failed = failed.len(),
             "invocation finished"
         );
-        let deleted = self.leases.delete(&processed).await;
+        let (deleted, ()) = tokio::join!(self.leases.delete(&processed), self.retry_later(&failed));
         self.circuit.borrow_mut().hold(waiting);
-        self.retry_later(&failed).await;
         deleted
     }
 
@@ -376,6 +374,13 @@ impl<H: Handler> Slot<'_, H> {
 
     async fn process(&mut self, messages: Vec<Message>) -> Result<(), WorkerError> {
         let shared = self.shared;
+        // An HTTP service gets no receipt handles.
+        if shared.options.url.is_none() {
+            shared
+                .leases
+                .defer(&messages, shared.options.timeout())
+                .await;
+        }
         let (messages, lost) = split_failed(messages, |it| shared.leases.is_lost(it));
         if !lost.is_empty() {
             warn!(
@@ -403,6 +408,7 @@ impl<H: Handler> Slot<'_, H> {
             shared.release(&messages).await;
             return Err(WorkerError::Forced);
         };
+        shared.leases.resume(&messages);
         if batch.iter().any(|it| shared.leases.is_lost(it)) {
             warn!(
                 ids = ids(batch),
