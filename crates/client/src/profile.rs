@@ -59,6 +59,33 @@ pub fn region_of(name: &str) -> anyhow::Result<Option<String>> {
     Ok(Profile::read(Some(name))?.text("region"))
 }
 
+/// The variables that the AWS SDK of a child process needs to find the same key as [`credentials`].
+///
+/// A real key is not copied, so the SDK renews it by itself. The placeholder is left out if it could hide a real key.
+pub fn sdk_variables(profile: Option<&str>) -> Vec<(&'static str, String)> {
+    if let Some(name) = profile {
+        return vec![("AWS_PROFILE", name.to_owned())];
+    }
+    let sources = [
+        "AWS_ACCESS_KEY_ID",
+        "AWS_PROFILE",
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    ];
+    let is_keyless = |profile: Profile| {
+        profile.text("credential_process").is_none() && matches!(profile.key(), Ok(None))
+    };
+    if sources.iter().any(|name| variable(name).is_some())
+        || !Profile::read(None).is_ok_and(is_keyless)
+    {
+        return Vec::new();
+    }
+    vec![
+        ("AWS_ACCESS_KEY_ID", ANY_KEY.to_owned()),
+        ("AWS_SECRET_ACCESS_KEY", ANY_KEY.to_owned()),
+    ]
+}
+
 /// The region of the environment wins over `configured`.
 fn in_region(
     key: AccessKey,

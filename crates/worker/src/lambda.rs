@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::collections::HashSet;
-use std::env;
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -13,6 +12,7 @@ use tokio::process::Command;
 use tokio::time::{sleep, timeout, timeout_at};
 use tracing::warn;
 
+use crate::environment::{function_name, lambda_variables};
 use crate::error::WorkerError;
 use crate::event::Source;
 use crate::handler::{BACKOFF, Fault, Handler, Outcome};
@@ -32,17 +32,14 @@ const READY_WARNING: Duration = Duration::from_secs(10);
 /// How long a process that reported an error is watched for its exit, which follows a panic in Go.
 const EXIT_WAIT: Duration = Duration::from_secs(1);
 
-/// The longest name of a Lambda function.
-const NAME_CHARS_MAX: usize = 64;
-
 /// What all processes of a worker share.
 pub(crate) struct Function<'a> {
     options: &'a Options,
     source: &'a Source,
     watchdog: Watchdog,
     arn: String,
-    /// The variables of Lambda that the worker's environment does not set.
-    variables: Vec<(&'static str, String)>,
+    /// The variables that lead an SDK to the worker's endpoint.
+    sdk_variables: Vec<(&'static str, String)>,
     /// Whether the command has ever started. Afterwards a missing program may be a deployment in progress.
     has_started: Cell<bool>,
 }
@@ -66,22 +63,13 @@ struct Runtime<'a> {
 }
 
 impl<'a> Function<'a> {
-    pub(crate) fn new(options: &'a Options, source: &'a Source, watchdog: Watchdog) -> Self {
-        let name: String = source
-            .name
-            .replace('.', "-")
-            .chars()
-            .take(NAME_CHARS_MAX)
-            .collect();
-        let variables = [
-            ("AWS_REGION", &*source.region),
-            ("AWS_LAMBDA_FUNCTION_NAME", &name),
-            ("AWS_LAMBDA_FUNCTION_VERSION", "$LATEST"),
-            ("AWS_LAMBDA_FUNCTION_MEMORY_SIZE", "1024"),
-        ];
-        let unset = variables
-            .iter()
-            .filter(|(name, _)| env::var_os(name).is_none());
+    pub(crate) fn new(
+        options: &'a Options,
+        source: &'a Source,
+        watchdog: Watchdog,
+        sdk_variables: Vec<(&'static str, String)>,
+    ) -> Self {
+        let name = function_name(source);
         Self {
             options,
             source,
@@ -90,9 +78,7 @@ impl<'a> Function<'a> {
                 "arn:aws:lambda:{}:{}:function:{name}",
                 source.region, source.account
             ),
-            variables: unset
-                .map(|&(name, value)| (name, value.to_owned()))
-                .collect(),
+            sdk_variables,
             has_started: Cell::new(false),
         }
     }
@@ -102,7 +88,12 @@ impl<'a> Function<'a> {
         let mut command = Command::new(&self.options.command[0]);
         command
             .args(&self.options.command[1..])
-            .envs(self.variables.iter().cloned())
+            .envs(lambda_variables(
+                &self.options.command,
+                self.source,
+                SystemTime::now().into(),
+            ))
+            .envs(self.sdk_variables.iter().cloned())
             .env("AWS_LAMBDA_RUNTIME_API", api.address.to_string())
             // With it, a runtime would request several invocations at once.
             .env_remove("AWS_LAMBDA_MAX_CONCURRENCY");
@@ -202,6 +193,7 @@ impl Handler for Instance<'_> {
             .unwrap_or_default();
         let invocation = Invocation {
             request_id: request_id(),
+            trace_id: trace_id(now.as_secs()),
             deadline_ms: (now + limit).as_millis(),
             function_arn: &self.function.arn,
             event: self.function.source.event(messages),
@@ -289,6 +281,12 @@ impl Runtime<'_> {
             exit = self.process.exited() => Err(exit),
         }
     }
+}
+
+/// The X-Ray header of a new trace. It is not sampled, so tracers send nothing.
+fn trace_id(epoch_seconds: u64) -> String {
+    let (root, parent) = (fastrand::u128(..1 << 96), fastrand::u64(..));
+    format!("Root=1-{epoch_seconds:08x}-{root:024x};Parent={parent:016x};Sampled=0")
 }
 
 /// A random version 4 UUID.

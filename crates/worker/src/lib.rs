@@ -13,6 +13,7 @@
 
 mod circuit;
 mod crashes;
+mod environment;
 mod error;
 mod event;
 mod handler;

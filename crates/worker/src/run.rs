@@ -38,6 +38,7 @@ const FILES_RESERVED: u64 = 128;
 /// Runs a worker until SIGTERM or SIGINT.
 ///
 /// `watchdog` is a command that runs [`watchdog::run`](crate::watchdog::run) on its standard input.
+/// `sdk_variables` give the SDK of a handler the endpoint and the credentials of `connector`.
 ///
 /// # Errors
 /// When the flags, the command or the queue are wrong, or the shutdown was forced. An outage is not an error.
@@ -45,6 +46,7 @@ pub async fn run(
     options: &Options,
     connector: SqsConnector,
     watchdog: Command,
+    sdk_variables: Vec<(&'static str, String)>,
 ) -> Result<(), WorkerError> {
     options.check()?;
     let service = options
@@ -70,7 +72,7 @@ pub async fn run(
     }
     let watchdog = Watchdog::start(watchdog)
         .map_err(|error| WorkerError::Setup("start the watchdog", error))?;
-    let function = Function::new(options, &queue.source, watchdog);
+    let function = Function::new(options, &queue.source, watchdog, sdk_variables);
     serve(options, &queue, signals, || Instance::new(&function)).await
 }
 

@@ -60,6 +60,7 @@ pub(crate) type Waiter = oneshot::Sender<Response<Full<Bytes>>>;
 /// An event with its context.
 pub(crate) struct Invocation<'a> {
     pub(crate) request_id: String,
+    pub(crate) trace_id: String,
     /// In ms since the epoch.
     pub(crate) deadline_ms: u128,
     pub(crate) function_arn: &'a str,
@@ -99,6 +100,7 @@ impl RuntimeApi {
         let response = Response::builder()
             .header(header::CONTENT_TYPE, "application/json")
             .header("lambda-runtime-aws-request-id", &invocation.request_id)
+            .header("lambda-runtime-trace-id", invocation.trace_id)
             .header(
                 "lambda-runtime-deadline-ms",
                 invocation.deadline_ms.to_string(),

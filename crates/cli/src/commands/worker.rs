@@ -30,8 +30,11 @@ impl Worker {
         start_logging(&LogOutput::default())?;
         let mut watchdog = Command::new(env::current_exe()?);
         watchdog.arg(WATCHDOG);
-        let worker =
-            async |connector| hikyaku_worker::run(&self.options, connector, watchdog).await;
-        block_on(async { Ok(self.connection.with_connector(worker).await??) })
+        let target = self.connection.target()?;
+        let variables = target.sdk_variables();
+        let worker = async |connector| {
+            hikyaku_worker::run(&self.options, connector, watchdog, variables).await
+        };
+        block_on(async { Ok(target.with_connector(worker).await??) })
     }
 }

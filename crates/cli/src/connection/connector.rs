@@ -135,6 +135,17 @@ impl Target {
         }
     }
 
+    /// The variables that make the AWS SDK of a child process use this target. Its own SNS endpoint is kept.
+    pub fn sdk_variables(&self) -> Vec<(&'static str, String)> {
+        let named = self.chosen.profile.as_deref();
+        let mut variables = hikyaku_client::profile::sdk_variables(named);
+        variables.push(("AWS_ENDPOINT_URL_SQS", self.sqs_url.clone()));
+        if matches!(endpoints::configured("sns", named), Ok(None)) {
+            variables.push(("AWS_ENDPOINT_URL_SNS", self.sns_url.clone()));
+        }
+        variables
+    }
+
     /// A connector, and when its credentials expire.
     fn connect(&self) -> anyhow::Result<(SqsConnector, Option<SystemTime>)> {
         let (credentials, expires_at) = credentials(&self.chosen, &self.sqs_url)?;
