@@ -78,6 +78,10 @@ impl Circuit {
         self.open.is_some()
     }
 
+    pub(crate) fn held_messages(&self) -> usize {
+        self.held.iter().map(Vec::len).sum()
+    }
+
     pub(crate) fn has_held(&self) -> bool {
         !self.held.is_empty()
     }

@@ -33,7 +33,7 @@ pub enum WorkerError {
         /// The error of the operating system.
         error: io::Error,
     },
-    /// The watchdog or the signal handlers could not be set up.
+    /// The watchdog, the metrics port or the signal handlers could not be set up.
     #[error("cannot {0}: {1}")]
     Setup(&'static str, io::Error),
     /// The shutdown timeout or a second signal ended the worker.

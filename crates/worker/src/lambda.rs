@@ -42,6 +42,8 @@ pub(crate) struct Function<'a> {
     sdk_variables: Vec<(&'static str, String)>,
     /// Whether the command has ever started. Afterwards a missing program may be a deployment in progress.
     has_started: Cell<bool>,
+    /// Whether the last attempt to start a process succeeded.
+    is_reachable: &'a Cell<bool>,
 }
 
 /// The handler of one slot.
@@ -68,6 +70,7 @@ impl<'a> Function<'a> {
         source: &'a Source,
         watchdog: Watchdog,
         sdk_variables: Vec<(&'static str, String)>,
+        is_reachable: &'a Cell<bool>,
     ) -> Self {
         let name = function_name(source);
         Self {
@@ -80,6 +83,7 @@ impl<'a> Function<'a> {
             ),
             sdk_variables,
             has_started: Cell::new(false),
+            is_reachable,
         }
     }
 
@@ -143,7 +147,10 @@ impl Handler for Instance<'_> {
         loop {
             let cause = match &mut self.runtime {
                 Some(runtime) => match runtime.ready().await {
-                    Ok(()) => return Ok(()),
+                    Ok(()) => {
+                        self.function.is_reachable.set(true);
+                        return Ok(());
+                    }
                     Err(cause) => cause,
                 },
                 None => match self.function.start().await {
@@ -164,6 +171,7 @@ impl Handler for Instance<'_> {
             let pause = if has_been_invoked {
                 Duration::ZERO
             } else {
+                self.function.is_reachable.set(false);
                 jittered(self.backoff.next_pause())
             };
             warn!(

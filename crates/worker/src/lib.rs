@@ -30,6 +30,7 @@ mod service;
 mod shutdown;
 mod slot;
 mod sqs;
+mod status;
 mod throttle;
 pub mod watchdog;
 

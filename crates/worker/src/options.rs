@@ -1,6 +1,7 @@
 //! The flags of `hikyaku worker`, except those of the connection.
 
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, value_parser};
@@ -71,6 +72,10 @@ pub struct Options {
         conflicts_with = "command"
     )]
     pub(crate) content_type: HeaderValue,
+
+    /// Serve Prometheus metrics at `/metrics`, and the probes `/livez` and `/readyz`, on this address.
+    #[arg(long, value_name = "IP:PORT")]
+    pub(crate) metrics_listen: Option<SocketAddr>,
 }
 
 /// Flags that do not fit each other, or the queue.

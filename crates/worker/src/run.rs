@@ -5,9 +5,11 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
+use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
-use hikyaku_client::SqsConnector;
+use hikyaku_client::{SqsConnector, monitoring};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::net::TcpListener;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -20,6 +22,7 @@ use crate::service::{Caller, Service};
 use crate::shutdown::{Phase, Shutdown, Signals};
 use crate::slot::{self, Shared};
 use crate::sqs::Sqs;
+use crate::status::Status;
 use crate::watchdog::Watchdog;
 
 /// After a forced shutdown, the time to release the interrupted messages.
@@ -49,10 +52,29 @@ pub async fn run(
     sdk_variables: Vec<(&'static str, String)>,
 ) -> Result<(), WorkerError> {
     options.check()?;
+    let listener = OptionFuture::from(options.metrics_listen.map(TcpListener::bind)).await;
+    let listener = listener
+        .transpose()
+        .map_err(|error| WorkerError::Setup("listen on --metrics-listen", error))?;
+    let status = Status::default();
+    tokio::select! {
+        result = consume(options, &status, connector, watchdog, sdk_variables) => result,
+        never = monitoring::serve(listener, || status.metrics(), || status.readiness()) => match never {},
+    }
+}
+
+/// Finds the queue, and runs the slots with their kind of handler.
+async fn consume(
+    options: &Options,
+    status: &Status,
+    connector: SqsConnector,
+    watchdog: Command,
+    sdk_variables: Vec<(&'static str, String)>,
+) -> Result<(), WorkerError> {
     let service = options
         .url
         .as_ref()
-        .map(|url| Service::new(url, options))
+        .map(|url| Service::new(url, options, &status.is_reachable))
         .transpose()?;
     let mut signals =
         Signals::listen().map_err(|error| WorkerError::Setup("handle signals", error))?;
@@ -60,30 +82,37 @@ pub async fn run(
         queue = Queue::open(Sqs::new(connector), &options.queue) => queue?,
         () = signals.next() => return Ok(()),
     };
+    let queue = status.queue.get_or_init(|| queue);
     if queue.is_fifo() && !options.batch_window().is_zero() {
         return Err(InvalidOptions::WindowOnFifo.into());
     }
     raise_open_files(options.concurrency());
     if let Some(service) = &service {
-        return serve(options, &queue, signals, || {
+        return serve(options, queue, status, signals, || {
             Caller::new(service, &queue.source)
         })
         .await;
     }
     let watchdog = Watchdog::start(watchdog)
         .map_err(|error| WorkerError::Setup("start the watchdog", error))?;
-    let function = Function::new(options, &queue.source, watchdog, sdk_variables);
-    serve(options, &queue, signals, || Instance::new(&function)).await
+    let function = Function::new(
+        options,
+        &queue.source,
+        watchdog,
+        sdk_variables,
+        &status.is_reachable,
+    );
+    serve(options, queue, status, signals, || Instance::new(&function)).await
 }
 
 async fn serve<H: Handler>(
     options: &Options,
     queue: &Queue,
+    status: &Status,
     signals: Signals,
     handler: impl Fn() -> H,
 ) -> Result<(), WorkerError> {
-    let shutdown = Shutdown::default();
-    let shared = Shared::new(options, queue, &shutdown);
+    let shared = Shared::new(options, queue, status);
     let concurrency = options.concurrency();
     info!(queue = queue.source.arn, concurrency, "worker started");
     let slots: FuturesUnordered<_> = (0..concurrency)
@@ -91,7 +120,7 @@ async fn serve<H: Handler>(
         .collect();
     tokio::select! {
         result = slots.fold(Ok(()), |first: Result<(), _>, next| async { first.and(next) }) => result,
-        () = shut_down(&shutdown, signals, options.shutdown_timeout()) => Err(WorkerError::Forced),
+        () = shut_down(&status.shutdown, signals, options.shutdown_timeout()) => Err(WorkerError::Forced),
         never = shared.leases.keep() => match never {},
         never = release_overdue(&shared) => match never {},
         never = refresh(queue) => match never {},

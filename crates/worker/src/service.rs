@@ -32,33 +32,37 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTRIBUTE_BYTES_MAX: usize = 7_000;
 
 /// What all slots share.
-pub(crate) struct Service {
+pub(crate) struct Service<'a> {
     endpoint: Endpoint,
     /// The path and the query.
     target: Uri,
     content_type: HeaderValue,
     timeout: Duration,
     /// Whether the last attempt to connect succeeded.
-    is_reachable: Cell<bool>,
+    is_reachable: &'a Cell<bool>,
     /// One slot at a time tries to reach the service.
     connect_turn: Semaphore,
 }
 
 /// The handler of one slot.
 pub(crate) struct Caller<'a> {
-    service: &'a Service,
+    service: &'a Service<'a>,
     source: &'a Source,
 }
 
-impl Service {
-    pub(crate) fn new(url: &str, options: &Options) -> Result<Self, InvalidOptions> {
+impl<'a> Service<'a> {
+    pub(crate) fn new(
+        url: &str,
+        options: &Options,
+        is_reachable: &'a Cell<bool>,
+    ) -> Result<Self, InvalidOptions> {
         let (endpoint, target) = parse(url)?;
         Ok(Self {
             endpoint,
             target,
             content_type: options.content_type.clone(),
             timeout: options.timeout(),
-            is_reachable: Cell::new(false),
+            is_reachable,
             connect_turn: Semaphore::new(1),
         })
     }
@@ -99,7 +103,7 @@ impl Service {
 }
 
 impl<'a> Caller<'a> {
-    pub(crate) fn new(service: &'a Service, source: &'a Source) -> Self {
+    pub(crate) fn new(service: &'a Service<'a>, source: &'a Source) -> Self {
         Self { service, source }
     }
 }

@@ -19,6 +19,7 @@ use crate::message::{Message, split_failed};
 use crate::options::Options;
 use crate::queue::Queue;
 use crate::shutdown::{Phase, Shutdown};
+use crate::status::Status;
 use crate::throttle::Throttle;
 
 /// The longest long poll of SQS.
@@ -43,7 +44,8 @@ pub(crate) struct Shared<'a> {
     pub(crate) queue: &'a Queue,
     pub(crate) shutdown: &'a Shutdown,
     pub(crate) leases: Leases<'a>,
-    pub(crate) circuit: RefCell<Circuit>,
+    pub(crate) circuit: &'a RefCell<Circuit>,
+    status: &'a Status,
     circuit_closed: Notify,
     crashes: RefCell<Crashes>,
     throttle: Throttle,
@@ -64,13 +66,14 @@ struct Slot<'a, H> {
 }
 
 impl<'a> Shared<'a> {
-    pub(crate) fn new(options: &'a Options, queue: &'a Queue, shutdown: &'a Shutdown) -> Self {
+    pub(crate) fn new(options: &'a Options, queue: &'a Queue, status: &'a Status) -> Self {
         Self {
             options,
             queue,
-            shutdown,
+            shutdown: &status.shutdown,
             leases: Leases::new(queue),
-            circuit: RefCell::default(),
+            circuit: &status.circuit,
+            status,
             circuit_closed: Notify::new(),
             crashes: RefCell::default(),
             throttle: Throttle::default(),
@@ -88,6 +91,7 @@ impl<'a> Shared<'a> {
 
     /// Returns failed messages to the queue, for a later retry.
     async fn retry_later(&self, messages: &[Message]) {
+        self.status.failed.add(messages.len());
         match self.options.error_visibility_timeout {
             Some(seconds) => self.leases.give_back(messages, |_| seconds).await,
             // The handler may have set a delay of its own.
@@ -195,6 +199,7 @@ impl<'a> Shared<'a> {
     fn record_crash(&self, batch: &[Message]) -> Duration {
         self.announce_recovery();
         self.circuit.borrow_mut().record_crash();
+        self.status.crashes.add(1);
         let visible_at = Instant::now() + Duration::from_secs(self.retry_seconds());
         let max_receive_count = self.queue.settings().max_receive_count;
         self.crashes
@@ -222,6 +227,7 @@ impl<'a> Shared<'a> {
             failed = failed.len(),
             "invocation finished"
         );
+        self.status.processed.add(processed.len());
         let (deleted, ()) = tokio::join!(self.leases.delete(&processed), self.retry_later(&failed));
         self.circuit.borrow_mut().hold(waiting);
         deleted

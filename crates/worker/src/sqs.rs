@@ -28,6 +28,8 @@ pub(crate) struct Sqs {
     warned_at: Cell<Option<Instant>>,
     /// Whether no request has succeeded since then.
     is_failing: Cell<bool>,
+    /// Whether the last request that ended succeeded.
+    is_available: Cell<bool>,
 }
 
 /// One request, which may be sent several times.
@@ -55,7 +57,12 @@ impl Sqs {
             idle: RefCell::default(),
             warned_at: Cell::default(),
             is_failing: Cell::default(),
+            is_available: Cell::default(),
         }
+    }
+
+    pub(crate) fn is_available(&self) -> bool {
+        self.is_available.get()
     }
 
     /// Sends a request once. Cancelling it closes its connection.
@@ -68,6 +75,7 @@ impl Sqs {
         let call = client.post(request.action, HashedBody::new(request.input.to_string()));
         let response = timeout(request.timeout, call).await;
         let response = response.unwrap_or(Err(CallError::TooSlow(request.timeout)));
+        self.is_available.set(response.is_ok());
         match &response {
             Ok(_) | Err(CallError::Refused { .. }) => self.idle.borrow_mut().push(client),
             // The other connections probably lead to the same lost node.
