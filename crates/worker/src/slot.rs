@@ -387,7 +387,7 @@ impl<H: Handler> Slot<'_, H> {
                 .defer(&messages, shared.options.timeout())
                 .await;
         }
-        let (messages, lost) = split_failed(messages, |it| shared.leases.is_lost(it));
+        let (mut messages, lost) = split_failed(messages, |it| shared.leases.is_lost(it));
         if !lost.is_empty() {
             warn!(
                 messages = lost.len(),
@@ -397,6 +397,10 @@ impl<H: Handler> Slot<'_, H> {
         }
         if messages.is_empty() {
             return Ok(());
+        }
+        if !shared.queue.is_fifo() {
+            // Suspects go last, so that the others still share an invocation.
+            messages.sort_by_key(|message| shared.crashes.borrow().is_suspect(message));
         }
         let batch = &messages[..shared.deliverable(&messages)];
         // A release costs a receive, so a shutdown still delivers to a handler that is up.
