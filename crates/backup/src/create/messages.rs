@@ -2,7 +2,7 @@
 
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::saved_message::Kind;
-use hikyaku_queue::{Destination, Name, Partition, Priority, Purpose, QueueId};
+use hikyaku_queue::{Destination, Item, Name, Partition, Priority, Purpose, QueueId};
 
 pub(super) fn waiting(
     state: &Partition,
@@ -41,22 +41,25 @@ pub(super) fn items(
     to: Destination,
     after: u64,
 ) -> impl Iterator<Item = wire::SavedMessage> {
-    state.outboxes().items_after(to, after).map(move |item| {
-        let purpose = match item.purpose {
-            Purpose::Queue => wire::SavedPurpose::Queue,
-            Purpose::Buffer => wire::SavedPurpose::Buffer,
-            Purpose::DeadLetter => wire::SavedPurpose::DeadLetter,
-            Purpose::Replay => wire::SavedPurpose::Replay,
-        };
-        let saved = wire::SavedItem {
-            number: item.number,
-            sequence: state.sequence_of(item),
-            subscription: item.subscription.0.to_vec().into(),
-            format: item.format.into(),
-            purpose: purpose.into(),
-        };
-        saved_message(to.queue, item.body(), Kind::Item(saved))
-    })
+    let items = state.outboxes().items_after(to, after);
+    items.map(move |item| saved_item(state, to.queue, item))
+}
+
+pub(super) fn saved_item(state: &Partition, queue: QueueId, item: &Item) -> wire::SavedMessage {
+    let purpose = match item.purpose {
+        Purpose::Queue => wire::SavedPurpose::Queue,
+        Purpose::Buffer => wire::SavedPurpose::Buffer,
+        Purpose::DeadLetter => wire::SavedPurpose::DeadLetter,
+        Purpose::Replay => wire::SavedPurpose::Replay,
+    };
+    let saved = wire::SavedItem {
+        number: item.number,
+        sequence: state.sequence_of(item),
+        subscription: item.subscription.0.to_vec().into(),
+        format: item.format.into(),
+        purpose: purpose.into(),
+    };
+    saved_message(queue, item.body(), Kind::Item(saved))
 }
 
 fn saved_message(queue: QueueId, body: Name, kind: Kind) -> wire::SavedMessage {

@@ -9,6 +9,7 @@ mod bodies;
 mod lists;
 mod messages;
 pub(crate) mod pack_index;
+mod stranded;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +29,9 @@ use crate::repository::{Inventory, Repository, absent};
 use bodies::{BodyReader, StoredBodies};
 use lists::{Lists, write_catalogue};
 use writer::Writer;
+
+/// The most passes over the partitions. One is repeated only for [`stranded`] items.
+const PASSES_MAX: usize = 3;
 
 /// How to take a backup.
 #[derive(Clone, Copy, Debug, Default)]
@@ -63,6 +67,8 @@ struct Run<'a, 'b, 'c, C> {
     outboxes: Vec<(Partition, StoredBodies)>,
     /// For each outbox, by destination and source: the highest number that its queue had taken when it was copied.
     marks: BTreeMap<(Destination, PartitionId), u64>,
+    /// The last item number of each partition in the first pass. Later items were published after the backup began.
+    last_numbers: BTreeMap<u32, u64>,
 }
 
 /// Takes a backup. It reuses what an interrupted one has written.
@@ -114,6 +120,7 @@ pub async fn create(
             counts: Counts::new(),
             outboxes: Vec::new(),
             marks: BTreeMap::new(),
+            last_numbers: BTreeMap::new(),
         };
         run.run().await
     };
@@ -124,6 +131,30 @@ pub async fn create(
 
 impl<C: Cluster> Run<'_, '_, '_, C> {
     async fn run(mut self) -> Result<Created> {
+        let mut last = self.pass().await?;
+        for _ in 1..PASSES_MAX {
+            if !self.wait_for_dead_letters(&last.records).await? {
+                break;
+            }
+            self.discard_pass();
+            last = self.pass().await?;
+        }
+        let warnings = self.list_outboxes(&last.records).await?;
+        self.finish(last, warnings).await
+    }
+
+    /// The bodies stay in the location, and the next pass reuses them.
+    fn discard_pass(&mut self) {
+        self.manifest.sections.clear();
+        self.manifest.contents.corrupted = 0;
+        self.writer.packs.clear();
+        self.counts.clear();
+        self.outboxes.clear();
+        self.marks.clear();
+    }
+
+    /// Runs the stages. The catalogue is read last, so that it has the queue and the data key of every message.
+    async fn pass(&mut self) -> Result<Catalogue> {
         let partitions = self.catalogue.partitions;
         for partition in 0..partitions {
             self.pace.step(
@@ -156,8 +187,10 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             self.copy_queues(partition, |it| !buffers.contains(it))
                 .await?;
         }
-        self.list_outboxes().await?;
-        self.finish().await
+        self.pace.step("catalogue", 0, 0);
+        let last = catalogue::of_cluster(self.cluster, self.pace).await?;
+        self.check_cluster(&last.cluster)?;
+        Ok(last)
     }
 
     /// `None` if `only_with_outboxes` and it has none.
@@ -204,7 +237,12 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
     }
 
     async fn copy_outboxes(&mut self, partition: u32) -> Result<()> {
-        let Some(state) = self.state(partition, true).await? else {
+        let state = self.state(partition, true).await?;
+        let last_number = state
+            .as_ref()
+            .map_or(0, |state| state.outboxes().last_number());
+        self.last_numbers.entry(partition).or_insert(last_number);
+        let Some(state) = state else {
             return Ok(());
         };
         let mut names = Vec::new();
@@ -246,17 +284,31 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             .await
     }
 
-    /// Lists the outbox items that their queues had not taken when they were copied.
-    async fn list_outboxes(&mut self) -> Result<()> {
-        let marks = std::mem::take(&mut self.marks);
+    /// Lists the outbox items that their queues had not taken when they were copied. Returns warnings.
+    async fn list_outboxes(&mut self, records: &Records) -> Result<Vec<String>> {
+        let mut stranded = 0;
         for (state, bodies) in std::mem::take(&mut self.outboxes) {
-            let destinations = state.outboxes().ends().map(|(to, ..)| to);
-            let items =
-                destinations.flat_map(|to| messages::items(&state, to, marks[&(to, state.id())]));
-            self.list(SectionKind::Outboxes, state.id().0, items, &bodies)
-                .await?;
+            let dead_letters = self.as_dead_letters(&state, records);
+            stranded += dead_letters.len();
+            let outboxes = state.outboxes().ends();
+            let marks: Vec<_> = outboxes
+                .map(|(to, ..)| (to, self.marks[&(to, state.id())]))
+                .collect();
+            let items = marks
+                .into_iter()
+                .flat_map(|(to, mark)| messages::items(&state, to, mark));
+            self.list(
+                SectionKind::Outboxes,
+                state.id().0,
+                items.chain(dead_letters),
+                &bodies,
+            )
+            .await?;
         }
-        Ok(())
+        let warning = format!(
+            "publishes for deleted queues that are saved as dead letters, some possibly twice: {stranded}"
+        );
+        Ok(Vec::from_iter((stranded > 0).then_some(warning)))
     }
 
     /// Adds a section with those messages whose bodies are stored.
@@ -285,13 +337,8 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         Ok(())
     }
 
-    /// The catalogue is read last, so that it has the queue and the data key of every message.
-    async fn finish(self) -> Result<Created> {
-        self.pace.step("catalogue", 0, 0);
-        let mut last = catalogue::of_cluster(self.cluster, self.pace).await?;
-        self.check_cluster(&last.cluster)?;
+    async fn finish(self, mut last: Catalogue, mut warnings: Vec<String>) -> Result<Created> {
         let (omitted, sources) = omit_unfinished(&self.catalogue.records, &mut last.records);
-        let mut warnings = Vec::new();
         if !omitted.is_empty() {
             warnings.push(format!(
                 "left out, because their restore is unfinished: {}",
