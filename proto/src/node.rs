@@ -522,6 +522,9 @@ pub struct WatchRequest {
     /// absent from earlier releases
     #[prost(message, optional, tag = "50")]
     pub health: ::core::option::Option<HealthReport>,
+    /// with `health`; absent before 0.10.0
+    #[prost(message, optional, tag = "51")]
+    pub keys: ::core::option::Option<KeyReport>,
     /// whether it is asked how far the replicas are
     #[prost(bool, tag = "6")]
     pub progress: bool,
@@ -559,6 +562,26 @@ pub struct WatchResponse {
     /// the version and the commit of the program; empty: an older one
     #[prost(string, tag = "21")]
     pub release: ::prost::alloc::string::String,
+    /// with `applied`: this node's, and those recently reported to it
+    #[prost(message, repeated, tag = "51")]
+    pub keys: ::prost::alloc::vec::Vec<KeyReport>,
+}
+/// The wrapping keys of a node or router.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyReport {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    /// false: its release does not report them
+    #[prost(bool, tag = "2")]
+    pub is_known: bool,
+    /// the number of the key that seals
+    #[prost(uint32, optional, tag = "3")]
+    pub sealing_key: ::core::option::Option<u32>,
+    #[prost(bool, tag = "4")]
+    pub has_service: bool,
+    /// whether it has unwrapped a key there, and seen no outage since
+    #[prost(bool, tag = "5")]
+    pub service_works: bool,
 }
 /// All conditions of the sender. Replaces its previous report.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -36,6 +36,7 @@ mod usage;
 pub use api::backup::NoLeader;
 pub use api::encryption::ChangeKeysError;
 pub use api::inspection::{Page, Position};
+pub use api::key_check::KeyCheck;
 pub use api::messages::{
     HandleError, Outgoing, ReceiveError, ReceiveRequest, Received, Redriven, SendFailure,
 };

@@ -226,6 +226,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
         known_formats: 2,
         formats: 1,
         old_copies: Vec::new(),
+        keys: vec![node::KeyReport {
+            node: 7,
+            is_known: true,
+            sealing_key: Some(1),
+            has_service: true,
+            service_works: false,
+        }],
         conditions: vec![node::Condition {
             node: 7,
             kind: "stale_volume".to_owned(),

@@ -41,12 +41,16 @@ pub struct WrappingKey {
     pub access_keys: u64,
 }
 
-/// Wraps the data keys and secrets of some tenants with the current keys of the responding node.
+/// Wraps the data keys and secrets of some tenants with the current keys of the responding node. Fails unless all
+/// nodes and routers use the same keys.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reseal {
     /// The `next_cursor` of the previous response.
     pub cursor: Option<String>,
+    /// Proceed although the keys of a node or router are unknown, because it is down or runs a release before 0.10.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unchecked: bool,
 }
 
 /// The result of one reseal request.

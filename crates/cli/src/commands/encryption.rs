@@ -33,8 +33,13 @@ enum Command {
     },
     /// Wrap all data keys and access key secrets with the current keys, so that the previous ones can be destroyed.
     ///
-    /// Data keys move to Transit if it is configured. Exits with 3 if a key is missing.
-    Reseal,
+    /// Data keys move to Transit if it is configured. Fails unless all nodes and routers use the same keys. Exits with 3 if a
+    /// key is missing.
+    Reseal {
+        /// Proceed although the keys of a node or router are unknown, because it is down or runs a release before 0.10.0.
+        #[arg(long)]
+        allow_unchecked: bool,
+    },
     /// Give a tenant a new data key. Existing messages keep theirs.
     Rotate {
         /// The tenant's id or name.
@@ -55,7 +60,7 @@ impl Encryption {
         match self.command {
             Command::Status => block_on(status(args)),
             Command::Enable { yes } => block_on(enable(args, yes)),
-            Command::Reseal => block_on(reseal(args)),
+            Command::Reseal { allow_unchecked } => block_on(reseal(args, allow_unchecked)),
             Command::Rotate {
                 tenant,
                 abandon_missing,
@@ -86,11 +91,16 @@ async fn enable(args: &ConnectionArgs, yes: bool) -> anyhow::Result<()> {
     show(args, &connection.request(&v1::EnableEncryption {}).await?)
 }
 
-async fn reseal(args: &ConnectionArgs) -> anyhow::Result<()> {
+async fn reseal(args: &ConnectionArgs, allow_unchecked: bool) -> anyhow::Result<()> {
     let mut connection = Connection::open(args).await?;
     let (mut total, mut cursor) = (v1::Resealed::default(), None);
     loop {
-        let page = connection.request(&v1::Reseal { cursor }).await?;
+        let page = connection
+            .request(&v1::Reseal {
+                cursor,
+                allow_unchecked,
+            })
+            .await?;
         total.data_keys += page.data_keys;
         total.access_keys += page.access_keys;
         total.failures.extend(page.failures);

@@ -67,10 +67,7 @@ impl Node {
             .filter(|it| !it.ring.is_empty())
         {
             Some(record) => self.check_keys(&record).await?,
-            None => {
-                let trial = keys.generate(tenant, false).await?;
-                keys.unwrap(tenant, trial.id, &trial.wrapped).await?;
-            }
+            None => keys.try_wrapping().await?,
         }
         self.change_keys(EnableEncryption).await
     }

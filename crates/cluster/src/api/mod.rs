@@ -6,6 +6,7 @@ mod conditional;
 pub mod encryption;
 mod finalize;
 pub mod inspection;
+pub mod key_check;
 pub mod messages;
 pub mod operating;
 pub mod queues;

@@ -22,13 +22,13 @@ use crate::node::Node;
 use crate::state_machines::group_with_number;
 
 /// How long the metadata leader and each node may take to answer. Longer than an election.
-const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 
 /// How long replicas that are behind have to catch up before they count as lagging.
 const CATCH_UP: Duration = Duration::from_secs(1);
 
 /// Nodes that are asked at once.
-const ASKED_AT_ONCE: usize = 64;
+pub(super) const ASKED_AT_ONCE: usize = 64;
 
 /// The cluster at one moment.
 pub struct ClusterStatus {

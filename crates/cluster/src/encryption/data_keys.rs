@@ -9,8 +9,10 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use bytes::Bytes;
 use hikyaku_metadata::{
-    AddDataKey, EncryptionError, QueueRecord, TenantId, TenantRecord, WrappedKey,
+    AddDataKey, EncryptionError, QueueRecord, SealingKeys, TenantId, TenantRecord, WrappedKey,
+    Wrapper,
 };
+use hikyaku_proto::node as wire;
 use hikyaku_queue::SendMessage;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -28,11 +30,13 @@ pub struct DataKeys {
     pub wrapping: WrappingKeys,
     pub(super) catalogue: Arc<Catalogue>,
     control: Arc<ControlPlane>,
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     slots: RwLock<BTreeMap<TenantId, Arc<Slot>>>,
     missing: AtomicU64,
     unreachable: AtomicU64,
+    /// Whether the key service has unwrapped a key, and has had no outage since.
+    pub(super) service_works: AtomicBool,
 }
 
 /// The cache of one tenant.
@@ -77,6 +81,7 @@ impl DataKeys {
             slots: RwLock::default(),
             missing: AtomicU64::default(),
             unreachable: AtomicU64::default(),
+            service_works: AtomicBool::default(),
         }
     }
 
@@ -161,7 +166,37 @@ impl DataKeys {
         wrapped: &WrappedKey,
     ) -> Result<KeyBytes, KeyError> {
         let key = self.wrapping.unwrap(tenant, id, wrapped).await;
+        if matches!(wrapped.wrapper, Wrapper::Transit(_))
+            && !matches!(key, Err(KeyError::Missing(_)))
+        {
+            self.service_works.store(key.is_ok(), Ordering::Relaxed);
+        }
         key.inspect_err(|error| self.count(error))
+    }
+
+    /// Wraps and unwraps a data key of the default tenant that is never stored.
+    pub async fn try_wrapping(&self) -> Result<(), KeyError> {
+        let trial = self.generate(TenantId::DEFAULT, false).await?;
+        self.unwrap(trial.tenant, trial.id, &trial.wrapped)
+            .await
+            .map(drop)
+    }
+
+    /// Whether this process has a key service, to which no reseal has moved the data keys yet.
+    pub fn is_moving_to_service(&self) -> bool {
+        self.wrapping.service.is_some()
+            && matches!(self.catalogue.wrapper_in_use(), Some(Wrapper::Sealing(_)))
+    }
+
+    /// The wrapping keys of this process, whose id is `node`.
+    pub fn report(&self, node: u64) -> wire::KeyReport {
+        wire::KeyReport {
+            node,
+            is_known: true,
+            sealing_key: self.wrapping.sealing.as_ref().map(SealingKeys::current),
+            has_service: self.wrapping.service.is_some(),
+            service_works: self.service_works.load(Ordering::Relaxed),
+        }
     }
 
     /// Generates and wraps a data key, and returns the command that adds it as a tenant's first.

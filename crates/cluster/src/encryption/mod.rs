@@ -6,5 +6,6 @@ pub mod cipher;
 pub mod data_keys;
 pub mod error;
 pub mod monitor;
+pub mod reports;
 pub mod tenant_keys;
 pub mod wrapping;

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use hikyaku_metadata::{SealingKeys, TenantId};
+use hikyaku_metadata::{AccessKeyState, SealingKeys, TenantId, Wrapper};
 use hikyaku_raft::until_tick;
 use tokio::time::{Instant, timeout};
 
@@ -28,19 +28,23 @@ const CONCURRENT_LOADS: usize = 16;
 
 /// Runs until it is dropped.
 pub async fn monitor_keys(keys: Arc<DataKeys>, conditions: Arc<Conditions>) {
-    let (mut scanned, mut unconfigured) = (None, None);
+    let (mut scanned, mut unconfigured, mut trial_failure) = (None, None, None);
     loop {
         tokio::time::sleep(until_tick(INTERVAL)).await;
         let numbers = keys.wrapping.sealing.as_ref().map(SealingKeys::numbers);
         let state = Some((keys.catalogue.revision(), numbers));
         if scanned != state {
-            (scanned, unconfigured) = (state, find_unconfigured(&keys));
+            (scanned, unconfigured) = (
+                state,
+                find_unconfigured(&keys).or_else(|| find_unreadable_secret(&keys)),
+            );
             forget_deleted(&keys);
         }
-        report(&keys, unconfigured.as_ref(), &conditions);
+        report(&keys, [&unconfigured, &trial_failure], &conditions);
         // What is left over stays due.
         timeout(ROUND_LIMIT, reload_due(&keys)).await.ok();
-        report(&keys, unconfigured.as_ref(), &conditions);
+        trial_failure = try_new_service(&keys).await.err();
+        report(&keys, [&unconfigured, &trial_failure], &conditions);
     }
 }
 
@@ -60,6 +64,37 @@ fn find_unconfigured(keys: &DataKeys) -> Option<KeyError> {
         }
     }
     None
+}
+
+/// A valid access key whose sealing key this process lacks.
+fn find_unreadable_secret(keys: &DataKeys) -> Option<KeyError> {
+    let now_ms = keys.clock.wall_ms();
+    for record in keys
+        .catalogue
+        .tenants_after(None, usize::MAX, |tenant| !tenant.keys.is_empty())
+    {
+        for (id, key) in &record.keys {
+            let wrapper = Wrapper::Sealing(key.sealed.key);
+            let is_valid = key.state == AccessKeyState::Active
+                && key
+                    .restrictions
+                    .expires_at_ms
+                    .is_none_or(|at_ms| now_ms < at_ms);
+            if is_valid && !keys.wrapping.has(&wrapper) {
+                let cause = not_configured(record.tenant, &wrapper);
+                return Some(KeyError::Missing(format!("access key {id} of {cause}")));
+            }
+        }
+    }
+    None
+}
+
+/// Tries a key service that no request needs yet, so that a reseal knows whether this process can use it.
+async fn try_new_service(keys: &DataKeys) -> Result<(), KeyError> {
+    if keys.service_works.load(Ordering::Relaxed) || !keys.is_moving_to_service() {
+        return Ok(());
+    }
+    keys.try_wrapping().await
 }
 
 fn forget_deleted(keys: &DataKeys) {
@@ -101,14 +136,15 @@ fn checked_at(slot: &Slot) -> Instant {
     *slot.checked_at.lock().expect("no panic under this lock")
 }
 
-fn report(keys: &DataKeys, unconfigured: Option<&KeyError>, conditions: &Conditions) {
+fn report(keys: &DataKeys, found: [&Option<KeyError>; 2], conditions: &Conditions) {
     let all: Vec<_> = keys.slots().iter().map(|it| it.keys()).collect();
     for (kind, is_outage) in [
         (ConditionKind::KeyMissing, false),
         (ConditionKind::KeyServiceUnreachable, true),
     ] {
-        let mut problems = unconfigured
+        let mut problems = found
             .into_iter()
+            .flatten()
             .chain(all.iter().flat_map(|it| it.problems()));
         match problems.find(|it| matches!(it, KeyError::Unreachable(_)) == is_outage) {
             Some(error) => conditions.raise(kind, error.to_string()),

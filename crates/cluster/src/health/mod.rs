@@ -7,4 +7,5 @@ mod kind;
 mod registry;
 
 pub use kind::ConditionKind;
+pub(crate) use registry::REPORT_LIFETIME;
 pub use registry::{Condition, Conditions};

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::kind::ConditionKind;
 
 /// How long a report is kept. A running router renews it every second.
-const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(10);
 
 /// Most conditions of other processes that are kept. With [`TEXT_BYTES_MAX`] it bounds a Watch response.
 const REPORTED_MAX: usize = 64;

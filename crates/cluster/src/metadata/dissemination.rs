@@ -18,6 +18,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::clock::millis;
+use crate::encryption::reports::KeyReports;
 use crate::health::ConditionKind;
 use crate::metadata::catalogue_check::CHECK_INTERVAL;
 use crate::metadata::catalogue_transfer::{Download, is_partial, page};
@@ -54,6 +55,8 @@ pub struct Dissemination {
     pub release: String,
     /// The last answer of each followed node.
     pub heard: Mutex<BTreeMap<u64, LastAnswer>>,
+    /// The wrapping keys of the processes that follow this node.
+    pub key_reports: KeyReports,
 }
 
 /// What a node's last answer told of the node itself.
@@ -70,6 +73,8 @@ impl Dissemination {
     /// Answers when something changes, or when the wait is over.
     pub async fn answer(&self, request: wire::WatchRequest) -> wire::WatchResponse {
         let conditions = self.view.conditions.exchange(self.view.node, &request);
+        let own_keys = self.view.keys.report(self.view.node);
+        let keys = self.key_reports.exchange(own_keys, &request);
         let wait = Duration::from_millis(request.wait_ms).min(WAIT_MAX);
         self.view
             .control
@@ -118,6 +123,7 @@ impl Dissemination {
             space: self.space().map(space_to_wire),
             release: self.release.clone(),
             conditions,
+            keys,
         }
     }
 
@@ -311,6 +317,7 @@ impl Dissemination {
                 wait_ms: millis(WAIT),
                 progress: false,
                 health: Some(self.view.conditions.report(self.view.node)),
+                keys: Some(self.view.keys.report(self.view.node)),
                 ..download.request(&self.view.catalogue)
             };
             let revision = request.revision;

@@ -118,6 +118,7 @@ impl Node {
             space: parts.replicas.as_ref().map(|raft| raft.watch_space()),
             release: settings.release.clone(),
             heard: Mutex::default(),
+            key_reports: Default::default(),
         });
         let time_keeper = parts.time_notes.map(|notes| {
             Arc::new(TimeKeeper {

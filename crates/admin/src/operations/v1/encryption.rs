@@ -16,6 +16,9 @@ use crate::service::Call;
 const RESEAL_TENANTS_MAX: usize = 100;
 const RESEAL_TIME: Duration = Duration::from_secs(2);
 
+/// The most nodes and routers that an error names.
+const NAMED_MAX: usize = 10;
+
 pub(crate) async fn get(call: &Call<'_>, _: v1::GetEncryption) -> Result<v1::Encryption, Status> {
     let node = &call.service.node()?;
     node.read_barrier().await.map_err(unavailable)?;
@@ -29,6 +32,9 @@ pub(crate) async fn enable(
     let node = &call.service.node()?;
     call.audit.begin(AuditRule::Buffered).await?;
     check_conditions(call).await?;
+    if node.catalogue().activation().is_none() {
+        require_same_keys(node, true).await?;
+    }
     node.enable_encryption().await.map_err(failed)?;
     Ok(state(node))
 }
@@ -92,9 +98,13 @@ pub(crate) async fn reseal(
             "this node still seals with the previous key: once every node has the new file, send each SIGHUP or restart it",
         ));
     }
+    if request.allow_unchecked {
+        call.audit.record("allow_unchecked", true);
+    }
     call.audit.begin(AuditRule::Buffered).await?;
     check_conditions(call).await?;
     node.read_barrier().await.map_err(unavailable)?;
+    require_same_keys(node, request.allow_unchecked).await?;
     let due = node
         .catalogue()
         .tenants_after(after, RESEAL_TENANTS_MAX + 1, |it| node.needs_reseal(it));
@@ -118,6 +128,31 @@ pub(crate) async fn reseal(
     call.audit.record("data_keys", resealed.data_keys);
     call.audit.record("access_keys", resealed.access_keys);
     Ok(resealed)
+}
+
+async fn require_same_keys(node: &Node, allows_unchecked: bool) -> Result<(), Status> {
+    let check = node.compare_wrapping_keys().await;
+    let (mut causes, remedy) = if !check.different.is_empty() {
+        (
+            check.different,
+            "give every node and router the same keys, and restart it; for a changed sealing key file, SIGHUP is enough",
+        )
+    } else if !check.unchecked.is_empty() && !allows_unchecked {
+        (
+            check.unchecked,
+            "start or upgrade each, or check its keys yourself and pass --allow-unchecked",
+        )
+    } else {
+        return Ok(());
+    };
+    if causes.len() > NAMED_MAX {
+        let others = causes.split_off(NAMED_MAX).len();
+        causes.push(format!("and {others} more"));
+    }
+    Err(Status::failed_precondition(format!(
+        "{}: {remedy}",
+        causes.join(", ")
+    )))
 }
 
 fn state(node: &Node) -> v1::Encryption {

@@ -1,0 +1,46 @@
+//! The wrapping keys that other processes recently reported to this node.
+//!
+//! Routers cannot be queried, so the reports travel with Watch requests and responses, as conditions do.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use hikyaku_proto::node as wire;
+use tokio::time::Instant;
+
+use crate::health::REPORT_LIFETIME;
+
+/// The most reports that are kept, which add 25 KB to a Watch response.
+const REPORTS_MAX: usize = 1_024;
+
+/// The latest report of each process that follows this node.
+#[derive(Default)]
+pub struct KeyReports(Mutex<BTreeMap<u64, (Instant, wire::KeyReport)>>);
+
+impl KeyReports {
+    /// Records the report in a Watch request. Returns all reports and `own` if the request is for the cluster status.
+    pub fn exchange(
+        &self,
+        own: wire::KeyReport,
+        request: &wire::WatchRequest,
+    ) -> Vec<wire::KeyReport> {
+        let mut reports = self.0.lock().expect("no panic under this lock");
+        if request.progress || reports.len() == REPORTS_MAX {
+            reports.retain(|_, (at, _)| at.elapsed() < REPORT_LIFETIME);
+        }
+        if let Some(sender) = &request.health
+            && (reports.len() < REPORTS_MAX || reports.contains_key(&sender.node))
+        {
+            let report = wire::KeyReport {
+                node: sender.node,
+                ..request.keys.unwrap_or_default()
+            };
+            reports.insert(sender.node, (Instant::now(), report));
+        }
+        if !request.progress {
+            return Vec::new();
+        }
+        let others = reports.values().map(|(_, report)| *report);
+        others.chain([own]).collect()
+    }
+}
