@@ -21,13 +21,17 @@ use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, timeout_at};
 use zeroize::Zeroizing;
 
 use crate::blocking::blocking;
 use crate::config::TransitConfig;
 
-/// The timeout of one request. A client's request may be waiting for it.
+/// The timeout of one operation, including its retries. A client's request may be waiting for it.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pauses before the retries, in ms. Together they outlast the default interval of a rate limit, one second.
+const RETRY_PAUSES_MS: [u64; 3] = [100, 300, 900];
 
 /// The longest response: a hundred times that of a wrapped key.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
@@ -109,7 +113,7 @@ impl Transit {
             .rsplit_once("/keys/")
             .ok_or_else(|| unreachable("the name is invalid"))?;
         let (status, body) = self
-            .post(&format!("{mount}/{operation}/{key}"), &input)
+            .post_with_retries(&format!("{mount}/{operation}/{key}"), &input)
             .await
             .map_err(|it| unreachable(&it))?;
         let mut output: Value = serde_json::from_slice(&body).unwrap_or_default();
@@ -123,16 +127,48 @@ impl Transit {
             .as_str()
             .unwrap_or("no Transit response");
         let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
-        match status {
-            // The key does not exist, or is another key of the same name.
-            StatusCode::BAD_REQUEST if output["errors"].is_array() => Err(KeyError::Missing(
-                format!("Transit key {name} cannot {operation}: {reason}"),
-            )),
-            _ => Err(unreachable(&format!(
-                "status {}: {reason}",
-                status.as_u16()
-            ))),
+        // A proxy has its own 400 and 404.
+        let is_from_server = output["errors"].is_array() || output["request_id"].is_string();
+        if is_from_server && means_missing_key(status, &reason) {
+            return Err(KeyError::Missing(format!(
+                "Transit key {name} cannot {operation}: {reason}"
+            )));
         }
+        let reason = match status.is_redirection() {
+            true => "redirects are not followed; use the address of the active server",
+            false => &reason,
+        };
+        Err(unreachable(&format!(
+            "status {}: {reason}",
+            status.as_u16()
+        )))
+    }
+
+    /// Both operations can be repeated safely. Returns the last result that arrived in time.
+    async fn post_with_retries(
+        &self,
+        path: &str,
+        input: &Value,
+    ) -> Result<(StatusCode, KeyBytes), String> {
+        let deadline = Instant::now() + TIMEOUT;
+        let mut result = self.post(path, input).await;
+        for pause_ms in RETRY_PAUSES_MS {
+            if result
+                .as_ref()
+                .is_ok_and(|(status, _)| !is_transient(*status))
+            {
+                break;
+            }
+            let retry = async {
+                sleep(Duration::from_millis(pause_ms)).await;
+                self.post(path, input).await
+            };
+            match timeout_at(deadline, retry).await {
+                Ok(next) => result = next,
+                Err(_) => break,
+            }
+        }
+        result
     }
 
     async fn post(&self, path: &str, input: &Value) -> Result<(StatusCode, KeyBytes), String> {
@@ -202,6 +238,31 @@ impl KeyService for Transit {
     }
 }
 
+/// Whether an error of the server means that the key is gone or is another one. That stops sends, and lets an operator
+/// abandon data keys, so an outage must not pass for it.
+fn means_missing_key(status: StatusCode, reason: &str) -> bool {
+    match status {
+        // The key is deleted or re-created, or the version is retired. A failed lookup of the token has this status too.
+        StatusCode::BAD_REQUEST => !reason.contains("token"),
+        // The secrets engine is disabled, moved or replaced.
+        StatusCode::NOT_FOUND => true,
+        // An RSA key is re-created.
+        StatusCode::INTERNAL_SERVER_ERROR => reason.contains("rsa: decryption error"),
+        _ => false,
+    }
+}
+
+/// Whether a retry may succeed: after a failover, a standby's redirect or replication lag, or a rate limit.
+fn is_transient(status: StatusCode) -> bool {
+    status.is_server_error()
+        || matches!(
+            status,
+            StatusCode::TEMPORARY_REDIRECT
+                | StatusCode::PRECONDITION_FAILED
+                | StatusCode::TOO_MANY_REQUESTS
+        )
+}
+
 /// White space around a token is not part of it.
 fn read_token(path: &Path) -> Result<HeaderValue, TransitError> {
     let failed = |reason| TransitError::File {
@@ -244,24 +305,82 @@ fn root_cause(error: &(dyn Error + 'static)) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
-
-    use serde_json::Value;
+    use hikyaku_cluster::{KeyBytes, KeyError, KeyService};
+    use serde_json::{Value, json};
+    use tempfile::NamedTempFile;
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
     use tokio::time::Instant;
 
     use super::{TIMEOUT, Transit};
     use crate::config::{EncryptionConfig, TransitAddress};
 
-    #[tokio::test(start_paused = true)]
-    async fn a_slow_handshake_gets_the_whole_timeout() {
-        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("https://{}", silent.local_addr().unwrap());
-        let token = tempfile::NamedTempFile::new().unwrap();
+    async fn server_and_client(scheme: &str) -> (TcpListener, Transit, NamedTempFile) {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("{scheme}://{}", server.local_addr().unwrap());
+        let token = NamedTempFile::new().unwrap();
         std::fs::write(token.path(), "token").unwrap();
         let mut config = EncryptionConfig::default().transit;
         config.address = Some(TransitAddress(url));
         config.token_file = Some(token.path().to_owned());
-        let transit = Transit::open(&config).unwrap().unwrap();
+        (server, Transit::open(&config).unwrap().unwrap(), token)
+    }
+
+    /// Unwraps a key at a server that sends these responses in turn. Status 0 closes the connection instead.
+    async fn unwrap_with(responses: &[(u16, Value)]) -> Result<KeyBytes, KeyError> {
+        let (server, transit, _token) = server_and_client("http").await;
+        let serve = async {
+            for (status, body) in responses.iter().cycle().take(10) {
+                let mut stream = BufReader::new(server.accept().await.unwrap().0);
+                stream.read_until(b'}', &mut Vec::new()).await.unwrap();
+                if *status != 0 {
+                    let response =
+                        format!("HTTP/1.1 {status} X\r\nconnection: close\r\n\r\n{body}");
+                    stream.write_all(response.as_bytes()).await.unwrap();
+                }
+            }
+        };
+        tokio::select! {
+            result = transit.unwrap("transit/keys/a", b"wrapped") => result,
+            () = serve => panic!("too many retries"),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_lost_key_is_told_from_an_outage() {
+        let error = |text: &str| json!({ "errors": [text] });
+        let cases = [
+            (400, error("encryption key not found"), true),
+            (404, error("no handler for route"), true),
+            (404, json!({ "request_id": "1", "warnings": [] }), true),
+            (500, error("crypto/rsa: decryption error"), true),
+            (200, json!({}), false),
+            (307, Value::Null, false),
+            (400, error("error performing token check"), false),
+            (403, error("permission denied"), false),
+            (404, json!({ "message": "a proxy has no route" }), false),
+            (500, error("internal error"), false),
+            (503, error("Vault is sealed"), false),
+        ];
+        let checks = cases.map(|(status, body, is_lost)| async move {
+            let error = unwrap_with(&[(status, body)]).await.unwrap_err();
+            assert_eq!(matches!(error, KeyError::Missing(_)), is_lost, "{error}");
+        });
+        futures_util::future::join_all(checks).await;
+    }
+
+    #[tokio::test]
+    async fn a_transient_failure_is_retried() {
+        for status in [0, 307, 412, 429, 500, 503] {
+            let success = (200, json!({ "data": { "plaintext": "YQ==" } }));
+            let key = unwrap_with(&[(status, Value::Null), success]).await;
+            assert_eq!(*key.unwrap(), b"a");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_handshake_gets_the_whole_timeout() {
+        let (_silent, transit, _token) = server_and_client("https").await;
         let began = Instant::now();
         assert!(transit.post("path", &Value::Null).await.is_err());
         assert!(began.elapsed() >= TIMEOUT);
