@@ -246,7 +246,11 @@ impl DataKeys {
         let slot = self.slot(tenant);
         slot.is_used.store(true, Ordering::Relaxed);
         let keys = slot.keys();
-        if keys.is_of(record.as_ref()) && !(creates && needs_first_key(&keys)) {
+        // A change that leaves the ring alone does not wait for a load, which may hang in the key service.
+        let is_current = keys.is_of(record.as_ref())
+            || (slot.loading.try_lock().is_err()
+                && keys.ring() == record.as_ref().map(|record| &record.ring));
+        if is_current && !(creates && needs_first_key(&keys)) {
             return Ok(keys);
         }
         // Boxed, so that this rare path does not enlarge the future of every request.

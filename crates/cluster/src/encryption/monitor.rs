@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use hikyaku_metadata::{AccessKeyState, SealingKeys, TenantId, Wrapper};
 use hikyaku_raft::until_tick;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::data_keys::{DataKeys, Reload, Slot};
 use super::error::KeyError;
@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// How often keys in use are unwrapped again. For this long, a process may still encrypt under a destroyed key.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
-/// The longest round of retries, however many tenants wait for a service that does not respond.
+/// How long a round starts further loads, however many tenants wait for a service that does not respond.
 const ROUND_LIMIT: Duration = Duration::from_secs(15);
 
 /// The tenants whose keys are unwrapped at once.
@@ -41,8 +41,7 @@ pub async fn monitor_keys(keys: Arc<DataKeys>, conditions: Arc<Conditions>) {
             forget_deleted(&keys);
         }
         report(&keys, [&unconfigured, &trial_failure], &conditions);
-        // What is left over stays due.
-        timeout(ROUND_LIMIT, reload_due(&keys)).await.ok();
+        reload_due(&keys).await;
         trial_failure = try_new_service(&keys).await.err();
         report(&keys, [&unconfigured, &trial_failure], &conditions);
     }
@@ -120,7 +119,9 @@ async fn reload_due(keys: &DataKeys) {
             keys.forget(tenant);
         }
     };
+    // What is left over stays due. A load that has begun must finish, or a long ring would never be checked.
     futures_util::stream::iter(due)
+        .take_until(tokio::time::sleep(ROUND_LIMIT))
         .for_each_concurrent(CONCURRENT_LOADS, reload)
         .await;
 }

@@ -80,6 +80,9 @@ impl TenantKeys {
                 let key = || Arc::new(DataKey::new(self.tenant, id, secret));
                 self.keys.entry(id).or_insert_with(key);
             }
+            // An outage must not make receives wait for a key that is known to be lost.
+            Err(KeyError::Unreachable(_))
+                if matches!(self.failures.get(&id), Some(KeyError::Erased(_))) => {}
             Err(error @ KeyError::Unreachable(_)) => drop(self.failures.insert(id, error)),
             Err(error) => {
                 self.keys.remove(&id);

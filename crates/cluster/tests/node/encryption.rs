@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{
     CallError, ChangeKeysError, ConditionKind, KeyBytes, KeyError, KeyService, Node, ReceiveError,
@@ -37,6 +38,7 @@ struct Service {
     serial: AtomicU8,
     is_down: AtomicBool,
     calls: AtomicU32,
+    delay_seconds: AtomicU8,
 }
 
 impl Service {
@@ -46,12 +48,17 @@ impl Service {
     ) -> BoxFuture<'static, Result<T, KeyError>> {
         self.calls.fetch_add(1, Ordering::Relaxed);
         let missing = || KeyError::Missing("destroyed".to_owned());
-        Box::pin(std::future::ready(
-            match self.is_down.load(Ordering::Relaxed) {
-                true => Err(KeyError::Unreachable("down".to_owned())),
-                false => run(&mut self.keys.lock().expect("no panic")).ok_or_else(missing),
-            },
-        ))
+        let result = match self.is_down.load(Ordering::Relaxed) {
+            true => Err(KeyError::Unreachable("down".to_owned())),
+            false => run(&mut self.keys.lock().expect("no panic")).ok_or_else(missing),
+        };
+        let delay = Duration::from_secs(self.delay_seconds.load(Ordering::Relaxed).into());
+        Box::pin(async move {
+            if !delay.is_zero() {
+                sleep(delay).await;
+            }
+            result
+        })
     }
 }
 
@@ -243,6 +250,40 @@ async fn a_destroyed_key_is_not_recreated_until_an_operator_abandons_it() {
     send(&node, &orders, vec![ordered("b", 2)]).await;
     assert!(bodies(&node.received(&orders, up_to(10)).await).contains(&2));
     wait_for_condition(&node, ConditionKind::KeyMissing, false).await;
+
+    // The abandoned keys stay lost through an outage, and block nothing.
+    service.is_down.store(true, Ordering::Relaxed);
+    send(&node, &orders, vec![ordered("c", 3)]).await;
+    sleep(Duration::from_secs(400)).await;
+    assert!(
+        node.conditions()
+            .is_raised(ConditionKind::KeyServiceUnreachable)
+    );
+    assert!(bodies(&node.received(&orders, up_to(10)).await).contains(&3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_check_delays_no_request_and_still_finds_a_destroyed_key() {
+    let service = Arc::<Service>::default();
+    let node = start(&Arc::new(SimDisk::new(1)), &service).await;
+    queue(&node, "orders", false).await;
+    let tenant = TenantId::from_random(1);
+    node.seal(tenant, Bytes::new()).await.expect("sealed");
+    service.keys.lock().expect("no panic").clear();
+    service.delay_seconds.store(20, Ordering::Relaxed);
+    service.calls.store(0, Ordering::Relaxed);
+    sleep(Duration::from_secs(305)).await;
+    assert_eq!(service.calls.load(Ordering::Relaxed), 1);
+
+    let state = TenantState::Suspended;
+    let changed = node
+        .control()
+        .execute(SetTenantState { tenant, state })
+        .await;
+    changed.expect("responds").expect("changed");
+    assert!(node.seal(tenant, Bytes::new()).now_or_never().is_some());
+    sleep(Duration::from_secs(30)).await;
+    assert!(node.conditions().is_raised(ConditionKind::KeyMissing));
 }
 
 #[tokio::test(start_paused = true)]
