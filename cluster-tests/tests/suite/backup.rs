@@ -5,5 +5,6 @@ mod corruption;
 mod fidelity;
 mod fixture;
 mod interruptions;
+mod model;
 mod node;
 mod selection;

@@ -1,0 +1,81 @@
+//! What each backup was given, and so what its restore must return. It knows nothing of how clusters are related.
+
+use std::collections::BTreeMap;
+
+/// The tenants of a cluster by name, without the deleted ones.
+pub type Tenants = BTreeMap<String, Tenant>;
+
+/// A tenant with one queue.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tenant {
+    pub is_suspended: bool,
+    /// Whether each access key is enabled, by the order of their creation.
+    pub keys: BTreeMap<usize, bool>,
+    /// Whether the queue has a policy that allows everybody.
+    pub is_shared: bool,
+    pub messages: Vec<String>,
+}
+
+#[derive(Clone)]
+pub struct Backup {
+    pub id: String,
+    pub cluster: String,
+    pub tenants: Tenants,
+}
+
+#[derive(Clone, Default)]
+pub struct Ledger {
+    /// Oldest first.
+    pub kept: Vec<Backup>,
+    /// The number of rotations so far.
+    pub sealing_key: u8,
+    /// A prune does not change it.
+    latest: BTreeMap<String, Latest>,
+}
+
+/// A tenant in the latest backup that had it.
+#[derive(Clone)]
+struct Latest {
+    tenant: Tenant,
+    sealing_key: u8,
+    /// Whether a later backup showed it as deleted.
+    is_deleted: bool,
+}
+
+impl Ledger {
+    /// `deleted` has the tenants that its cluster has deleted since its previous backup.
+    pub fn add(&mut self, backup: Backup, deleted: &[String]) {
+        for (name, latest) in &mut self.latest {
+            latest.is_deleted |= deleted.contains(name);
+        }
+        for (name, tenant) in &backup.tenants {
+            let latest = Latest {
+                tenant: tenant.clone(),
+                sealing_key: self.sealing_key,
+                is_deleted: false,
+            };
+            self.latest.insert(name.clone(), latest);
+        }
+        self.kept.push(backup);
+    }
+
+    /// The result of `restore --tenant`: the backup's messages, and the latest access. `None` if the tenant is erased,
+    /// because it was not in production during a rotation.
+    pub fn restored_tenant(&self, backup: &Backup, name: &str) -> Option<Tenant> {
+        let latest = &self.latest[name];
+        (latest.sealing_key == self.sealing_key).then(|| Tenant {
+            messages: backup.tenants[name].messages.clone(),
+            ..latest.tenant.clone()
+        })
+    }
+
+    /// The result of restoring everything.
+    pub fn restored(&self, backup: &Backup) -> Tenants {
+        let restored = backup.tenants.keys().filter_map(|name| {
+            let mut tenant = self.restored_tenant(backup, name)?;
+            tenant.is_suspended |= self.latest[name].is_deleted;
+            Some((name.clone(), tenant))
+        });
+        restored.collect()
+    }
+}
