@@ -4,14 +4,15 @@ use super::admin::RefusedAction;
 use super::context::Context as Chosen;
 use super::port::connection_fault;
 use super::retry::RetryPolicy;
-use crate::output::note;
 use crate::output::progress::Progress;
+use crate::output::{escape, note};
 use anyhow::{Error, anyhow, ensure};
 use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
-use hikyaku_admin_api::{Declaration, QueueStats};
+use hikyaku_admin_api::{Declaration, QueueStats, RequestKind};
 use hikyaku_client::profile::{self, Fallback};
+use hikyaku_client::query::Form;
 use hikyaku_client::retry::{Transient, retry};
-use hikyaku_client::{CallError, Credentials, SqsClient, endpoints};
+use hikyaku_client::{CallError, Credentials, SqsClient, SqsConnector, endpoints};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -46,13 +47,21 @@ pub struct EndpointQueues {
     queue_urls: BTreeMap<String, Value>,
 }
 
+/// An SNS action was rejected, or the endpoint has no SNS.
+#[derive(Debug, thiserror::Error)]
+#[error("the SNS request was rejected: {0}")]
+pub struct SnsRejection(String);
+
 impl EndpointQueues {
     /// Uses the keys of the environment, or of a profile. Connects with the first action.
     pub fn open(url: &str, chosen: &Chosen) -> anyhow::Result<Self> {
         let (credentials, expires_at) = credentials(chosen, url)?;
-        let client = SqsClient::new(url, chosen.ca_file.as_deref(), credentials, ANSWER_LIMIT);
+        let ca_file = chosen.ca_file.as_deref();
+        let connector = SqsConnector::new(url, ca_file, credentials, ANSWER_LIMIT)?;
         Ok(Self {
-            client: client?,
+            client: connector
+                .with_sns(&endpoints::sns_beside(url), ca_file)?
+                .client(),
             url: url.to_owned(),
             chosen: chosen.clone(),
             expires_at,
@@ -70,7 +79,27 @@ impl EndpointQueues {
         self.call(action, &input).await
     }
 
-    async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
+    /// Runs an SNS action that is safe to repeat, and returns its XML.
+    pub async fn sns(&mut self, form: Form) -> anyhow::Result<String> {
+        self.renew_if_due()?;
+        let mut policy = RetryPolicy::new(RequestKind::Repeatable);
+        let output = retry(
+            async || self.client.post_sns(form.clone()).await,
+            |error, took| policy.next_pause(Transient::of_error(error)?, took),
+        );
+        match output.await {
+            Ok(xml) => Ok(String::from_utf8(xml.to_vec())?),
+            Err(error @ CallError::Refused { .. }) if Transient::of_error(&error).is_none() => {
+                Err(SnsRejection(escape::line(&error.to_string())).into())
+            }
+            Err(error) => Err(anyhow!(
+                "the SNS request to {} failed: {error}",
+                endpoints::sns_beside(&self.url)
+            )),
+        }
+    }
+
+    fn renew_if_due(&mut self) -> anyhow::Result<()> {
         if self
             .expires_at
             .is_some_and(|it| it < SystemTime::now() + RENEWAL_MARGIN)
@@ -78,6 +107,11 @@ impl EndpointQueues {
             let renewed = Self::open(&self.url, &self.chosen)?;
             (self.client, self.expires_at) = (renewed.client, renewed.expires_at);
         }
+        Ok(())
+    }
+
+    async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
+        self.renew_if_due()?;
         let mut policy = RetryPolicy::new(Declaration::of_action(action).kind);
         let output = retry(
             async || self.client.call(action, input).await,

@@ -7,6 +7,7 @@ use super::file_entry::{
     DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Problem, TAGS, parse_target, tag_texts, text,
     unknown_attribute,
 };
+use super::home::{Home, ORIGIN};
 use super::topic_file::{
     SUBSCRIPTIONS, TOPIC_PREFIX, WantedTopic, parse_topic, subject, subscription_key,
 };
@@ -32,10 +33,12 @@ const DEFAULT_RECEIVES: u32 = 3;
 const PROBLEMS_SHOWN: usize = 50;
 
 /// A parsed file.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct QueueFile {
     pub queues: Queues,
     pub topics: BTreeMap<String, WantedTopic>,
+    /// The region and account that its policies were written for, if they are to be rewritten.
+    pub origin: Option<Home>,
     /// The file's name in errors.
     source: String,
     /// Line numbers by table and key; the empty key is the table's header.
@@ -75,7 +78,7 @@ impl QueueFile {
             let span = parent.as_table_like().and_then(|it| it.key(key)?.span());
             line_at(span.unwrap_or_default().start)
         };
-        let tables: Table = text.parse().map_err(|error: toml::de::Error| {
+        let mut tables: Table = text.parse().map_err(|error: toml::de::Error| {
             let line = line_at(error.span().unwrap_or_default().start);
             let (cause, hint) = (escape::line(error.message()), format_hint(text));
             anyhow!("{source}, line {line}: invalid TOML: {cause}{hint}")
@@ -83,6 +86,14 @@ impl QueueFile {
         // Only the document has positions, and distinguishes declared tables from implicit ones.
         let document = Document::parse(text)?;
         let root = document.as_item();
+        let origin = tables.remove(ORIGIN).map(|value| {
+            value.as_str().and_then(Home::parse).with_context(|| {
+                format!(
+                    "{source}, line {}: {ORIGIN}: expected \"REGION:ACCOUNT\"",
+                    line_of(root, ORIGIN)
+                )
+            })
+        });
         let mut declared = Vec::new();
         for (name, table) in tables {
             let (item, line) = (&root[&name], line_of(root, &name));
@@ -113,6 +124,7 @@ impl QueueFile {
             declared.push((name, table, item, line));
         }
         let mut file = Self {
+            origin: origin.transpose()?,
             source: source.to_owned(),
             ..Self::default()
         };

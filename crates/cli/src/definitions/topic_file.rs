@@ -18,7 +18,7 @@ pub const TOPIC_PREFIX: &str = "topic:";
 pub const SUBSCRIPTIONS: &str = "subscriptions";
 
 /// A topic as the file declares it.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct WantedTopic {
     pub attributes: Strings,
     /// All tags, if the file has any for the topic.

@@ -1,10 +1,9 @@
 //! Topics in the queues file, against a real server.
 
-use crate::apply::{PROGRAM, apply, export, names, try_apply, with_input};
+use crate::apply::{apply, export, names, try_apply};
 use crate::messages::Fixture;
 use crate::server::{Server, free_address};
 use crate::topics::line;
-use std::process::Command;
 
 const NO_CHANGES: &str = "no changes: the queues and topics match the file\n";
 const PRUNE_ALL: &[&str] = &["--delete-others", "--reset-omitted"];
@@ -37,30 +36,26 @@ ContentBasedDeduplication = true
 fn dev_creates_topics_and_their_export_applies_to_another_tenant() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, format!("\u{feff}{}", EXPORTED.replace('\n', "\r\n"))).unwrap();
-    let server = Server::start(&["--queues", file.path().to_str().unwrap()]);
+    let server = Server::start(&[
+        "--cluster-cooldown-ms",
+        "0",
+        "--queues",
+        file.path().to_str().unwrap(),
+    ]);
     // The client port holds requests until the file is applied.
     let endpoint = format!("--endpoint-url=http://{}", server.clients);
-    let queues = line(&server, &format!("export {endpoint}"));
-    assert_eq!(
-        queues,
-        "[failed]\n\n[\"jobs.fifo\"]\n\n[orders]\n\n[topics]\n"
-    );
+    assert_eq!(line(&server, &format!("export {endpoint}")), EXPORTED);
     assert_eq!(export(&server), EXPORTED);
     assert_eq!(apply(&server, EXPORTED, PRUNE_ALL).notes, NO_CHANGES);
     apply(&server, EXPORTED, &["--tenant", "111111111111"]);
     assert_eq!(line(&server, "export --tenant 111111111111"), EXPORTED);
 
-    let mut command = Command::new(PROGRAM);
-    let rejected = with_input(
-        &server,
-        command.args(["apply", "-f", "-", &endpoint]),
-        b"[new]\n['topic:new']",
-    );
-    assert!(
-        rejected.code == 1 && rejected.notes.contains("--admin"),
-        "{rejected:?}"
-    );
-    assert!(!names(&server).contains("new"));
+    assert_eq!(apply(&server, EXPORTED, &[&endpoint]).notes, NO_CHANGES);
+    let other = "[new]\n\n[\"topic:new\"]\n";
+    for file in [other, EXPORTED] {
+        apply(&server, file, &[&endpoint, "--delete-others"]);
+        assert_eq!(export(&server), file);
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! `hikyaku export`: writes the queues and topics of a tenant as a file that `apply` reads.
 
+use super::public_api::PublicApi;
 use super::state::{QueueState, Sqs, list_names, read_tags};
 use super::topic_state::{all_topics, read_topic};
 use crate::commands::block_on;
@@ -7,6 +8,7 @@ use crate::connection::TenantArgs;
 use crate::connection::endpoint::is_missing_queue;
 use crate::connection::sqs::TenantQueues;
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings, TAGS};
+use crate::definitions::home::{Home, ORIGIN};
 use crate::definitions::subscriber::{precedence, short_attributes, short_endpoint};
 use crate::definitions::topic_file::{SUBSCRIPTIONS, table_name};
 use crate::output::{escape, note};
@@ -32,7 +34,10 @@ impl Export {
         );
         block_on(async {
             // Written only when complete: `apply --delete-others` would delete the queues missing from a partial file.
-            let file = export(&mut TenantQueues::open(&self.args).await?).await?;
+            let file = match TenantQueues::open(&self.args).await? {
+                TenantQueues::Endpoint(endpoint) => export(&mut PublicApi::new(endpoint)).await?,
+                mut admin @ TenantQueues::Operator { .. } => export(&mut admin).await?,
+            };
             stdout()
                 .write_all(file.as_bytes())
                 .context("cannot write the export")
@@ -42,7 +47,7 @@ impl Export {
 
 /// All queues and topics, with their tags and the attributes that differ from the defaults.
 pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
-    let mut tables = Vec::new();
+    let (mut tables, mut home) = (Vec::new(), None);
     for name in list_names(sqs).await? {
         let parsed = QueueName::parse(&name).with_context(|| format!("queue {name:?}"))?;
         // A queue may be deleted during the export.
@@ -53,19 +58,29 @@ pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
             Err(error) if is_missing_queue(&error) => continue,
             tags => tags?,
         };
+        home = home.or_else(|| Home::of_arn(queue.value(Attribute::QueueArn)));
         tables.push(table(&parsed, &queue));
     }
     let topics = all_topics(sqs).await?;
-    if topics.is_none() && sqs.is_admin() {
-        note(
-            "warning: the export omits any topics, because the server runs a release before 0.7.0",
-        );
+    if topics.is_none() {
+        let cause = match sqs.is_admin() {
+            true => "the server runs a release before 0.7.0",
+            false => "the endpoint has no SNS or denies ListTopics",
+        };
+        note(&format!(
+            "warning: the export omits any topics, because {cause}"
+        ));
     }
     for summary in topics.unwrap_or_default() {
+        home = home.or_else(|| Home::of_arn(&summary.arn));
         let topic = read_topic(sqs, &summary.name).await?;
         tables.extend(topic.iter().flat_map(topic_tables));
     }
-    Ok(tables.join("\n"))
+    let file = tables.join("\n");
+    match home.filter(|home| !sqs.is_admin() && home.occurs_in(&file)) {
+        Some(home) => Ok(format!("{} = \"{home}\"\n\n{file}", key(ORIGIN))),
+        None => Ok(file),
+    }
 }
 
 fn table(name: &QueueName, queue: &QueueState) -> String {

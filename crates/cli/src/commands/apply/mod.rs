@@ -3,7 +3,9 @@
 mod diff;
 mod execute;
 pub mod export;
+mod origin;
 mod plan;
+mod public_api;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -25,8 +27,11 @@ use clap::builder::styling::Style;
 use diff::Change;
 use execute::execute;
 use hikyaku_server::LocalTenant;
+use origin::localize;
 use plan::{Plan, Pruning};
+use public_api::PublicApi;
 use serde_json::json;
+use state::Sqs;
 use std::fs::File;
 use std::io::{BufRead, BufReader, IsTerminal, stderr, stdin};
 use std::path::{Path, PathBuf};
@@ -55,13 +60,20 @@ pub struct Apply {
 impl Apply {
     pub fn run(self) -> anyhow::Result<()> {
         let file = QueueFile::read(&self.file)?;
-        block_on(self.apply(&file))
+        block_on(async {
+            match TenantQueues::open(&self.args).await? {
+                TenantQueues::Endpoint(endpoint) => {
+                    self.apply(PublicApi::new(endpoint), &file).await
+                }
+                admin @ TenantQueues::Operator { .. } => self.apply(admin, &file).await,
+            }
+        })
     }
 
-    async fn apply(self, file: &QueueFile) -> anyhow::Result<()> {
-        let mut queues = TenantQueues::open(&self.args).await?;
+    async fn apply(&self, mut queues: impl Sqs, file: &QueueFile) -> anyhow::Result<()> {
+        let (file, created) = &localize(&mut queues, file, self.dry_run).await?;
         let plan = Plan::new(&mut queues, file, self.pruning).await?;
-        let changes = plan.changes();
+        let changes: Vec<_> = created.iter().cloned().chain(plan.changes()).collect();
         let table = table(&changes);
         report_kept(&plan);
         let needs_confirmation = !self.yes && !deletions(&plan).is_empty();
@@ -101,6 +113,7 @@ impl Apply {
 
 /// Creates and updates the queues and topics of a file in a server that is starting in this process.
 pub async fn apply_at_start(mut tenant: LocalTenant, file: &QueueFile) -> anyhow::Result<()> {
+    let (file, _) = &localize(&mut tenant, file, false).await?;
     let plan = Plan::new(&mut tenant, file, Pruning::default()).await?;
     report_kept(&plan);
     execute(&mut tenant, file, &plan)

@@ -32,7 +32,7 @@ pub trait Sqs {
         Ok(serde_json::from_value(output)?)
     }
 
-    /// Whether it has admin operations, which an SQS endpoint does not.
+    /// Whether it is an admin port, and not an SQS endpoint.
     fn is_admin(&self) -> bool {
         true
     }

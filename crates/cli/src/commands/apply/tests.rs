@@ -73,6 +73,9 @@ fn arn(name: &str) -> String {
 
 impl Sqs for Tenant {
     async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
+        if action == "ListTopics" {
+            return Ok(json!({ "Topics": [] }));
+        }
         let given = strings(&input["Attributes"]);
         let changes = AttributeChanges::parse(given.iter().map(|(key, value)| (&**key, &**value)))?;
         if action == "ListQueues" {

@@ -11,7 +11,7 @@ use crate::definitions::queue_file::QueueFile;
 use crate::definitions::subscriber::used_queues;
 use crate::definitions::topic_file::{subscription_key, table_name};
 use crate::definitions::topic_rules::check_deletable;
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use hikyaku_admin_api::topics::TopicDescription;
 use hikyaku_sqs::arn::QueueArn;
 
@@ -35,10 +35,6 @@ impl TopicPlan {
         reset: bool,
         problems: &mut Vec<Problem>,
     ) -> anyhow::Result<Self> {
-        ensure!(
-            file.topics.is_empty() || sqs.is_admin(),
-            "the file declares topics, which require the admin port: use --admin instead of an SQS endpoint"
-        );
         let home = home.map_or_else(
             || PROVISIONAL_HOME.to_owned(),
             |it| format!("{}:{}", it.region, it.account.as_str()),
@@ -108,7 +104,12 @@ impl TopicPlan {
             return Ok(references);
         }
         let topics = all_topics(sqs).await?.unwrap_or_default();
-        for summary in topics.iter().filter(|it| it.subscriptions > 0) {
+        // SNS lists topics without their numbers of subscriptions.
+        let has_counts = sqs.is_admin();
+        for summary in topics
+            .iter()
+            .filter(|topic| topic.subscriptions > 0 || !has_counts)
+        {
             let Some(topic) = read_topic(sqs, &summary.name).await? else {
                 continue;
             };

@@ -2,6 +2,7 @@
 
 use super::state::Sqs;
 use crate::connection::admin::RefusedAction;
+use crate::connection::endpoint::SnsRejection;
 use anyhow::ensure;
 use hikyaku_admin_api::topics::{DescribeTopic, ListTopics, TopicDescription, TopicSummary};
 use std::collections::BTreeSet;
@@ -24,14 +25,12 @@ pub async fn list_topics(sqs: &mut impl Sqs, prefix: &str) -> anyhow::Result<Vec
     }
 }
 
-/// All topics; `None` from an SQS endpoint or a release before 0.7.0, which cannot list them.
+/// All topics; `None` from a release before 0.7.0, or from an endpoint that has no SNS or denies the request.
 pub async fn all_topics(sqs: &mut impl Sqs) -> anyhow::Result<Option<Vec<TopicSummary>>> {
-    if !sqs.is_admin() {
-        return Ok(None);
-    }
     match list_topics(sqs, "").await {
         Ok(topics) => Ok(Some(topics)),
         Err(error) if RefusedAction::is(&error, "UnknownOperationException") => Ok(None),
+        Err(error) if error.is::<SnsRejection>() => Ok(None),
         Err(error) => Err(error.context("cannot list the topics")),
     }
 }

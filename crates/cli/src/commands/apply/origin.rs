@@ -1,0 +1,103 @@
+//! Adapts a file that was exported elsewhere to the region and account to which it is applied.
+
+use super::diff::Change;
+use super::plan::{Plan, Pruning};
+use super::state::{QueueState, Sqs, any_arn};
+use super::topic_state::all_topics;
+use crate::definitions::home::Home;
+use crate::definitions::queue_file::QueueFile;
+use crate::output::note;
+use anyhow::Context;
+use hikyaku_admin_api::topics::CreateTopic;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
+use serde_json::json;
+
+/// The file with its policies rewritten, and the change that this took, if any.
+///
+/// SQS and SNS reveal the region and account only in an ARN, so an empty tenant first gets one queue or topic of the file.
+pub async fn localize(
+    sqs: &mut impl Sqs,
+    file: &QueueFile,
+    is_dry_run: bool,
+) -> anyhow::Result<(QueueFile, Option<Change>)> {
+    let mut local = file.clone();
+    let Some(origin) = &file.origin else {
+        return Ok((local, None));
+    };
+    let (arn, created) = match existing_arn(sqs).await? {
+        Some(arn) => (arn, None),
+        None if is_dry_run => {
+            note(
+                "the real run rewrites ARNs: the region and account are unknown until a queue or topic exists",
+            );
+            return Ok((local, None));
+        }
+        None => match create_first(sqs, file).await? {
+            Some(first) => first,
+            None => return Ok((local, None)),
+        },
+    };
+    let home = Home::of_arn(&arn)
+        .with_context(|| format!("the server returned an invalid ARN {arn:?}"))?;
+    for queue in local.queues.values_mut() {
+        origin.rewrite(&mut queue.attributes, &home);
+    }
+    for topic in local.topics.values_mut() {
+        for attributes in topic
+            .subscriptions
+            .values_mut()
+            .chain([&mut topic.attributes])
+        {
+            origin.rewrite(attributes, &home);
+        }
+    }
+    Ok((local, created))
+}
+
+async fn existing_arn(sqs: &mut impl Sqs) -> anyhow::Result<Option<String>> {
+    if let Some(arn) = any_arn(sqs).await {
+        return Ok(Some(arn.to_string()));
+    }
+    Ok(all_topics(sqs)
+        .await?
+        .unwrap_or_default()
+        .pop()
+        .map(|topic| topic.arn))
+}
+
+/// Validates the file, and returns the ARN of its first queue or topic, which is created without a policy if it is missing.
+async fn create_first(
+    sqs: &mut impl Sqs,
+    file: &QueueFile,
+) -> anyhow::Result<Option<(String, Option<Change>)>> {
+    let mut plan = Plan::new(sqs, file, Pruning::default()).await?;
+    let creation = |table: &str| Some(Change::new(table, "created", "", ""));
+    let stopped = |table: &str| format!("stopped at {}", file.position(table, ""));
+    if let Some((name, diff)) = plan.queues.pop_first() {
+        let mut created = None;
+        if let Some(mut attributes) = diff.create {
+            attributes.remove(Attribute::Policy.as_str());
+            let input = json!({ "QueueName": name, "Attributes": attributes });
+            sqs.call("CreateQueue", &input)
+                .await
+                .with_context(|| stopped(&name))?;
+            created = creation(&name);
+        }
+        let queue = QueueState::read(sqs, &name).await?;
+        let queue = queue
+            .with_context(|| format!("queue {name} is not visible yet: apply the file again"))?;
+        return Ok(Some((queue.value(Attribute::QueueArn).to_owned(), created)));
+    }
+    let Some(diff) = plan.topics.declared.first() else {
+        return Ok(None);
+    };
+    let request = CreateTopic {
+        name: diff.update.name.clone(),
+        ..CreateTopic::default()
+    };
+    let topic = sqs
+        .admin(&request)
+        .await
+        .with_context(|| stopped(&diff.table))?;
+    Ok(Some((topic.arn, creation(&diff.table))))
+}
