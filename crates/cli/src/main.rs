@@ -81,6 +81,11 @@ enum Command {
     ///
     /// Runs until SIGTERM or Ctrl-C. Of several relays for one table, one is active and the others are standbys.
     Outbox(Box<commands::outbox::Outbox>),
+    /// Move the messages of a queue to another queue, between any two SQS endpoints.
+    ///
+    /// Runs until SIGTERM or Ctrl-C, or with --until-empty. Exits with 3 if the destination rejected messages, or if
+    /// --until-empty was interrupted.
+    Shovel(Box<commands::shovel::Shovel>),
     /// Show the oldest messages in a queue without receiving them.
     Peek(commands::message::send::Peek),
     /// Manage individual messages in a queue.
@@ -171,6 +176,7 @@ fn main() -> ExitCode {
             Ok(())
         }
         Command::Outbox(outbox) => outbox.run(),
+        Command::Shovel(shovel) => shovel.run(),
         Command::Peek(peek) => peek.run(),
         Command::Message(message) => message.run(),
         Command::Tenant(tenant) => tenant.run(),

@@ -175,6 +175,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ),
     ("outbox", DEV, "hikyaku outbox --print-schema > outbox.sql"),
     (
+        "shovel",
+        "skip=\"needs two servers; cluster-tests/migration/suite.py runs it\"",
+        "hikyaku shovel --from https://sqs.eu-west-1.amazonaws.com/123456789012/orders --from-profile amazon \\\n  --to orders --until-empty",
+    ),
+    (
         "peek",
         DEV,
         "hikyaku peek orders --max 100 --find 'order 1'",

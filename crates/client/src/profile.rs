@@ -54,9 +54,30 @@ pub fn credentials_of(name: &str) -> anyhow::Result<(Credentials, Option<SystemT
     )
 }
 
-/// The region that a profile itself has.
-pub fn region_of(name: &str) -> anyhow::Result<Option<String>> {
-    Ok(Profile::read(Some(name))?.text("region"))
+/// The same for a region, or else for the profile's own, which here wins over that of the environment.
+pub fn credentials_in(
+    name: &str,
+    region: Option<&str>,
+) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+    let (credentials, expires_at) = credentials_of(name)?;
+    let own = Profile::read(Some(name))?.text("region");
+    match region.or(own.as_deref()) {
+        Some(region) => Ok((credentials.in_region(region)?, expires_at)),
+        None => Ok((credentials, expires_at)),
+    }
+}
+
+/// The region of the environment wins over `configured`.
+fn in_region(
+    key: AccessKey,
+    configured: Option<String>,
+) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
+    let region = region
+        .or(configured)
+        .unwrap_or_else(|| DEFAULT_REGION.to_owned());
+    let credentials = Credentials::new(key.id, key.secret, key.session_token, region)?;
+    Ok((credentials, key.expires_at))
 }
 
 /// The variables that the AWS SDK of a child process needs to find the same key as [`credentials`].
@@ -84,19 +105,6 @@ pub fn sdk_variables(profile: Option<&str>) -> Vec<(&'static str, String)> {
         ("AWS_ACCESS_KEY_ID", ANY_KEY.to_owned()),
         ("AWS_SECRET_ACCESS_KEY", ANY_KEY.to_owned()),
     ]
-}
-
-/// The region of the environment wins over `configured`.
-fn in_region(
-    key: AccessKey,
-    configured: Option<String>,
-) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
-    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
-    let region = region
-        .or(configured)
-        .unwrap_or_else(|| DEFAULT_REGION.to_owned());
-    let credentials = Credentials::new(key.id, key.secret, key.session_token, region)?;
-    Ok((credentials, key.expires_at))
 }
 
 fn key_of_profile(

@@ -4,6 +4,8 @@
 //! invokes the handler, and deletes or returns the messages. All slots run in one task and share the `queue`, the
 //! `leases` that keep received messages invisible, the `circuit` breaker, the record of `crashes` and the `throttle`.
 //!
+//! The [`shovel`] is a second consumer with the same `queue` and `leases`.
+//!
 //! Invariants:
 //!
 //! - A message is deleted only after a handler reported its success.
@@ -27,6 +29,7 @@ pub mod response;
 mod run;
 mod runtime_api;
 mod service;
+pub mod shovel;
 mod shutdown;
 mod slot;
 mod sqs;

@@ -33,7 +33,7 @@ const ENTRY_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) struct Queue {
     pub(crate) sqs: Sqs,
     pub(crate) source: Source,
-    url: String,
+    pub(crate) url: String,
     settings: Cell<Settings>,
 }
 
@@ -125,6 +125,13 @@ impl Queue {
 
     pub(crate) fn settings(&self) -> Settings {
         self.settings.get()
+    }
+
+    /// Caps the length of leases, until the next refresh.
+    pub(crate) fn limit_leases(&self, seconds: u64) {
+        let mut settings = self.settings.get();
+        settings.visibility_seconds = settings.visibility_seconds.min(seconds);
+        self.settings.set(settings);
     }
 
     /// Reads the settings again. After a failure the previous ones remain.
@@ -219,7 +226,11 @@ impl Queue {
         self.source.name.ends_with(".fifo")
     }
 
-    fn batch(&self, action: &'static str, entries: impl Iterator<Item = Value>) -> Request {
+    pub(crate) fn batch(
+        &self,
+        action: &'static str,
+        entries: impl Iterator<Item = Value>,
+    ) -> Request {
         let entries = entries.enumerate().map(|(index, mut entry)| {
             entry["Id"] = index.to_string().into();
             entry
@@ -228,7 +239,7 @@ impl Queue {
         Request::new(action, json!({ "QueueUrl": self.url, "Entries": entries }))
     }
 
-    fn rejected(&self, request: &Request, error: CallError) -> WorkerError {
+    pub(crate) fn rejected(&self, request: &Request, error: CallError) -> WorkerError {
         WorkerError::Rejected {
             action: request.action,
             queue: self.source.name.clone(),
@@ -246,7 +257,7 @@ fn describe(url: &str) -> Request {
 }
 
 /// Retries every error but repeated rejections.
-fn until_rejected() -> impl FnMut(&CallError) -> bool {
+pub(crate) fn until_rejected() -> impl FnMut(&CallError) -> bool {
     let mut rejections = 0;
     move |error| {
         rejections += u32::from(is_rejection(error));

@@ -128,7 +128,7 @@ async fn serve<H: Handler>(
 }
 
 /// Advances the phases of the shutdown. Returns when the slots have had all of their time.
-async fn shut_down(shutdown: &Shutdown, mut signals: Signals, timeout: Duration) {
+pub(crate) async fn shut_down(shutdown: &Shutdown, mut signals: Signals, timeout: Duration) {
     if shutdown
         .until(Phase::Draining, signals.next())
         .await
@@ -165,7 +165,7 @@ async fn refresh(queue: &Queue) -> Infallible {
 }
 
 /// Raises the limit only as far as needed, because handlers inherit it.
-fn raise_open_files(concurrency: u16) {
+pub(crate) fn raise_open_files(concurrency: u16) {
     let needed = FILES_RESERVED + FILES_PER_SLOT * u64::from(concurrency);
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current.is_some_and(|current| current < needed) {

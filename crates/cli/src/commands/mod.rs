@@ -22,6 +22,7 @@ pub mod outbox;
 pub mod queue;
 mod records;
 pub mod server;
+pub mod shovel;
 pub mod tenant;
 pub mod token;
 pub mod topic;

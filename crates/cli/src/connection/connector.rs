@@ -7,7 +7,8 @@ use crate::output::note;
 use anyhow::{Context, ensure};
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
-use hikyaku_client::{SqsConnector, endpoints};
+use hikyaku_client::{SqsConnector, endpoints, profile};
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
@@ -56,6 +57,8 @@ pub struct Target {
     sqs_url: String,
     sns_url: String,
     chosen: Chosen,
+    /// A profile whose keys and region override those of the environment.
+    own_profile: Option<String>,
 }
 
 impl ConnectorArgs {
@@ -101,37 +104,24 @@ impl ConnectorArgs {
 
 impl Target {
     /// An SQS endpoint, with the SNS endpoint that belongs to it.
-    pub fn new(url: &str, chosen: Chosen) -> Self {
+    fn new(url: &str, chosen: Chosen) -> Self {
         Self {
             sqs_url: url.to_owned(),
             sns_url: endpoints::sns_beside(url),
             chosen,
+            own_profile: None,
         }
     }
 
-    /// Runs a command with a connector, and renews its credentials meanwhile.
-    pub async fn with_connector<T>(
-        &self,
-        command: impl AsyncFnOnce(SqsConnector) -> T,
-    ) -> anyhow::Result<T> {
-        let (connector, mut expires_at) = self.connect()?;
-        let renewal = async {
-            loop {
-                sleep(RENEWAL_INTERVAL).await;
-                if expires_at.is_some_and(|at| at < SystemTime::now() + RENEWAL_MARGIN) {
-                    match self.clone().renew(&connector).await {
-                        Ok(next) => expires_at = next,
-                        Err(error) => warn!(
-                            error = format!("{error:#}"),
-                            "failed to renew the credentials"
-                        ),
-                    }
-                }
-            }
+    /// One of several endpoints of a command, which the environment cannot all describe.
+    pub fn with_profile(url: &str, own_profile: Option<String>, ca_file: Option<PathBuf>) -> Self {
+        let chosen = Chosen {
+            ca_file,
+            ..Chosen::default()
         };
-        tokio::select! {
-            output = command(connector.clone()) => Ok(output),
-            never = renewal => never,
+        Self {
+            own_profile,
+            ..Self::new(url, chosen)
         }
     }
 
@@ -146,9 +136,45 @@ impl Target {
         variables
     }
 
+    /// Runs a command with a connector, and renews its credentials meanwhile.
+    pub async fn with_connector<T>(
+        self,
+        command: impl AsyncFnOnce(SqsConnector) -> T,
+    ) -> anyhow::Result<T> {
+        let (connector, renewal) = self.open()?;
+        tokio::select! {
+            output = command(connector) => Ok(output),
+            never = renewal => match never {},
+        }
+    }
+
+    /// A connector, and the future that renews its credentials.
+    pub fn open(self) -> anyhow::Result<(SqsConnector, impl Future<Output = Infallible>)> {
+        let (connector, mut expires_at) = self.connect()?;
+        let shared = connector.clone();
+        let renewal = async move {
+            loop {
+                sleep(RENEWAL_INTERVAL).await;
+                if expires_at.is_some_and(|at| at < SystemTime::now() + RENEWAL_MARGIN) {
+                    match self.clone().renew(&connector).await {
+                        Ok(next) => expires_at = next,
+                        Err(error) => warn!(
+                            error = format!("{error:#}"),
+                            "failed to renew the credentials"
+                        ),
+                    }
+                }
+            }
+        };
+        Ok((shared, renewal))
+    }
+
     /// A connector, and when its credentials expire.
     fn connect(&self) -> anyhow::Result<(SqsConnector, Option<SystemTime>)> {
-        let (credentials, expires_at) = credentials(&self.chosen, &self.sqs_url)?;
+        let (credentials, expires_at) = match &self.own_profile {
+            Some(name) => profile::credentials_in(name, endpoints::amazon_region(&self.sqs_url))?,
+            None => credentials(&self.chosen, &self.sqs_url)?,
+        };
         let ca_file = self.chosen.ca_file.as_deref();
         let connector = SqsConnector::new(&self.sqs_url, ca_file, credentials, RESPONSE_LIMIT)?;
         Ok((connector.with_sns(&self.sns_url, ca_file)?, expires_at))

@@ -1,0 +1,129 @@
+//! Sends received messages to the destination, and reads the result of each.
+
+use hikyaku_client::retry::is_rejection;
+use hikyaku_client::{BatchResult, CallError};
+use serde_json::{Value, json};
+
+use crate::error::WorkerError;
+use crate::message::Message;
+use crate::queue::{Queue, until_rejected};
+
+/// The errors with which servers reject a whole batch for its size, or for one of its messages.
+const CONTENT_ERRORS: [&str; 5] = [
+    "BatchRequestTooLong",
+    "InvalidAttributeValue",
+    "InvalidMessageContents",
+    "InvalidParameterValue",
+    "MessageAttributesInvalid",
+];
+
+/// What became of one message.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    Acknowledged,
+    /// Another attempt may succeed.
+    Failed(CallError),
+    /// The destination does not accept this message.
+    Rejected(CallError),
+}
+
+/// Sends up to ten messages in any order, and returns an outcome for each. Retries throughout an outage.
+pub(super) async fn send(
+    queue: &Queue,
+    messages: &[&Message],
+) -> Result<Vec<Outcome>, WorkerError> {
+    let (mut outcomes, mut size) = (Vec::new(), messages.len());
+    while outcomes.len() < messages.len() {
+        let batch = &messages[outcomes.len()..][..size];
+        let entries = batch.iter().map(|message| entry(message, queue.is_fifo()));
+        let request = queue.batch("SendMessageBatch", entries);
+        let mut is_tolerated = until_rejected();
+        let should_retry = |error: &CallError| !is_about_content(error) && is_tolerated(error);
+        match queue.sqs.retry::<BatchResult>(&request, should_retry).await {
+            Ok(result) => {
+                outcomes.extend((0..size).map(|index| outcome(&result, &index.to_string())))
+            }
+            Err(error) if !is_about_content(&error) => return Err(queue.rejected(&request, error)),
+            Err(error) if size == 1 => outcomes.push(Outcome::Rejected(error)),
+            Err(_) => size = 1,
+        }
+    }
+    Ok(outcomes)
+}
+
+fn is_about_content(error: &CallError) -> bool {
+    matches!(error, CallError::Refused { status: 413, .. })
+        || CONTENT_ERRORS
+            .iter()
+            .any(|code| error.code().contains(code))
+}
+
+fn entry(message: &Message, is_fifo: bool) -> Value {
+    let mut entry = json!({ "MessageBody": message.body });
+    for (name, attribute) in &message.message_attributes {
+        let data_type = &attribute.data_type;
+        entry["MessageAttributes"][name] = match data_type.starts_with("Binary") {
+            true => json!({ "DataType": data_type, "BinaryValue": attribute.binary_value }),
+            false => json!({ "DataType": data_type, "StringValue": attribute.string_value }),
+        };
+    }
+    if let Some(header) = message.attribute("AWSTraceHeader") {
+        entry["MessageSystemAttributes"]["AWSTraceHeader"] =
+            json!({ "DataType": "String", "StringValue": header });
+    }
+    let id = message.id.as_str();
+    if let Some(group) = message
+        .attribute("MessageGroupId")
+        .or(is_fifo.then_some(id))
+    {
+        entry["MessageGroupId"] = group.into();
+    }
+    if is_fifo {
+        // The original deduplication id would drop messages that were sent hours apart.
+        entry["MessageDeduplicationId"] = id.into();
+    } else {
+        // The message has had its delay in the source.
+        entry["DelaySeconds"] = 0.into();
+    }
+    entry
+}
+
+fn outcome(result: &BatchResult, id: &str) -> Outcome {
+    let Some(failure) = result.failure(id) else {
+        return match result.successful().any(|entry| entry.id == id) {
+            true => Outcome::Acknowledged,
+            false => Outcome::Failed(CallError::NotUnderstood(
+                "an entry has no result".to_owned(),
+            )),
+        };
+    };
+    let error = CallError::Refused {
+        status: if failure.sender_fault { 400 } else { 500 },
+        code: failure.code.clone(),
+        message: failure.message.clone().unwrap_or_default(),
+    };
+    match is_rejection(&error) {
+        true => Outcome::Rejected(error),
+        false => Outcome::Failed(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Outcome::{Acknowledged, Failed, Rejected};
+    use super::{BatchResult, outcome};
+
+    #[test]
+    fn only_a_listed_success_is_acknowledged_and_a_limit_is_no_rejection() {
+        let response = br#"{"Successful": [{"Id": "0"}], "Failed": [
+            {"Id": "1", "Code": "InvalidParameterValue", "SenderFault": true},
+            {"Id": "2", "Code": "OverLimit", "SenderFault": true},
+            {"Id": "3", "Code": "InternalError", "SenderFault": false}]}"#;
+        let result = BatchResult::from_json(response).unwrap();
+        let outcomes = ["0", "1", "2", "3", "4"].map(|id| outcome(&result, id));
+        assert!(matches!(
+            outcomes,
+            [Acknowledged, Rejected(_), Failed(_), Failed(_), Failed(_)]
+        ));
+    }
+}
