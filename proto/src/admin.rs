@@ -214,6 +214,20 @@ pub struct RestoreMessagesRequest {
     /// at most one for each queue
     #[prost(message, repeated, tag = "1")]
     pub batches: ::prost::alloc::vec::Vec<RestoredBatch>,
+    /// instead of batches; 0.9 returns no progress for them
+    #[prost(message, repeated, tag = "2")]
+    pub checks: ::prost::alloc::vec::Vec<CheckedBatch>,
+    /// tenants with data keys that the bodies need; they are not stored
+    #[prost(message, repeated, tag = "3")]
+    pub key_owners: ::prost::alloc::vec::Vec<SavedRecord>,
+}
+/// Messages that are decrypted and decoded, but not stored.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckedBatch {
+    #[prost(message, optional, tag = "1")]
+    pub queue: ::core::option::Option<SavedRecord>,
+    #[prost(message, optional, tag = "2")]
+    pub batch: ::core::option::Option<RestoredBatch>,
 }
 /// Consecutive messages for a queue that is being restored, or entries for a journal.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -249,6 +263,9 @@ pub struct RestoredProgress {
     /// messages that were skipped
     #[prost(uint32, tag = "2")]
     pub unreadable: u32,
+    /// for an empty batch, how many the queue holds
+    #[prost(uint64, optional, tag = "3")]
+    pub messages: ::core::option::Option<u64>,
 }
 /// Opens queues that have all their messages.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -258,6 +275,9 @@ pub struct FinishRestoreRequest {
     /// those of them that stay paused
     #[prost(uint64, repeated, tag = "2")]
     pub paused: ::prost::alloc::vec::Vec<u64>,
+    /// other queues, which are deleted if their restore is unfinished
+    #[prost(uint64, repeated, tag = "3")]
+    pub abandoned: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinishRestoreResponse {}
@@ -321,6 +341,9 @@ pub struct Survey {
     /// absent: unknown
     #[prost(message, optional, tag = "45")]
     pub format: ::core::option::Option<FormatStatus>,
+    /// the ids of their backups
+    #[prost(string, repeated, tag = "60")]
+    pub unfinished_restores: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A fault that a node or router detected in itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

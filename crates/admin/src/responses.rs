@@ -16,6 +16,7 @@ pub fn survey(answered_by: u64, survey: &ClusterStatus) -> wire::Survey {
         cluster_id: survey.cluster.cluster_id.to_be_bytes().to_vec().into(),
         replication: survey.cluster.replication.into(),
         current: survey.current,
+        unfinished_restores: survey.unfinished_restores.clone(),
         conditions: survey.conditions.iter().map(condition).collect(),
         format: survey.current.then_some(wire::FormatStatus {
             level: survey.format_level.0,

@@ -54,6 +54,7 @@ pub use audit::trail::{AuditRule, AuditTrail, AuditUnavailable};
 pub use consumer::Consumer;
 pub use encryption::cipher::is_ciphertext;
 pub use encryption::error::KeyError;
+pub use encryption::supplied_keys::SuppliedKeys;
 pub use encryption::wrapping::{KeyBytes, KeyService, WrappingKeys};
 pub use formats::finalize::{Finalization, FinalizeError, MemberSupport};
 pub use founding::{

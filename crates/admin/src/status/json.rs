@@ -20,6 +20,7 @@ pub fn cluster(survey: &wire::Survey, problems: &[String]) -> serde_json::Value 
         "led": survey.groups.iter().filter(|it| it.leader.is_some()).count(),
         "moving": moving(survey),
         "may_fail": may_fail(survey),
+        "unfinished_restores": survey.unfinished_restores,
         "troubles": problems,
         "conditions": survey.conditions.iter().map(condition).collect::<Vec<_>>(),
     })

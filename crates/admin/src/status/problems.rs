@@ -47,6 +47,12 @@ pub fn problems(survey: &wire::Survey) -> Vec<String> {
             problems.push(format!("{name} has {voters} of {wanted} replicas"));
         }
     }
+    for backup in &survey.unfinished_restores {
+        problems.push(format!(
+            "the restore of backup {backup} is unfinished, so its queues are closed and backups are incomplete: unless it \
+             is still running, repeat its command with `--backup {backup}`, or run `hikyaku backup abandon`"
+        ));
+    }
     problems
 }
 
@@ -234,6 +240,7 @@ mod tests {
             current: true,
             conditions: Vec::new(),
             format: None,
+            unfinished_restores: Vec::new(),
             nodes: (1..=3).map(|it| node(it, NodeState::Active)).collect(),
             groups: vec![group(0, &[1, 2, 3]), group(1, &[2, 3, 1])],
         }

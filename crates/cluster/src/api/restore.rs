@@ -8,16 +8,20 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use hikyaku_metadata::{
-    Feature, FinishRestore, KeyRing, MergeKeyRing, QueueRecord, RestoreError, TenantId,
+    DeleteQueueError, Feature, FinishRestore, KeyRing, MergeKeyRing, QueueRecord, RestoreError,
+    TenantId, TenantRecord,
 };
 use hikyaku_queue::{
-    Item, MessageState, Name, Operation, PartitionId, Reply, Restore, RestoredAs, RestoredMessage,
+    Item, MessageState, Name, Operation, PartitionId, QueueId, Reply, Restore, RestoredAs,
+    RestoredMessage,
 };
 
 use super::messages::unexpected;
 use super::queues::ControlError;
 use crate::encryption::cipher::is_ciphertext;
 use crate::encryption::error::KeyError;
+use crate::encryption::supplied_keys::SuppliedKeys;
+use crate::metadata::control_plane::ControlUnavailable;
 use crate::node::Node;
 use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, stamp, unstamp};
 use crate::router::{CallError, Request};
@@ -77,11 +81,41 @@ impl Node {
         self.wait_for_level(Feature::Restore.level()).await
     }
 
+    /// Unwraps the data keys of a record for one request. Fails only if the key service is unreachable.
+    pub async fn supply_keys(
+        &self,
+        owner: &TenantRecord,
+        keys: &mut SuppliedKeys,
+    ) -> Result<(), KeyError> {
+        keys.add(owner, &self.view().keys).await
+    }
+
+    /// Like [`Node::restore_messages`], but stores nothing. The queue need not exist.
+    pub async fn check_messages(
+        &self,
+        queue: &QueueRecord,
+        messages: Vec<Incoming>,
+        keys: &SuppliedKeys,
+        skips_unreadable: bool,
+    ) -> Result<u32, RestoreMessagesError> {
+        let mut skipped = 0;
+        for message in messages {
+            match self.decode_incoming(queue, message, keys).await {
+                Ok(_) => {}
+                Err(RestoreMessagesError::Unreadable(..)) if skips_unreadable => skipped += 1,
+                Err(error) => return Err(error),
+            }
+            tokio::task::consume_budget().await;
+        }
+        Ok(skipped)
+    }
+
     /// Adds consecutive messages to a queue. Returns how many were skipped as unreadable.
     pub async fn restore_messages(
         &self,
         queue: &QueueRecord,
         messages: Vec<Incoming>,
+        keys: &SuppliedKeys,
         skips_unreadable: bool,
     ) -> Result<u32, RestoreMessagesError> {
         if messages
@@ -92,7 +126,7 @@ impl Node {
         }
         let (mut parts, mut skipped) = (BTreeMap::<_, Vec<_>>::new(), 0);
         for message in messages {
-            let prepared = match self.prepare(queue, message).await {
+            let prepared = match self.prepare(queue, message, keys).await {
                 Err(RestoreMessagesError::Unreadable(..)) if skips_unreadable => {
                     skipped += 1;
                     continue;
@@ -132,16 +166,33 @@ impl Node {
         &self,
         queue: &QueueRecord,
         message: Incoming,
+        keys: &SuppliedKeys,
     ) -> Result<Prepared, RestoreMessagesError> {
+        let number = message.number;
+        let (message, body, sent_at_ms) = self.decode_incoming(queue, message, keys).await?;
+        let sealed = self.seal(queue.tenant, body.into()).await;
+        let body = sealed.map_err(|error| RestoreMessagesError::Unavailable(error.to_string()))?;
+        Ok((number, message, stamp(&body, sent_at_ms)))
+    }
+
+    /// Returns the message, its plaintext body and its time of sending.
+    async fn decode_incoming(
+        &self,
+        queue: &QueueRecord,
+        message: Incoming,
+        keys: &SuppliedKeys,
+    ) -> Result<(RestoredMessage, Vec<u8>, u64), RestoreMessagesError> {
         let starting = || RestoreMessagesError::Unavailable("the node is starting".to_owned());
         let formats = self.relays().settings().ok_or_else(starting)?;
-        let number = message.number;
         let undecodable = || RestoreMessagesError::Unreadable("its format is unknown".to_owned());
         let (stamp_ms, body) = unstamp(message.body).ok_or_else(undecodable)?;
-        let body = self.open(body).await.map_err(|error| match error {
-            KeyError::Unreachable(text) => RestoreMessagesError::Unavailable(text),
-            lost => RestoreMessagesError::Unreadable(lost.to_string()),
-        })?;
+        let body = keys
+            .open(body, &self.view().keys)
+            .await
+            .map_err(|error| match error {
+                KeyError::Unreachable(text) => RestoreMessagesError::Unavailable(text),
+                lost => RestoreMessagesError::Unreadable(lost.to_string()),
+            })?;
         let (decoded, kind, sent_at_ms) = match message.kind {
             IncomingKind::Waiting {
                 state,
@@ -161,10 +212,11 @@ impl Node {
             }
         };
         let (message, body) = decoded.ok_or_else(undecodable)?;
-        let sealed = self.seal(queue.tenant, body.into()).await;
-        let body = sealed.map_err(|error| RestoreMessagesError::Unavailable(error.to_string()))?;
-        let body = stamp(&body, sent_at_ms.unwrap_or(stamp_ms));
-        Ok((number, RestoredMessage { message, kind }, body))
+        Ok((
+            RestoredMessage { message, kind },
+            body,
+            sent_at_ms.unwrap_or(stamp_ms),
+        ))
     }
 
     /// Adds messages to one partition of a queue, in order. Returns its high-water mark.
@@ -203,6 +255,18 @@ impl Node {
         let spread = queue.descriptor.spread.iter();
         let marks = try_join_all(spread.map(|it| self.restore_into(queue, *it, Vec::new())));
         Ok(marks.await?.into_iter().max().unwrap_or(0))
+    }
+
+    /// Deletes a queue, topic or buffer, unless this node's catalogue shows its restore as finished.
+    pub async fn abandon_restore(&self, queue: QueueId) -> Result<(), ControlUnavailable> {
+        let record = self.catalogue().get(queue);
+        if !record.is_some_and(|record| record.is_restoring()) {
+            return Ok(());
+        }
+        match self.delete_queue(queue).await {
+            Ok(()) | Err(ControlError::Refused(DeleteQueueError::NoSuchQueue(_))) => Ok(()),
+            Err(ControlError::Unavailable(error)) => Err(error),
+        }
     }
 
     /// Opens a restored queue. Returns when every partition knows.

@@ -51,6 +51,8 @@ pub struct ClusterStatus {
     pub space: BTreeMap<u64, DiskSpace>,
     /// The version and the commit of the program on the nodes that answered and know it.
     pub releases: BTreeMap<u64, String>,
+    /// The ids of the backups whose restore is running or was interrupted.
+    pub unfinished_restores: Vec<String>,
 }
 
 /// The answer of one node.
@@ -145,6 +147,7 @@ impl Node {
             lags,
             space,
             releases,
+            unfinished_restores: Vec::from_iter(self.catalogue().unfinished_restores()),
         })
     }
 

@@ -7,5 +7,6 @@ pub mod data_keys;
 pub mod error;
 pub mod monitor;
 pub mod reports;
+pub mod supplied_keys;
 pub mod tenant_keys;
 pub mod wrapping;

@@ -7,7 +7,7 @@
 mod tenants;
 mod topics;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockWriteGuard};
@@ -108,6 +108,16 @@ impl Catalogue {
             .values()
             .filter(|it| it.tenant != TenantId::SYSTEM && !it.role().is_hidden())
             .cloned()
+            .collect()
+    }
+
+    /// The backups whose restore has not opened all its queues, topics and buffers. Reads every queue.
+    pub fn unfinished_restores(&self) -> BTreeSet<String> {
+        let state = self.read();
+        let queues = state.records.queues.values();
+        queues
+            .filter(|queue| queue.is_restoring())
+            .filter_map(QueueRecord::restoring_from)
             .collect()
     }
 

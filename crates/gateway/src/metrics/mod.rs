@@ -150,6 +150,10 @@ impl Metrics {
 }
 
 fn write_backup(page: &mut String, node: &Node) {
+    write_metrics! { page;
+        gauge hikyaku_restores_unfinished "Backups whose restore into the cluster is running or was interrupted." =>
+            node.catalogue().unfinished_restores().len();
+    }
     if let Some(at_ms) = node.last_backup_ms() {
         write_metrics! { page;
             gauge hikyaku_backup_last_success_timestamp_seconds "When the latest complete backup of the cluster ended." =>

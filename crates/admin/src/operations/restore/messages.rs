@@ -3,9 +3,9 @@
 use futures_util::{StreamExt, TryStreamExt, stream};
 use hikyaku_cluster::{
     AuditRule, CallError, Incoming, IncomingKind, JournalError, JournalSource, Node,
-    RestoreMessagesError, RestoredEntry,
+    RestoreMessagesError, RestoredEntry, SuppliedKeys,
 };
-use hikyaku_metadata::QueueRole;
+use hikyaku_metadata::{QueueRecord, QueueRole, RecordChange, Update};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::saved_message::Kind;
 use hikyaku_queue::{
@@ -13,7 +13,8 @@ use hikyaku_queue::{
 };
 use tonic::Status;
 
-use super::target::finalized_node;
+use super::records::decode;
+use super::target::{finalized_node, require_encryption};
 use crate::operations::request::unavailable;
 use crate::service::Call;
 
@@ -30,20 +31,58 @@ pub(crate) async fn restore(
     let node = finalized_node(call).await?;
     let count: usize = request.batches.iter().map(|it| it.messages.len()).sum();
     call.audit.record("messages", count);
+    if !request.checks.is_empty() {
+        call.audit.record("dry_run", true);
+    }
     call.audit.begin(AuditRule::Buffered).await?;
     node.read_barrier().await.map_err(unavailable)?;
-    let batches = stream::iter(request.batches).map(|it| restore_batch(&node, it));
-    let progress = batches.buffered(CONCURRENT_QUEUES).try_collect().await?;
+    let keys = supplied_keys(&node, &request.key_owners).await?;
+    let batches = stream::iter(request.batches).map(|it| restore_batch(&node, it, &keys));
+    let mut progress: Vec<_> = batches.buffered(CONCURRENT_QUEUES).try_collect().await?;
+    for check in request.checks {
+        progress.push(check_batch(&node, check, &keys).await?);
+    }
     Ok(wire::RestoreMessagesResponse { progress })
+}
+
+async fn supplied_keys(node: &Node, owners: &[wire::SavedRecord]) -> Result<SuppliedKeys, Status> {
+    let mut keys = SuppliedKeys::default();
+    for owner in owners {
+        let RecordChange::Tenant(Update::Put(owner)) = decode(owner)? else {
+            return Err(invalid());
+        };
+        let supplied = node.supply_keys(&owner, &mut keys).await;
+        supplied.map_err(|outage| Status::unavailable(outage.to_string()))?;
+    }
+    if keys.has_usable() {
+        require_encryption(node)?;
+    }
+    Ok(keys)
+}
+
+async fn check_batch(
+    node: &Node,
+    check: wire::CheckedBatch,
+    keys: &SuppliedKeys,
+) -> Result<wire::RestoredProgress, Status> {
+    let batch = check.batch.filter(is_well_formed).ok_or_else(invalid)?;
+    let RecordChange::Queue(Update::Put(queue)) = decode(&check.queue.ok_or_else(invalid)?)? else {
+        return Err(invalid());
+    };
+    let skips_unreadable = batch.skips_unreadable;
+    let checked = node.check_messages(&queue, incoming(&queue, batch)?, keys, skips_unreadable);
+    Ok(wire::RestoredProgress {
+        unreadable: checked.await.map_err(|error| failure(&queue, error))?,
+        ..Default::default()
+    })
 }
 
 async fn restore_batch(
     node: &Node,
     batch: wire::RestoredBatch,
+    keys: &SuppliedKeys,
 ) -> Result<wire::RestoredProgress, Status> {
-    let count = batch.messages.len();
-    let is_rising = batch.numbers.is_sorted_by(|one, next| one < next);
-    if batch.bodies.len() != count || batch.numbers.len() != count || !is_rising {
+    if !is_well_formed(&batch) {
         return Err(invalid());
     }
     let mut progress = wire::RestoredProgress::default();
@@ -53,18 +92,6 @@ async fn restore_batch(
     let queue = node.catalogue().get(QueueId(batch.queue));
     let queue = queue
         .ok_or_else(|| Status::failed_precondition("a queue was deleted during its restore"))?;
-    let failure = |error: RestoreMessagesError| {
-        let text = format!("queue {} of tenant {}: {error}", queue.name, queue.tenant);
-        match error {
-            RestoreMessagesError::Unreadable(..)
-            | RestoreMessagesError::Call(
-                CallError::QueueGone | CallError::DiskFull | CallError::MemoryFull,
-            ) => Status::failed_precondition(text),
-            RestoreMessagesError::Unavailable(_) | RestoreMessagesError::Call(_) => {
-                Status::unavailable(text)
-            }
-        }
-    };
     if !queue.is_restoring() {
         let text = format!(
             "queue {} of tenant {} is not being restored; another run may have finished it",
@@ -72,13 +99,26 @@ async fn restore_batch(
         );
         return Err(Status::failed_precondition(text));
     }
-    if count == 0 {
-        progress.mark = node
-            .restore_mark(&queue)
-            .await
-            .map_err(|it| failure(it.into()))?;
+    if batch.messages.is_empty() {
+        let failed = |error: CallError| failure(&queue, error.into());
+        progress.mark = node.restore_mark(&queue).await.map_err(failed)?;
+        let counts = node.counts(&queue).await.map_err(failed)?;
+        progress.messages = Some(counts.visible + counts.in_flight + counts.delayed);
         return Ok(progress);
     }
+    let skips_unreadable = batch.skips_unreadable;
+    let restored = node.restore_messages(&queue, incoming(&queue, batch)?, keys, skips_unreadable);
+    progress.unreadable = restored.await.map_err(|error| failure(&queue, error))?;
+    Ok(progress)
+}
+
+fn is_well_formed(batch: &wire::RestoredBatch) -> bool {
+    let count = batch.messages.len();
+    let is_rising = batch.numbers.is_sorted_by(|one, next| one < next);
+    batch.bodies.len() == count && batch.numbers.len() == count && is_rising
+}
+
+fn incoming(queue: &QueueRecord, batch: wire::RestoredBatch) -> Result<Vec<Incoming>, Status> {
     let parts = batch
         .numbers
         .into_iter()
@@ -92,10 +132,20 @@ async fn restore_batch(
         };
         fits.then_some(Incoming { number, kind, body })
     });
-    let messages = messages.collect::<Option<_>>().ok_or_else(invalid)?;
-    let restored = node.restore_messages(&queue, messages, batch.skips_unreadable);
-    progress.unreadable = restored.await.map_err(failure)?;
-    Ok(progress)
+    messages.collect::<Option<_>>().ok_or_else(invalid)
+}
+
+fn failure(queue: &QueueRecord, error: RestoreMessagesError) -> Status {
+    let text = format!("queue {} of tenant {}: {error}", queue.name, queue.tenant);
+    match error {
+        RestoreMessagesError::Unreadable(..)
+        | RestoreMessagesError::Call(
+            CallError::QueueGone | CallError::DiskFull | CallError::MemoryFull,
+        ) => Status::failed_precondition(text),
+        RestoreMessagesError::Unavailable(_) | RestoreMessagesError::Call(_) => {
+            Status::unavailable(text)
+        }
+    }
 }
 
 async fn restore_journal(node: &Node, batch: wire::RestoredBatch) -> Result<(), Status> {

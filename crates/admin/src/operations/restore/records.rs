@@ -1,4 +1,4 @@
-//! Restores catalogue records, and opens restored queues.
+//! Restores catalogue records, and opens or abandons restored queues.
 
 use std::fmt::Display;
 
@@ -13,7 +13,7 @@ use hikyaku_queue::QueueId;
 use std::sync::Arc;
 use tonic::Status;
 
-use super::target::finalized_node;
+use super::target::{finalized_node, require_encryption};
 use crate::operations::request::{reply, unavailable};
 use crate::service::Call;
 
@@ -67,10 +67,8 @@ async fn check_keys(node: &Node, tenant: &TenantRecord) -> Result<wire::Restored
         Err(KeyError::Unreachable(text)) => return Err(Status::unavailable(text)),
         Err(missing) => return Ok(outcome(Err(missing))),
     }
-    if !tenant.ring.is_empty() && node.catalogue().activation().is_none() {
-        return Err(Status::failed_precondition(
-            "the backup is encrypted, but this cluster would store it as plaintext; run `hikyaku encryption enable` first",
-        ));
+    if !tenant.ring.is_empty() {
+        require_encryption(node)?;
     }
     let opened = tenant.keys.iter().try_for_each(|(id, key)| {
         let sealing = node.wrapping_keys().sealing.as_ref();
@@ -83,7 +81,7 @@ async fn check_keys(node: &Node, tenant: &TenantRecord) -> Result<wire::Restored
     Ok(outcome(opened))
 }
 
-fn decode(record: &wire::SavedRecord) -> Result<RecordChange, Status> {
+pub(super) fn decode(record: &wire::SavedRecord) -> Result<RecordChange, Status> {
     let kind = RecordKind::try_from(record.kind);
     let decoded = kind.and_then(|kind| RecordChange::decode(kind, &[], Some(&record.value)));
     decoded.map_err(|error| Status::invalid_argument(format!("cannot decode a record: {error}")))
@@ -163,11 +161,22 @@ pub(crate) async fn finish(
     request: wire::FinishRestoreRequest,
 ) -> Result<wire::FinishRestoreResponse, Status> {
     let node = finalized_node(call).await?;
-    if request.queues.len().max(request.paused.len()) > RECORDS_MAX {
+    let lists = [&request.queues, &request.paused, &request.abandoned];
+    if lists.iter().any(|queues| queues.len() > RECORDS_MAX) {
         return Err(Status::invalid_argument("too many queues"));
     }
     call.audit.record("queues", request.queues.len());
+    if !request.abandoned.is_empty() {
+        call.audit.record("abandoned", request.abandoned.len());
+    }
     call.audit.begin(AuditRule::Buffered).await?;
+    if !request.abandoned.is_empty() {
+        node.read_barrier().await.map_err(unavailable)?;
+        let abandon = |queue: &u64| node.abandon_restore(QueueId(*queue));
+        try_join_all(request.abandoned.iter().map(abandon))
+            .await
+            .map_err(unavailable)?;
+    }
     let finished = try_join_all(request.queues.iter().map(|queue| {
         node.finish_restore(FinishRestore {
             queue: QueueId(*queue),

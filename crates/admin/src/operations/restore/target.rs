@@ -18,3 +18,13 @@ pub(super) async fn finalized_node(call: &Call<'_>) -> Result<Arc<Node>, Status>
         )),
     }
 }
+
+/// Fails unless the cluster would encrypt the messages that it decrypts from a backup.
+pub(super) fn require_encryption(node: &Node) -> Result<(), Status> {
+    match node.catalogue().activation() {
+        Some(_) => Ok(()),
+        None => Err(Status::failed_precondition(
+            "the backup is encrypted, but this cluster would store it as plaintext; run `hikyaku encryption enable` first",
+        )),
+    }
+}
