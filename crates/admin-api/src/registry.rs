@@ -9,7 +9,8 @@ use crate::operations::{
 use crate::replays::{CancelReplay, DescribeReplay, ReplayDescription, StartReplay};
 use crate::topics::{
     CreateTopic, DeleteTopic, DescribeTopic, ListTopics, Publish, Published, ResourceArn,
-    Subscribe, TopicDescription, TopicPage, Unsubscribe, UpdateSubscription, UpdateTopic,
+    ResumeSubscription, Subscribe, TopicDescription, TopicPage, Unsubscribe, UpdateSubscription,
+    UpdateTopic,
 };
 use crate::v1::{self, ApiOperation, Page};
 

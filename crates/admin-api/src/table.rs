@@ -82,6 +82,7 @@ macro_rules! admin_operations {
             DeleteTopic -> (), ManageQueues, Change, Always, [TopicName];
             Subscribe -> ResourceArn, ManageQueues, Change, Buffered, [Topic, Endpoint, Attributes];
             UpdateSubscription -> (), ManageQueues, Change, Buffered, [SubscriptionArn, Attributes];
+            ResumeSubscription -> (), ManageQueues, Change, Buffered, [SubscriptionArn];
             Unsubscribe -> (), ManageQueues, Change, Always, [SubscriptionArn];
             Publish -> Published, ManageQueues, Change, Buffered, [Topic, MessageGroupId];
         }

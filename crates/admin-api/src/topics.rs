@@ -83,6 +83,9 @@ pub struct SubscriptionDescription {
     pub other_owner: Option<String>,
     /// `Confirmed`, `PendingConfirmation` or `Deleted`. Only a confirmed subscription gets messages.
     pub state: String,
+    /// Whether a restore has paused its HTTP deliveries. Its messages wait meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
     /// The attributes that can be changed and differ from their defaults.
     pub attributes: BTreeMap<String, String>,
     /// Messages that reached the endpoint.
@@ -186,6 +189,14 @@ pub struct UpdateSubscription {
     pub arn: String,
     /// The attributes to set. An empty value restores the default.
     pub attributes: BTreeMap<String, String>,
+}
+
+/// Resumes the deliveries of a subscription. Succeeds if it is not paused.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct ResumeSubscription {
+    /// The subscription's ARN.
+    pub arn: String,
 }
 
 /// Deletes a subscription in any state.

@@ -28,6 +28,10 @@ export function problemOf(subscription, nowMs) {
     const explanation = "It gets no messages, because its unsubscribe link was used.";
     return { severity: "warn", title: "unsubscribed", explanation };
   }
+  if (subscription.Paused) {
+    const explanation = 'A restore has paused it. Its messages wait for "hikyaku topic resume".';
+    return { severity: "warn", title: "paused", explanation };
+  }
   const isRecent = LastError !== undefined && nowMs - LastError.Timestamp < RECENT_MS;
   const undelivered = Denied + Failed;
   if (undelivered > 0 && (Delivered === 0 || isRecent)) {

@@ -116,6 +116,7 @@ export interface Subscription {
   /** A queue's ARN, or a URL. */
   Endpoint: string;
   State: "Confirmed" | "PendingConfirmation" | "Deleted";
+  Paused?: boolean;
   Attributes: Record<string, string>;
   Delivered: number;
   Filtered: number;

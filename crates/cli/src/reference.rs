@@ -144,6 +144,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         DEV,
         "hikyaku topic set events SignatureVersion=2\nhikyaku topic set events --subscription mails RawMessageDelivery=true",
     ),
+    ("topic resume", DEV, "hikyaku topic resume events"),
     (
         "topic unsubscribe",
         DEV,

@@ -30,6 +30,7 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
         ("UpdateTopic", "tenant", "", json!({ "Name": "events", "Attributes": { "DisplayName": "a" } })),
         ("Subscribe", "tenant", "", json!({ "Topic": "events", "Endpoint": "orders" })),
         ("UpdateSubscription", "tenant", "", json!({ "Arn": subscription, "Attributes": { "RawMessageDelivery": "true" } })),
+        ("ResumeSubscription", "tenant", "", json!({ "Arn": subscription })),
         ("Unsubscribe", "tenant", "", json!({ "Arn": subscription })),
         ("Publish", "tenant", "", json!({ "Topic": "events", "Message": "a" })),
         ("DeleteTopic", "tenant", "", topic),

@@ -50,6 +50,8 @@ pub(super) async fn describe(
             .and_then(|it| it.queues.get(&buffer_of(record)?));
         let in_buffer = numbers.map_or(0, |it| it.counts.visible + it.counts.in_flight);
         description.backlog += in_buffer;
+        let buffer = catalogue.buffer_of(record);
+        description.paused = buffer.is_some_and(|buffer| buffer.descriptor.paused.queue);
         if let (Some(error), Some(fault)) = (
             &mut description.last_error,
             dead_letter_fault(&call, &topic, record),
@@ -132,6 +134,7 @@ fn describe_subscription(
         other_owner: (record.owner != topic.tenant).then(|| record.owner.to_string()),
         state: state_name(record.state).to_owned(),
         attributes: SubscriptionAttributes(&record.attributes).without_defaults(),
+        paused: false,
         delivered: counts.delivered,
         filtered: counts.filtered,
         denied: counts.denied,

@@ -5,6 +5,7 @@
 
 pub(crate) mod call;
 mod describe_topic;
+mod error;
 mod list_blocked_groups;
 mod list_queue_numbers;
 mod move_messages;
@@ -13,21 +14,19 @@ mod peek_messages;
 mod release_messages;
 mod remove_messages;
 mod replays;
+mod resume_subscription;
 mod selection;
 mod topics;
 
 use hikyaku_admin_api::QueueRequest;
 use hikyaku_admin_api::operations::QueueOperation;
-use hikyaku_cluster::{ControlError, OperateError};
-use hikyaku_metadata::PauseQueueError;
 use hikyaku_sns::error::SnsError;
-use hikyaku_sqs::error::{ErrorCode, SqsError};
+use hikyaku_sqs::error::SqsError;
 use serde::Serialize;
 
 use self::call::Call;
 use crate::services::sns::call::Call as SnsCall;
 use crate::services::sqs::call::NO_OUTPUT;
-use crate::services::sqs::errors;
 
 /// The implementation of an operation.
 trait Handler: QueueOperation {
@@ -53,6 +52,9 @@ pub(crate) async fn run(request: QueueRequest, sns: SnsCall<'_>) -> Result<Vec<u
         QueueRequest::UpdateSubscription(request) => {
             of_topic(topics::update_subscription(request, sns).await)
         }
+        QueueRequest::ResumeSubscription(request) => resume_subscription::resume(request, sns)
+            .await
+            .map(|()| NO_OUTPUT),
         QueueRequest::Unsubscribe(request) => of_topic(topics::unsubscribe(request, sns).await),
         QueueRequest::Publish(request) => of_topic(topics::publish(request, sns).await),
         QueueRequest::ListQueueNumbers(request) => respond(request, call).await,
@@ -82,30 +84,4 @@ fn of_topic(result: Result<impl Serialize, SnsError>) -> Result<Vec<u8>, SqsErro
 fn to_json(response: &impl Serialize) -> Vec<u8> {
     let json = serde_json::to_vec(response).expect("responses have string keys");
     if json == b"null" { NO_OUTPUT } else { json }
-}
-
-/// The error for a change that the cluster rejected or did not confirm.
-fn of_operation(error: OperateError) -> SqsError {
-    match error {
-        OperateError::EarlierMember => SqsError::new(
-            ErrorCode::UnsupportedOperation,
-            "A cluster member runs an older release that does not support this operation. Upgrade it, or \
-             decommission it if it is lost; `hikyaku cluster finalize --dry-run` lists such members.",
-        ),
-        OperateError::OlderLeader(partition) => SqsError::new(
-            ErrorCode::UnsupportedOperation,
-            format!(
-                "The leader of partition {partition} runs a release that does not support this operation. Upgrade \
-                 all nodes to 0.4.0 or later."
-            ),
-        ),
-        OperateError::Control(ControlError::Refused(refusal)) => match refusal {
-            PauseQueueError::NoSuchQueue(_) => SqsError::queue_does_not_exist(),
-            PauseQueueError::NoFifoQueue | PauseQueueError::TooManyGroups => {
-                SqsError::invalid_value_for("MessageGroupId", &refusal.to_string())
-            }
-        },
-        OperateError::Control(ControlError::Unavailable(error)) => errors::of_control(error),
-        OperateError::Call(error) => errors::of_call(error),
-    }
 }

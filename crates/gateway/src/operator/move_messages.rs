@@ -11,9 +11,10 @@ use hikyaku_cluster::OperateError;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::error::SqsError;
 
+use super::Handler;
 use super::call::Call;
+use super::error::of_operation;
 use super::selection::{Match, batches, select};
-use super::{Handler, of_operation};
 
 impl Handler for MoveMessages {
     async fn handle(self, call: &Call<'_>) -> Result<MovedMessages, SqsError> {

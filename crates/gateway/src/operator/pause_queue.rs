@@ -4,8 +4,9 @@ use hikyaku_admin_api::operations::{PauseQueue, PauseTarget, ResumeQueue};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 
+use super::Handler;
 use super::call::Call;
-use super::{Handler, of_operation};
+use super::error::of_operation;
 
 impl Handler for PauseQueue {
     async fn handle(self, call: &Call<'_>) -> Result<(), SqsError> {

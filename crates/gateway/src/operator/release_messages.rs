@@ -3,9 +3,10 @@
 use hikyaku_admin_api::operations::{ReleaseMessages, ReleasedMessages};
 use hikyaku_sqs::error::SqsError;
 
+use super::Handler;
 use super::call::Call;
+use super::error::of_operation;
 use super::selection::{Match, batches, select};
-use super::{Handler, of_operation};
 
 /// Why a message that was found in flight is not released.
 const DELIVERY_ENDED: &str = "it was received again, or its delivery has already ended";

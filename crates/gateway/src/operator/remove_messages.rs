@@ -3,9 +3,10 @@
 use hikyaku_admin_api::operations::{RemoveMessages, RemovedMessages};
 use hikyaku_sqs::error::SqsError;
 
+use super::Handler;
 use super::call::Call;
+use super::error::of_operation;
 use super::selection::{batches, select};
-use super::{Handler, of_operation};
 
 impl Handler for RemoveMessages {
     async fn handle(self, call: &Call<'_>) -> Result<RemovedMessages, SqsError> {

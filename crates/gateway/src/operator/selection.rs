@@ -16,7 +16,7 @@ use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_name::QueueName;
 
 use super::call::Call;
-use super::of_operation;
+use super::error::of_operation;
 use crate::services::sqs::errors;
 
 /// The maximum number of messages in one response.

@@ -52,7 +52,7 @@ pub(super) async fn select_topic(
 }
 
 /// Points the call at a subscription that the tenant has made, or at one to the tenant's topics.
-async fn select_subscription(
+pub(super) async fn select_subscription(
     call: &mut Call<'_>,
     action: Action,
     arn: &str,

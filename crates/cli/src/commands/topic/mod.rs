@@ -22,8 +22,8 @@ use crate::output::{confirm, note};
 use anyhow::{bail, ensure};
 use clap::{Args, Subcommand};
 use hikyaku_admin_api::topics::{
-    CreateTopic, DeleteTopic, DescribeTopic, Subscribe, SubscriptionDescription, TopicDescription,
-    Unsubscribe, UpdateSubscription, UpdateTopic,
+    CreateTopic, DeleteTopic, DescribeTopic, ResumeSubscription, Subscribe,
+    SubscriptionDescription, TopicDescription, Unsubscribe, UpdateSubscription, UpdateTopic,
 };
 use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::subscription_attributes;
@@ -89,6 +89,15 @@ enum Command {
         #[arg(long, value_name = "ENDPOINT")]
         subscription: Option<String>,
     },
+    /// Resume the HTTP subscriptions that a restore has paused. Their waiting messages are then posted.
+    Resume {
+        /// The name of the topic.
+        #[arg(value_parser = topic_name)]
+        topic: String,
+
+        /// Resume only the subscription with this endpoint or ARN.
+        endpoint: Option<String>,
+    },
     /// Delete a subscription.
     Unsubscribe {
         /// The name of the topic.
@@ -138,6 +147,7 @@ impl Topic {
                     Some(endpoint) => set_subscription(tenant, &topic, &endpoint, attributes).await,
                     None => set(tenant, topic, attributes).await,
                 },
+                Command::Resume { topic, endpoint } => resume(tenant, &topic, endpoint).await,
                 Command::Unsubscribe {
                     topic,
                     endpoint,
@@ -277,6 +287,26 @@ async fn check_dead_letter_queue(tenant: &mut TenantQueues, topic_arn: &str, att
 async fn is_missing(tenant: &mut TenantQueues, queue: &str) -> bool {
     let found = arn(tenant, queue).await;
     found.is_err_and(|it| is_missing_queue(&it))
+}
+
+async fn resume(
+    tenant: &mut TenantQueues,
+    topic: &str,
+    endpoint: Option<String>,
+) -> anyhow::Result<()> {
+    let topic = describe(tenant, topic).await?;
+    let only = endpoint
+        .map(|endpoint| subscription_arn(&topic, &endpoint))
+        .transpose()?;
+    let mut resumed = 0;
+    for SubscriptionDescription { arn, paused, .. } in topic.subscriptions {
+        if paused && only.as_ref().is_none_or(|only| *only == arn) {
+            tenant.operate(&ResumeSubscription { arn }).await?;
+            resumed += 1;
+        }
+    }
+    note(&format!("subscriptions resumed: {resumed}"));
+    Ok(())
 }
 
 async fn unsubscribe(

@@ -79,7 +79,10 @@ fn subscriptions(topic: &TopicDescription) -> Table {
         let error = subscription.last_error.as_ref();
         table.row([
             short_endpoint(&topic.arn, &subscription.endpoint),
-            subscription.state.clone(),
+            match subscription.paused {
+                true => format!("{}, paused", subscription.state),
+                false => subscription.state.clone(),
+            },
             subscription.delivered.to_string(),
             subscription.filtered.to_string(),
             subscription.denied.to_string(),
