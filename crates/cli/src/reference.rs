@@ -288,6 +288,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "skip=\"needs a backup\"",
         "hikyaku backup restore s3://backups/hikyaku\nhikyaku backup restore backups --tenant acme --queue orders --as orders-restored",
     ),
+    ("backup abandon", DEV, "hikyaku backup abandon --yes"),
     (
         "backup prune",
         DEV,

@@ -151,7 +151,7 @@ pub use record::tenant_settings::{
     KEY_POLICY_BYTES_MAX, KEY_USE_PRECISION_MS, KeyRestrictions, LABELS_MAX, TenantSettings,
     is_label_key, is_label_value,
 };
-pub use record::token::{TokenDigest, TokenRecord, TokenRole};
+pub use record::token::{TOKENS_MAX, TokenDigest, TokenRecord, TokenRole};
 pub use reply::Reply;
 pub use state::changes::{Changes, Difference};
 pub use state::idempotency_keys::{

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::saved_message::Kind;
 
+use super::body_keys::BodyKeys;
 use super::reader::{Listed, Reader};
 use crate::cluster::{Cluster, incomplete_response};
 use crate::error::Result;
-use crate::manifest::{LIST_MESSAGES_MAX, Manifest, SectionKind};
+use crate::manifest::{LIST_MESSAGES_MAX, Manifest, Section, SectionKind};
 use crate::object::Object;
 use crate::pace::Pace;
 
@@ -30,6 +31,10 @@ pub(super) enum Target {
     Queue { id: u64, mark: u64 },
     /// The journal of this name.
     Journal(String),
+    /// Nowhere: the cluster only decrypts and decodes them for this queue record.
+    Check(wire::SavedRecord),
+    /// Nowhere: they are only read.
+    Discard,
 }
 
 /// The transfer of all messages.
@@ -41,18 +46,43 @@ pub(super) struct Transfer<'a, 'b, C> {
     pub targets: BTreeMap<u64, Target>,
     /// The cluster that was backed up.
     pub source: Bytes,
-    pub counts: Counts,
+    pub keys: BodyKeys<'a>,
+    /// By the queue's id in the backup, also for queues without a target.
+    pub counts: BTreeMap<u64, Counts>,
+    /// Whether a node was too old to check messages.
+    pub has_unchecked: bool,
 }
 
-/// What was sent, including what an earlier run had sent.
+/// The messages of one queue, including those that an earlier run has sent. Each counts once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counts {
     pub messages: u64,
     pub history: u64,
     pub unreadable: u64,
+    /// Sent, but not in the queue at the end.
+    pub missing: u64,
 }
 
-/// The messages of the next request, with their numbers.
+impl Counts {
+    pub fn total(&self) -> u64 {
+        self.messages + self.history + self.unreadable + self.missing
+    }
+
+    fn of_kind(&mut self, number: u64) -> &mut u64 {
+        match number < AFTER_HISTORIES {
+            true => &mut self.history,
+            false => &mut self.messages,
+        }
+    }
+
+    fn skip(&mut self, number: u64, count: u64) {
+        let readable = self.of_kind(number);
+        *readable = readable.saturating_sub(count);
+        self.unreadable += count;
+    }
+}
+
+/// The messages of the next request, with their numbers. Either all or none are of histories.
 #[derive(Default)]
 struct Window {
     messages: Vec<(u64, Listed)>,
@@ -67,9 +97,6 @@ struct Cursor<'a> {
 
 impl<C: Cluster> Transfer<'_, '_, C> {
     pub async fn run(&mut self, manifest: &Manifest) -> Result<()> {
-        if self.targets.is_empty() {
-            return Ok(());
-        }
         let of_kind = |kind| manifest.sections.iter().filter(move |it| it.kind == kind);
         let cursors = of_kind(SectionKind::History).map(|it| Cursor {
             messages: VecDeque::new(),
@@ -77,9 +104,24 @@ impl<C: Cluster> Transfer<'_, '_, C> {
         });
         self.send_histories(cursors.collect()).await?;
         let sections = of_kind(SectionKind::Messages).chain(of_kind(SectionKind::Outboxes));
+        self.send_sections("messages", sections).await
+    }
+
+    /// Sends only the outbox items. Their numbers are then not those of [`Self::run`], so no target may be a queue.
+    pub async fn check_outboxes(&mut self, manifest: &Manifest) -> Result<()> {
+        let sections = manifest.sections.iter();
+        let outboxes = sections.filter(|section| section.kind == SectionKind::Outboxes);
+        self.send_sections("checks", outboxes).await
+    }
+
+    async fn send_sections<'m>(
+        &mut self,
+        stage: &'static str,
+        sections: impl Iterator<Item = &'m Section>,
+    ) -> Result<()> {
         let lists: Vec<_> = sections.flat_map(|it| &it.lists).collect();
         for (position, list) in lists.iter().enumerate() {
-            self.pace.step("messages", position, lists.len());
+            self.pace.step(stage, position, lists.len());
             let first = AFTER_HISTORIES + (position * LIST_MESSAGES_MAX) as u64;
             let mut window = Window::default();
             for (number, message) in (first..).zip(self.reader.list(**list).await?) {
@@ -123,18 +165,18 @@ impl<C: Cluster> Transfer<'_, '_, C> {
     }
 
     async fn add(&mut self, window: &mut Window, number: u64, listed: Listed) -> Result<()> {
-        match self.targets.get(&listed.message.queue) {
+        let queue = listed.message.queue;
+        *self.counts.entry(queue).or_default().of_kind(number) += 1;
+        let previous = window.messages.last().map(|(_, last)| last.message.queue);
+        match self.targets.get(&queue) {
             None => return Ok(()),
-            Some(Target::Journal(_)) => {}
-            Some(Target::Queue { mark, .. }) => {
-                match number < AFTER_HISTORIES {
-                    true => self.counts.history += 1,
-                    false => self.counts.messages += 1,
-                }
-                if number + LIST_MESSAGES_MAX as u64 <= *mark {
-                    return Ok(());
-                }
+            Some(Target::Queue { mark, .. }) if number + LIST_MESSAGES_MAX as u64 <= *mark => {
+                return Ok(());
             }
+            Some(Target::Check(record)) if previous != Some(queue) => {
+                window.bytes += record.value.len()
+            }
+            Some(_) => {}
         }
         window.bytes += listed.size();
         window.messages.push((number, listed));
@@ -147,15 +189,19 @@ impl<C: Cluster> Transfer<'_, '_, C> {
     async fn send(&mut self, window: Window) -> Result<()> {
         let listed: Vec<_> = window.messages.iter().map(|(_, it)| it).collect();
         let (count, bodies) = (listed.len(), self.reader.bodies(&listed).await?);
-        let mut batches = BTreeMap::new();
+        let mut batches = BTreeMap::<u64, wire::RestoredBatch>::new();
         for ((number, Listed { message, .. }), body) in window.messages.into_iter().zip(bodies) {
             let Some(body) = body else {
-                self.counts.unreadable += 1;
+                self.counts
+                    .entry(message.queue)
+                    .or_default()
+                    .skip(number, 1);
                 continue;
             };
-            let batch = batches
-                .entry(message.queue)
-                .or_insert_with(|| self.batch(message.queue));
+            if matches!(self.targets[&message.queue], Target::Discard) {
+                continue;
+            }
+            let batch = batches.entry(message.queue).or_default();
             batch.numbers.push(number);
             batch.messages.push(message);
             batch.bodies.push(body);
@@ -163,34 +209,50 @@ impl<C: Cluster> Transfer<'_, '_, C> {
         if batches.is_empty() {
             return Ok(());
         }
-        let (expected, batches) = (batches.len(), batches.into_values().collect());
-        let response = self
-            .cluster
-            .restore_messages(wire::RestoreMessagesRequest { batches })
-            .await?;
-        if response.progress.len() != expected {
+        let firsts: Vec<_> = batches
+            .iter()
+            .map(|(queue, batch)| (*queue, batch.numbers[0]))
+            .collect();
+        let request = self.request(batches);
+        let is_check = !request.checks.is_empty();
+        let response = self.cluster.restore_messages(request).await?;
+        if is_check && response.progress.is_empty() {
+            self.has_unchecked = true;
+        } else if response.progress.len() != firsts.len() {
             return Err(incomplete_response());
         }
-        self.counts.unreadable += response
-            .progress
-            .iter()
-            .map(|it| u64::from(it.unreadable))
-            .sum::<u64>();
+        for ((queue, number), progress) in firsts.into_iter().zip(response.progress) {
+            let counts = self.counts.entry(queue).or_default();
+            counts.skip(number, progress.unreadable.into());
+        }
         self.pace.transferred(window.bytes, count).await;
         Ok(())
     }
 
-    fn batch(&self, queue: u64) -> wire::RestoredBatch {
-        let mut batch = wire::RestoredBatch {
-            skips_unreadable: self.reader.skipped.is_some(),
+    fn request(&self, batches: BTreeMap<u64, wire::RestoredBatch>) -> wire::RestoreMessagesRequest {
+        let bodies = batches.values().flat_map(|batch| &batch.bodies);
+        let mut request = wire::RestoreMessagesRequest {
+            key_owners: self.keys.needed_for(bodies),
             ..Default::default()
         };
-        match &self.targets[&queue] {
-            Target::Queue { id, .. } => batch.queue = *id,
-            Target::Journal(name) => {
-                (batch.journal, batch.cluster_id) = (name.clone(), self.source.clone())
+        for (queue, mut batch) in batches {
+            batch.skips_unreadable = self.reader.skipped.is_some();
+            match &self.targets[&queue] {
+                Target::Queue { id, .. } => {
+                    batch.queue = *id;
+                    request.batches.push(batch);
+                }
+                Target::Journal(name) => {
+                    (batch.journal, batch.cluster_id) = (name.clone(), self.source.clone());
+                    request.batches.push(batch);
+                }
+                Target::Check(record) => request.checks.push(wire::CheckedBatch {
+                    queue: Some(record.clone()),
+                    batch: Some(batch),
+                }),
+                Target::Discard => {}
             }
         }
-        batch
+        request
     }
 }

@@ -3,15 +3,21 @@
 //! All checks come before the first change. Queues are created paused and closed to senders, filled, and then opened. Each
 //! keeps the id of its backup, so running the same restore again continues it.
 
+pub(crate) mod abandon;
+mod admission;
+mod body_keys;
+mod finish;
 mod messages;
 pub(crate) mod plan;
 mod reader;
 mod records;
 mod revocations;
+pub(crate) mod summary;
 
-use hikyaku_metadata::{Feature, QueueRole, TenantId};
+use std::collections::BTreeMap;
+
+use hikyaku_metadata::{Feature, QueueRecord, RecordChange, TenantId};
 use hikyaku_proto::admin as wire;
-use serde::Serialize;
 
 use crate::catalogue;
 use crate::cluster::Cluster;
@@ -19,11 +25,13 @@ use crate::error::{BackupError, Result, some_of};
 use crate::manifest::Backup;
 use crate::pace::Pace;
 use crate::repository::{Repository, absent};
-use messages::{Counts, Target, Transfer};
+use body_keys::BodyKeys;
+use messages::{Target, Transfer};
 use plan::{Plan, Selection, Sides};
 use reader::Reader;
 use records::RecordWriter;
 use revocations::Revocations;
+use summary::{Restored, Summary};
 
 /// How to restore.
 #[derive(Clone, Debug, Default)]
@@ -34,33 +42,10 @@ pub struct RestoreOptions {
     pub skips_existing: bool,
     /// Whether to leave out what is corrupted or cannot be decrypted, instead of failing.
     pub skips_unreadable: bool,
-    /// Whether to run only the checks.
+    /// Whether HTTP subscriptions post nothing until they are resumed.
+    pub pauses_http_subscriptions: bool,
+    /// Whether to check everything, including each message, and change nothing.
     pub dry_run: bool,
-}
-
-/// What was restored. The counts include what an interrupted run had done for the same queues.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Restored {
-    /// The id of the backup.
-    pub backup: String,
-    /// Tenants that were created or already existed.
-    pub tenants: u64,
-    /// Queues.
-    pub queues: u64,
-    /// Topics.
-    pub topics: u64,
-    /// Subscriptions.
-    pub subscriptions: u64,
-    /// Messages of queues, and undelivered publishes.
-    pub messages: u64,
-    /// Messages of histories and archives.
-    pub history: u64,
-    /// Queues and topics that an earlier run had finished.
-    pub already_restored: u64,
-    /// Messages that were left out as unreadable.
-    pub unreadable: u64,
-    /// What else was left out, and what the operator should know.
-    pub warnings: Vec<String>,
 }
 
 /// Restores a backup, or continues an interrupted restore of it.
@@ -117,87 +102,93 @@ pub async fn restore(
     }
     plan.note_later_policies(&revocations.policies);
     plan.warnings.extend(revocations.warnings);
-    if options.dry_run {
-        return Ok(summary(backup, plan, Counts::default()));
-    }
+    admission::check(&plan, &sides)?;
 
-    pace.step("records", 0, 0);
-    let mut targets = records.write_all(&plan, &sides).await?;
-    let journals = saved
-        .queues
-        .values()
-        .filter(|it| plan.is_whole && it.tenant == TenantId::SYSTEM);
-    targets.extend(journals.map(|it| (it.descriptor.id.0, Target::Journal(it.name.clone()))));
+    let RecordWriter { cluster, request } = records;
     let mut transfer = Transfer {
-        cluster: records.cluster,
+        cluster,
         pace,
         reader: Reader::new(repository, manifest, inventory, options.skips_unreadable),
-        targets,
+        targets: plan.queues.iter().map(check_target).collect(),
         source: hex::decode(&manifest.cluster).unwrap_or_default().into(),
-        counts: Counts::default(),
+        keys: BodyKeys::new(plan.tenants.iter().chain(saved.tenants.values())),
+        counts: BTreeMap::new(),
+        has_unchecked: false,
     };
+    let summary = Summary {
+        contents: &manifest.contents,
+        sides: &sides,
+        plan: &plan,
+        selection: &options.selection,
+        pauses_buffers: options.pauses_http_subscriptions,
+    };
+    let journals = saved.queues.values();
+    let journals: Vec<_> = journals
+        .filter(|queue| plan.is_whole && queue.tenant == TenantId::SYSTEM)
+        .collect();
+    if options.dry_run {
+        for journal in journals {
+            transfer
+                .targets
+                .insert(journal.descriptor.id.0, Target::Discard);
+        }
+        transfer.run(manifest).await.map_err(not_begun)?;
+        return summary.of(&transfer);
+    }
+    if !options.skips_unreadable {
+        // Only these can need the key of a tenant that was not checked.
+        transfer.check_outboxes(manifest).await.map_err(not_begun)?;
+        transfer.counts.clear();
+    }
+
+    transfer.pace.step("records", 0, 0);
+    let mut records = RecordWriter {
+        cluster: &mut *transfer.cluster,
+        request,
+    };
+    transfer.targets = records.write_all(&plan, &sides).await.map_err(unfinished)?;
+    for journal in journals {
+        let target = Target::Journal(journal.name.clone());
+        transfer.targets.insert(journal.descriptor.id.0, target);
+    }
+    transfer.keys.omit(&plan.tenants);
     transfer.run(manifest).await.map_err(unfinished)?;
-    let Transfer {
-        targets,
-        counts,
-        reader,
-        ..
-    } = transfer;
-    plan.warnings.extend(
-        reader
-            .skipped
-            .iter()
-            .flatten()
-            .map(|it| format!("skipped: {it}")),
-    );
-    records.finish(&plan, &targets).await.map_err(unfinished)?;
-    Ok(summary(backup, plan, counts))
+    transfer.count_missing().await.map_err(unfinished)?;
+    if !options.skips_unreadable {
+        let holds_timers = target.format_level >= Feature::RestoreHolds.level().0;
+        transfer.require_all_messages(&plan, holds_timers)?;
+    }
+    let opened = transfer.open_queues(&plan, options.pauses_http_subscriptions);
+    opened.await.map_err(unfinished)?;
+    summary.of(&transfer)
+}
+
+fn check_target(queue: &QueueRecord) -> (u64, Target) {
+    let record = catalogue::saved(&RecordChange::Queue(records::put(queue)));
+    (queue.descriptor.id.0, Target::Check(record))
+}
+
+fn not_begun(error: BackupError) -> BackupError {
+    let advice = match is_skippable(&error) {
+        true => "; leave that out with --skip-unreadable",
+        false => "",
+    };
+    BackupError::Invalid(format!("{error}. Nothing was changed{advice}"))
 }
 
 fn unfinished(error: BackupError) -> BackupError {
-    let text = error.to_string();
-    let flag = match error {
-        BackupError::Corrupted(_) => ", with --skip-unreadable to leave that out",
-        BackupError::Cluster(_) if text.contains("cannot be read") => {
-            ", with --skip-unreadable to leave that out"
-        }
-        _ => "",
+    let flag = match is_skippable(&error) {
+        true => ", with --skip-unreadable to leave that out",
+        false => "",
     };
     BackupError::Invalid(format!(
-        "{text}. Unfinished queues stay closed; run the same command again to continue{flag}"
+        "{error}. Unfinished queues stay closed; run the same command again to continue{flag}, or `hikyaku backup abandon`"
     ))
 }
 
-fn summary(backup: &Backup, plan: Plan, counts: Counts) -> Restored {
-    let mut warnings: Vec<_> = plan
-        .conflicts
-        .iter()
-        .map(|it| format!("skipped: {it}"))
-        .collect();
-    warnings.extend(plan.warnings);
-    let corrupted = backup.manifest.contents.corrupted;
-    if corrupted > 0 {
-        warnings.push(format!(
-            "the backup lacks {corrupted} messages that were corrupted in its cluster"
-        ));
-    }
-    for source in &backup.manifest.contents.unfinished_restores {
-        warnings.push(format!(
-            "the backup lacks the queues that were being restored from backup {source}"
-        ));
-    }
-    let roles = plan.queues.iter().map(|queue| queue.role());
-    let count = |wanted| roles.clone().filter(|role| *role == wanted).count() as u64;
-    Restored {
-        backup: backup.id.clone(),
-        tenants: plan.tenants.iter().filter(|it| !it.state.is_gone()).count() as u64,
-        queues: count(QueueRole::Queue),
-        topics: count(QueueRole::Topic),
-        subscriptions: plan.subscriptions.len() as u64,
-        messages: counts.messages.saturating_sub(counts.unreadable),
-        history: counts.history,
-        already_restored: plan.finished,
-        unreadable: counts.unreadable,
-        warnings,
+fn is_skippable(error: &BackupError) -> bool {
+    match error {
+        BackupError::Cluster(text) => text.contains("cannot be read"),
+        other => matches!(other, BackupError::Corrupted(_)),
     }
 }

@@ -56,6 +56,8 @@ pub(super) struct Plan {
     pub finished: u64,
     /// What exists in the cluster, and so cannot be restored.
     pub conflicts: Vec<String>,
+    /// The ids of the access keys that are left out, because the cluster cannot decrypt them.
+    pub unreadable_keys: Vec<String>,
     pub warnings: Vec<String>,
 }
 
@@ -212,7 +214,7 @@ impl Plan {
                 }
             }
             Some(origin) if !origin.is_complete => self.conflicts.push(format!(
-                "{} is partly restored from another backup (--backup {} finishes it)",
+                "{} is partly restored from another backup (--backup {} finishes it, `hikyaku backup abandon` deletes it)",
                 describe(&queue),
                 origin.backup
             )),
@@ -393,7 +395,7 @@ pub(super) fn describe(queue: &QueueRecord) -> String {
     }
 }
 
-fn find_tenant(saved: &Records, meant: &str) -> Result<TenantId> {
+pub(super) fn find_tenant(saved: &Records, meant: &str) -> Result<TenantId> {
     let mut living = saved.tenants.values().filter(|it| !it.state.is_gone());
     let id = TenantId::parse(meant)
         .ok()

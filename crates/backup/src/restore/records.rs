@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    DEFAULT_PLAN_NAME, QueueRole, RecordChange, RecordKind, TenantRecord, TokenRecord, TokenRole,
-    Update,
+    DEFAULT_PLAN_NAME, RecordChange, RecordKind, TenantRecord, TokenRecord, TokenRole, Update,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
 
+use super::finish::progress_of;
 use super::messages::Target;
 use super::plan::{Plan, Sides, describe};
 use crate::catalogue;
@@ -17,7 +17,7 @@ use crate::cluster::{Cluster, incomplete_response};
 use crate::error::{BackupError, Result, some_of};
 
 /// The most records, and about the most bytes, in one request.
-const REQUEST_RECORDS: usize = 256;
+pub(super) const REQUEST_RECORDS: usize = 256;
 const REQUEST_BYTES: usize = 2 << 20;
 
 /// Writes records to a cluster.
@@ -95,9 +95,10 @@ impl<C: Cluster> RecordWriter<'_, C> {
                 some_of(&each)
             )));
         }
-        failed
-            .iter_mut()
-            .for_each(|(record, _)| record.keys.clear());
+        for (record, _) in &mut failed {
+            plan.unreadable_keys
+                .extend(std::mem::take(&mut record.keys).into_keys());
+        }
         let results = self
             .send(failed.iter().map(|(it, _)| tenant(it)), true)
             .await?;
@@ -130,62 +131,16 @@ impl<C: Cluster> RecordWriter<'_, C> {
             }
         }
 
-        let mut marks = BTreeMap::new();
-        let resumed: Vec<_> = plan
-            .resumed
-            .iter()
-            .filter_map(|it| ids.get(it).copied())
-            .collect();
-        for queues in resumed.chunks(REQUEST_RECORDS) {
-            let empty = |queue: &u64| wire::RestoredBatch {
-                queue: *queue,
-                ..Default::default()
-            };
-            let batches = queues.iter().map(empty).collect();
-            let response = self
-                .cluster
-                .restore_messages(wire::RestoreMessagesRequest { batches })
-                .await?;
-            marks.extend(
-                queues
-                    .iter()
-                    .copied()
-                    .zip(response.progress.iter().map(|it| it.mark)),
-            );
-        }
+        let resumed = plan.resumed.iter().filter_map(|old| ids.get(old).copied());
+        let progress = progress_of(self.cluster, resumed.collect()).await?;
         let target = |id| Target::Queue {
             id,
-            mark: marks.get(&id).copied().unwrap_or(0),
+            mark: progress.get(&id).map_or(0, |progress| progress.mark),
         };
         Ok(ids
             .into_iter()
             .map(|(old, id)| (old.0, target(id)))
             .collect())
-    }
-
-    /// Opens the queues, and then the topics: a repeated restore finds a buffer only through its unfinished topic.
-    pub async fn finish(&mut self, plan: &Plan, targets: &BTreeMap<u64, Target>) -> Result<()> {
-        let (topics, queues): (Vec<_>, Vec<_>) =
-            plan.queues.iter().partition(|queue| match queue.role() {
-                QueueRole::Topic => true,
-                QueueRole::Queue | QueueRole::Buffer => false,
-            });
-        for records in queues
-            .chunks(REQUEST_RECORDS)
-            .chain(topics.chunks(REQUEST_RECORDS))
-        {
-            let mut request = wire::FinishRestoreRequest::default();
-            for record in records {
-                if let Target::Queue { id, .. } = targets[&record.descriptor.id.0] {
-                    request.queues.push(id);
-                    request
-                        .paused
-                        .extend(record.descriptor.paused.queue.then_some(id));
-                }
-            }
-            self.cluster.finish_restore(request).await?;
-        }
-        Ok(())
     }
 }
 
@@ -198,7 +153,7 @@ fn restore_order() -> Vec<RecordKind> {
 /// The records of one kind to restore, each with its description. `ids` has the new id of each restored queue.
 ///
 /// The match has no wildcard, so that a new kind of record does not compile until it is handled.
-fn select(
+pub(super) fn select(
     kind: RecordKind,
     plan: &Plan,
     sides: &Sides<'_>,
@@ -287,7 +242,7 @@ fn tokens<'a>(plan: &Plan, sides: &Sides<'a>) -> Vec<&'a TokenRecord> {
     sides.saved.tokens.values().filter(is_wanted).collect()
 }
 
-fn put<R: hikyaku_metadata::Record>(record: &R) -> Update<R> {
+pub(super) fn put<R: hikyaku_metadata::Record>(record: &R) -> Update<R> {
     Update::Put(Arc::new(record.clone()))
 }
 

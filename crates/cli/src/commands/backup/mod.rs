@@ -1,5 +1,6 @@
 //! `hikyaku backup`: creates, lists, verifies, restores and prunes backups.
 
+mod abandon;
 mod connection;
 mod view;
 
@@ -35,6 +36,8 @@ enum Command {
     Verify(Verify),
     /// Restore everything, one tenant or one queue into a running cluster. Run it again to resume.
     Restore(Restore),
+    /// Delete the queues, topics and subscriptions that an interrupted restore has left closed.
+    Abandon(abandon::Abandon),
     /// Delete old backups, and the objects that only they need.
     Prune(Prune),
 }
@@ -91,10 +94,13 @@ struct Restore {
     /// Leave out what is corrupted or cannot be decrypted, instead of failing.
     #[arg(long)]
     skip_unreadable: bool,
+    /// Post nothing to HTTP subscriptions until `hikyaku topic resume`. Use this for a drill.
+    #[arg(long)]
+    pause_http_subscriptions: bool,
     /// The maximum rate of writing to the cluster; 0 for no limit.
     #[arg(long, value_name = "MIB_PER_SECOND", default_value = "0", value_parser = rate)]
     rate: u64,
-    /// Check names, keys and the presence of objects, but change nothing.
+    /// Check names and keys, and read and decrypt every message, but change nothing.
     #[arg(long)]
     dry_run: bool,
 }
@@ -126,6 +132,7 @@ impl Backup {
                 Command::List(at) => list(at, args).await,
                 Command::Verify(verify) => verify.run(args).await,
                 Command::Restore(restore) => restore.run(args).await,
+                Command::Abandon(abandon) => abandon.run(args).await,
                 Command::Prune(prune) => prune.run(args).await,
             }
         })
@@ -176,7 +183,7 @@ impl Create {
         }
         if let Some(source) = contents.unfinished_restores.first() {
             bail!(Unhealthy(format!(
-                "the backup lacks queues that are being restored; finish `hikyaku backup restore --backup {source}`, or delete them"
+                "the backup lacks queues that are being restored; finish `hikyaku backup restore --backup {source}`, or run `hikyaku backup abandon`"
             )));
         }
         match contents.corrupted {
@@ -270,6 +277,7 @@ impl Restore {
             selection,
             skips_existing: self.skip_existing,
             skips_unreadable: self.skip_unreadable,
+            pauses_http_subscriptions: self.pause_http_subscriptions,
             dry_run: self.dry_run,
         };
         let repository = Repository::open(self.at.location, false)?;
@@ -299,8 +307,14 @@ impl Restore {
                 restored.already_restored
             ));
         }
+        if restored.paused_subscriptions > 0 {
+            note(&format!(
+                "paused HTTP subscriptions: {}; `hikyaku topic resume` starts their deliveries",
+                restored.paused_subscriptions
+            ));
+        }
         if self.dry_run {
-            note("dry run: nothing was changed, and messages were not read or counted");
+            note("dry run: nothing was changed");
         }
         args.output
             .print(&view::restored(&restored), || json!(restored))

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use hikyaku_admin_api::v1::time;
-use hikyaku_backup::{Backup, Corruption, Progress, Pruned, Restored};
+use hikyaku_backup::{Backup, Corruption, LeftOut, Progress, Pruned, Restored};
 use serde_json::{Value, json};
 
 use crate::output::table::{Cell, Table};
@@ -114,6 +114,7 @@ pub fn restored(it: &Restored) -> Table {
         "SUBSCRIPTIONS",
         "MESSAGES",
         "HISTORY",
+        "LEFT OUT",
     ]);
     let counts = [
         it.tenants,
@@ -126,9 +127,30 @@ pub fn restored(it: &Restored) -> Table {
     table.row(
         [it.backup.clone()]
             .into_iter()
-            .chain(counts.map(|it| it.to_string())),
+            .chain(counts.map(|it| it.to_string()))
+            .chain([left_out(&it.left_out)]),
     );
     table
+}
+
+fn left_out(left_out: &LeftOut) -> String {
+    let counts = [
+        ("tenant", left_out.tenants.len()),
+        ("access key", left_out.access_keys.len()),
+        ("queue", left_out.queues.len()),
+        ("topic", left_out.topics.len()),
+        ("subscription", left_out.subscriptions.len()),
+        ("message", left_out.messages as usize),
+        ("corrupted object", left_out.objects.len()),
+        ("unfinished restore", left_out.unfinished_restores.len()),
+    ];
+    let parts = counts.into_iter().filter_map(|(noun, count)| match count {
+        0 => None,
+        1 => Some(format!("1 {noun}")),
+        _ => Some(format!("{count} {noun}s")),
+    });
+    let text = parts.reduce(|text, part| format!("{text}, {part}"));
+    text.unwrap_or_else(|| "nothing".to_owned())
 }
 
 pub fn pruned(it: &Pruned) -> Table {
