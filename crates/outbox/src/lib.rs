@@ -28,6 +28,8 @@ mod session;
 mod unwritten;
 mod wire;
 
-pub use database::{Database, DatabaseError, DatabaseUrlError, TableName, TableNameError};
+pub use database::{
+    ConnectError, Database, DatabaseError, DatabaseUrlError, TableName, TableNameError,
+};
 pub use relay::{RelayError, relay};
 pub use session::Settings;

@@ -1,35 +1,35 @@
-//! Opens connections to PostgreSQL.
+//! Opens a connection to the first address of PostgreSQL that accepts writes.
 
 use std::error::Error;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fmt, fs, io};
 
+use tokio::net::lookup_host;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use tokio_postgres::config::{Host, SslMode as Negotiation};
+use tokio_postgres::config::{SslMode as Negotiation, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tracing::warn;
 use zeroize::Zeroizing;
 
-use super::error::{DatabaseError, DatabaseUrlError, describe};
-use super::tls::{SslMode, TlsOptions};
-use super::url;
+use super::conninfo;
+use super::error::{ConnectError, DatabaseError, DatabaseUrlError, describe};
+use super::options::{self, Host, Options, SOCKET_DIRECTORIES};
+use super::tls::SslMode;
 
-const DEFAULT_PORT: u16 = 5432;
+/// The default of `connect_timeout`, which applies to each address and includes TLS and the login.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The default of `connect_timeout`, which applies to each address.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The limit for a whole connection attempt, with all addresses, TLS and the login.
-const LOGIN_LIMIT: Duration = Duration::from_secs(30);
+/// The limit for resolving a host name, in which a resolver can try several name servers.
+const LOOKUP_LIMIT: Duration = Duration::from_secs(20);
 
 /// How to connect to PostgreSQL.
 pub struct Database {
-    config: Config,
-    tls: TlsOptions,
+    options: Options,
     password_file: Option<PathBuf>,
 }
 
@@ -40,56 +40,87 @@ pub(crate) struct Connection {
 }
 
 impl Database {
-    /// Reads a libpq URL, with defaults from `PGPASSWORD` and the `PGSSL` variables. A password file overrides other
-    /// passwords, and is read for each connection.
+    /// Reads a connection string of libpq, with defaults from its environment variables. A password file overrides
+    /// other passwords, and is read for each connection.
     ///
     /// # Errors
-    /// When the URL is invalid, or its TLS options contradict each other.
+    /// When the string is invalid, has an unsupported option, or its TLS options contradict each other.
     pub fn new(url: &str, password_file: Option<PathBuf>) -> Result<Self, DatabaseUrlError> {
-        let (mut config, mut tls) = url::parse(url, |name| env::var(name).ok())?;
-        if config.get_connect_timeout().is_none() {
-            config.connect_timeout(CONNECT_TIMEOUT);
-        }
-        // As in libpq, Unix sockets ignore `sslmode`.
-        let mut hosts = config.get_hosts().iter();
-        if config.get_hostaddrs().is_empty() && hosts.all(|host| matches!(host, Host::Unix(_))) {
-            tls.mode = SslMode::Disable;
+        let mut options = options::parse(url, |name| env::var(name).ok())?;
+        options
+            .config
+            .target_session_attrs(TargetSessionAttrs::ReadWrite);
+        if options.hosts.iter().all(is_socket) {
+            options.tls.mode = SslMode::Disable;
         }
         Ok(Self {
-            config,
-            tls,
+            options,
             password_file,
         })
     }
 
     pub(crate) async fn connect(&self) -> Result<Connection, DatabaseError> {
-        let mut config = self.config.clone();
-        if let Some(file) = &self.password_file {
-            config.password(read_password(file)?.trim_end_matches(['\r', '\n']));
+        let tls = MakeRustlsConnect::new(self.options.tls.load()?);
+        let mut failures = Vec::new();
+        for host in &self.options.hosts {
+            let config = self.config(host)?;
+            let mut fail =
+                |error| failures.push((format!("{} port {}", host.name, host.port), error));
+            let addresses = resolve(host).await.unwrap_or_else(|error| {
+                fail(error);
+                Vec::new()
+            });
+            for address in addresses {
+                match self.log_in(config.clone(), address, &tls).await {
+                    Ok(connection) => return Ok(connection),
+                    Err(error) => fail(error),
+                }
+            }
         }
-        let tls = MakeRustlsConnect::new(self.tls.load()?);
-        let connected = timeout(LOGIN_LIMIT, negotiate(config, self.tls.mode, &tls)).await;
-        let connected = connected.map_err(|_| DatabaseError::Timeout(LOGIN_LIMIT))?;
-        connected.map_err(|error| DatabaseError::Connect(self.addresses(), error))
+        Err(DatabaseError::Connect(failures))
     }
 
-    /// The hosts and ports that the driver tries.
-    fn addresses(&self) -> String {
-        let name = |host: &Host| match host {
-            Host::Tcp(name) => name.clone(),
-            Host::Unix(directory) => directory.display().to_string(),
-        };
-        let hosts: Vec<String> = match self.config.get_hostaddrs() {
-            [] => self.config.get_hosts().iter().map(name).collect(),
-            addresses => addresses.iter().map(ToString::to_string).collect(),
-        };
-        let ports = self.config.get_ports();
-        let address = |(index, host): (usize, &String)| {
-            let port = ports.get(index).or(ports.first()).unwrap_or(&DEFAULT_PORT);
-            format!("{host} port {port}")
-        };
-        let addresses: Vec<_> = hosts.iter().enumerate().map(address).collect();
-        addresses.join(", ")
+    fn config(&self, host: &Host) -> Result<Config, DatabaseError> {
+        let mut config = self.options.config.clone();
+        config.host(&host.name).port(host.port);
+        if let Some(file) = &self.password_file {
+            config.password(read_password(file)?.trim_end_matches(['\r', '\n']));
+        } else if config.get_password().is_none()
+            && let Some(file) = self.options.passfile.as_ref().filter(|file| file.exists())
+            && let Ok(passwords) =
+                read_password(file).inspect_err(|error| warn!(%error, "ignoring passfile"))
+        {
+            let account = env::var("USER").unwrap_or_default();
+            let user = config.get_user().unwrap_or(&account);
+            let name = match host.name.as_str() {
+                name if SOCKET_DIRECTORIES.contains(&name) => "localhost",
+                name => name,
+            };
+            let (port, database) = (host.port.to_string(), config.get_dbname().unwrap_or(user));
+            if let Some(password) = conninfo::password(&passwords, [name, &port, database, user]) {
+                config.password(password.as_bytes());
+            }
+        }
+        Ok(config)
+    }
+
+    async fn log_in(
+        &self,
+        mut config: Config,
+        address: Option<IpAddr>,
+        tls: &MakeRustlsConnect,
+    ) -> Result<Connection, ConnectError> {
+        // As in libpq, Unix sockets ignore `sslmode`.
+        let mut mode = SslMode::Disable;
+        if let Some(address) = address {
+            config.hostaddr(address);
+            mode = self.options.tls.mode;
+        }
+        let limit = *config.get_connect_timeout().unwrap_or(&CONNECT_TIMEOUT);
+        let connected = timeout(limit, negotiate(config, mode, tls)).await;
+        connected
+            .map_err(|_| ConnectError::Timeout(limit))?
+            .map_err(ConnectError::Driver)
     }
 }
 
@@ -97,8 +128,8 @@ impl Database {
 impl fmt::Debug for Database {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Database")
-            .field("hosts", &self.config.get_hosts())
-            .field("tls", &self.tls)
+            .field("hosts", &self.options.hosts)
+            .field("tls", &self.options.tls)
             .finish_non_exhaustive()
     }
 }
@@ -107,6 +138,23 @@ impl Drop for Connection {
     fn drop(&mut self) {
         self.driver.abort();
     }
+}
+
+fn is_socket(host: &Host) -> bool {
+    host.address.is_none() && host.name.starts_with('/')
+}
+
+/// The addresses of a host, where `None` stands for its Unix socket.
+async fn resolve(host: &Host) -> Result<Vec<Option<IpAddr>>, ConnectError> {
+    if host.address.is_some() || is_socket(host) {
+        return Ok(vec![host.address]);
+    }
+    let found = timeout(LOOKUP_LIMIT, lookup_host((host.name.as_str(), host.port))).await;
+    let found = found.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    Ok(found
+        .map_err(ConnectError::Lookup)?
+        .map(|address| Some(address.ip()))
+        .collect())
 }
 
 fn read_password(file: &Path) -> Result<Zeroizing<String>, DatabaseError> {

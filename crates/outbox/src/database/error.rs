@@ -14,9 +14,9 @@ const TRANSIENT_CLASSES: [&str; 6] = ["08", "25", "40", "53", "55", "57"];
 /// Why the database cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DatabaseError {
-    /// No connection, TLS session or login.
-    #[error("cannot connect to PostgreSQL at {}: {}", .0, describe(.1))]
-    Connect(String, tokio_postgres::Error),
+    /// No connection, TLS session or login, with the reason for each address.
+    #[error("cannot connect to PostgreSQL {}", describe_each(.0))]
+    Connect(Vec<(String, ConnectError)>),
     /// A statement failed, or the connection broke.
     #[error("PostgreSQL: {}", describe(.0))]
     Query(tokio_postgres::Error),
@@ -37,6 +37,20 @@ pub enum DatabaseError {
     NotDeleted(i64),
 }
 
+/// Why one address of the database cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectError {
+    /// The host name has no address.
+    #[error("cannot resolve the name: {0}")]
+    Lookup(io::Error),
+    /// `connect_timeout` has passed.
+    #[error("no login within {0:?}")]
+    Timeout(Duration),
+    /// The connection or the login was rejected, or the server is read-only.
+    #[error("{}", describe(.0))]
+    Driver(tokio_postgres::Error),
+}
+
 /// Why a connection URL is invalid. The URL is never shown.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DatabaseUrlError {
@@ -51,6 +65,14 @@ pub enum DatabaseUrlError {
     /// A part of the URL is invalid.
     #[error("invalid database URL: {0}")]
     Part(String),
+    /// An option of libpq that must not be ignored.
+    #[error(
+        "the connection option `{0}` is not supported with this value, and ignoring it would be unsafe"
+    )]
+    Unsupported(&'static str),
+    /// No service file defines the service.
+    #[error("no valid definition of the service {0:?} found; PGSERVICEFILE names the file")]
+    Service(String),
     /// An unknown `sslmode`.
     #[error(
         "invalid sslmode {0:?}: expected disable, allow, prefer, require, verify-ca or verify-full"
@@ -74,28 +96,42 @@ impl DatabaseError {
 
     /// Whether the error can pass without a change of the settings or the schema.
     pub(crate) fn is_transient(&self) -> bool {
-        let error = match self {
-            Self::Connect(_, error) | Self::Query(error) => error,
-            Self::Timeout(_) | Self::LockLost => return true,
-            Self::File(..) | Self::NotDeleted(_) => return false,
-        };
-        if let Some(reported) = error.as_db_error() {
-            let mut classes = TRANSIENT_CLASSES.iter();
-            // PgBouncer reports all its errors in the connection class.
-            return classes.any(|class| reported.code().code().starts_with(class))
-                && !reported.message().contains("authentication failed");
+        match self {
+            Self::Connect(failures) => failures.iter().all(|(_, failure)| match failure {
+                ConnectError::Lookup(_) | ConnectError::Timeout(_) => true,
+                ConnectError::Driver(error) => is_transient(error),
+            }),
+            Self::Query(error) => is_transient(error),
+            Self::Timeout(_) | Self::LockLost => true,
+            Self::File(..) | Self::NotDeleted(_) => false,
         }
-        // TLS reports its errors as invalid data.
-        let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());
-        let is_invalid = |kind| matches!(kind, ErrorKind::InvalidData | ErrorKind::InvalidInput);
-        error.is_closed() || cause.is_some_and(|cause| !is_invalid(cause.kind()))
     }
+}
+
+fn is_transient(error: &tokio_postgres::Error) -> bool {
+    if let Some(reported) = error.as_db_error() {
+        let mut classes = TRANSIENT_CLASSES.iter();
+        // PgBouncer reports all its errors in the connection class.
+        return classes.any(|class| reported.code().code().starts_with(class))
+            && !reported.message().contains("authentication failed");
+    }
+    // TLS reports its errors as invalid data.
+    let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+    let is_invalid = |kind| matches!(kind, ErrorKind::InvalidData | ErrorKind::InvalidInput);
+    error.is_closed() || cause.is_some_and(|cause| !is_invalid(cause.kind()))
 }
 
 impl From<tokio_postgres::Error> for DatabaseError {
     fn from(error: tokio_postgres::Error) -> Self {
         Self::Query(error)
     }
+}
+
+fn describe_each(failures: &[(String, ConnectError)]) -> String {
+    let failures = failures
+        .iter()
+        .map(|(address, error)| format!("at {address}: {error}"));
+    failures.collect::<Vec<_>>().join("; ")
 }
 
 /// Leaves out the server's detail, which can quote a row.

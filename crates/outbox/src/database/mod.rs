@@ -4,16 +4,17 @@
 //! transaction.
 
 mod connection;
+mod conninfo;
 mod error;
 mod lock;
+mod options;
 mod statements;
 mod store;
 mod table;
 mod tls;
-mod url;
 
 pub use connection::Database;
-pub use error::{DatabaseError, DatabaseUrlError};
+pub use error::{ConnectError, DatabaseError, DatabaseUrlError};
 pub(crate) use lock::{Lease, Lock};
 pub(crate) use store::{Backlog, Page, Read, Store};
 pub use table::{TableName, TableNameError};
