@@ -105,7 +105,7 @@ impl Buffer {
         }
         self.attempts.push(Attempt {
             seq: head.seq,
-            id: head.id,
+            fingerprint: Some(head.fingerprint),
             group: head.group,
             outcome,
         });

@@ -93,20 +93,21 @@ impl Dispatcher<'_> {
                 _ = stop.changed() => {}
                 Some(ended) = self.lanes.join_next() => self.pause(ended)?,
                 () = sleep_until(poll_at), if self.scheduled.len() < SCHEDULED_MAX => {
-                    self.discover().await?;
-                    poll_at = Instant::now() + self.session.shared.settings.poll_interval;
+                    let pause = self.discover().await?;
+                    poll_at = Instant::now() + pause;
                 }
             }
         }
         Ok(())
     }
 
-    async fn discover(&mut self) -> Result<(), DatabaseError> {
+    /// Returns the pause before the next call.
+    async fn discover(&mut self) -> Result<Duration, DatabaseError> {
         let (store, after) = (&self.session.store, self.cursor.as_deref());
-        let found = store.destinations(after, PAGE_DESTINATIONS).await?;
-        self.cursor = found.get(PAGE_DESTINATIONS - 1).cloned();
+        let found = store.discover(after, PAGE_DESTINATIONS).await?;
+        self.cursor = found.destinations.get(PAGE_DESTINATIONS - 1).cloned();
         let now = Instant::now();
-        for destination in found {
+        for destination in found.destinations {
             let paused = self.paused.get(&destination);
             let is_due = paused.is_none_or(|(_, until)| *until <= now);
             if is_due && self.scheduled.insert(destination.clone()) {
@@ -118,7 +119,7 @@ impl Dispatcher<'_> {
         }
         self.paused
             .retain(|_, (_, until)| now < *until + STATE_RETENTION);
-        Ok(())
+        Ok(found.pause.max(self.session.shared.settings.poll_interval))
     }
 
     fn start_lanes(&mut self) {

@@ -15,7 +15,7 @@ use tracing::warn;
 use crate::buffer::{Buffer, Group};
 use crate::database::{DatabaseError, Page, Read};
 use crate::destination::Destination;
-use crate::row::{Attempt, Outcome};
+use crate::row::Outcome;
 use crate::session::Session;
 
 /// The rows of one read. It also bounds the outcomes that accumulate before they are written.
@@ -215,8 +215,7 @@ impl Lane<'_> {
     fn start_transaction(&mut self) {
         let (session, destination) = (self.session, self.destination);
         let unwritten = &session.shared.unwritten;
-        let mut attempts = self.buffer.take_attempts();
-        log(destination, &attempts);
+        let attempts = self.buffer.take_attempts();
         let read = self.may_read().then(|| Read {
             destination,
             after: self.progress.cursor.clone(),
@@ -226,20 +225,13 @@ impl Lane<'_> {
                 _ => PROBE_ROWS,
             },
         });
-        self.transactions.push(Box::pin(async move {
-            let result = session.store.write_and_read(&attempts, read).await;
-            if let Ok(written) = &result {
-                attempts.retain(|it| written.locked.contains(&it.seq));
-                log_locked(destination, &attempts);
-            }
-            unwritten.add(destination, attempts);
-            result.map(|written| written.page)
-        }));
+        let transaction = unwritten.write_or_keep(&session.store, destination, attempts, read);
+        self.transactions.push(Box::pin(transaction));
     }
 
     fn add(&mut self, page: Option<Page>) {
         self.poll_at = Instant::now() + self.session.shared.settings.poll_interval;
-        let Some(page) = page else {
+        let Some(mut page) = page else {
             return;
         };
         self.has_read = true;
@@ -250,28 +242,15 @@ impl Lane<'_> {
         self.has_more = page.cursor.is_some() || page.has_more_ungrouped || repeats_pass;
         self.pass_found_rows &= page.cursor.is_some();
         self.progress.cursor = page.cursor;
+        if Destination::parse(self.destination).is_fifo() {
+            let Session { shared, store, .. } = self.session;
+            for row in &mut page.rows {
+                row.deduplication_id =
+                    shared
+                        .deduplication
+                        .id(&store.source, self.destination, row);
+            }
+        }
         self.buffer.add(page.rows);
-    }
-}
-
-fn log_locked(destination: &str, attempts: &[Attempt]) {
-    if let [first, others @ ..] = attempts {
-        let (seq, others) = (first.seq, others.len());
-        warn!(
-            destination,
-            seq, others, "row is locked by another transaction; its group waits"
-        );
-    }
-}
-
-/// Logs at most one warning, so that a table of invalid rows does not flood the log.
-fn log(destination: &str, attempts: &[Attempt]) {
-    let mut failed = attempts.iter().filter_map(|it| match &it.outcome {
-        Outcome::Failed(reason) => Some((it.seq, reason)),
-        Outcome::Sent | Outcome::Retry(_) => None,
-    });
-    if let Some((seq, reason)) = failed.next() {
-        let others = failed.count();
-        warn!(destination, seq, reason, others, "row cannot be sent");
     }
 }

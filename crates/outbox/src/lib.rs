@@ -6,19 +6,22 @@
 //!
 //! Invariants:
 //!
-//! - A row is deleted only after its send was acknowledged, and only by its own `seq` and `id`.
+//! - A row is deleted only after its send was acknowledged, and only by its own `seq` and fingerprint.
+//! - Rows are sent only if they were read from the server on which the relay holds the lock.
 //! - A group is not read while one of its outcomes is unwritten, so a row that cannot be deleted is not sent again.
-//! - A group is always read from its oldest row. There is no cursor on `seq`, because rows commit out of order.
-//! - A row is sent only after the previous row of its group was acknowledged. With `id` as the deduplication id, a
+//! - A group is always read from its oldest row. Rows commit out of order, so no read skips a `seq` that may still appear.
+//! - A row is sent only after the previous row of its group was acknowledged. With a stable deduplication id, a
 //!   FIFO destination therefore keeps the order even while two relays overlap.
 //!
 //! Never here: anything of the server, session state in PostgreSQL, or bodies and passwords in logs.
 
 mod buffer;
 mod database;
+mod deduplication;
 mod destination;
 mod dispatcher;
 mod lane;
+mod maintenance;
 mod message;
 mod metrics;
 mod relay;

@@ -47,6 +47,8 @@ pub(crate) struct Attribute {
 pub(crate) enum InvalidRow {
     #[error("the message has {0} bytes, and the maximum is {MESSAGE_BYTES_MAX}")]
     TooLarge(usize),
+    #[error("{0} is not valid UTF-8 at byte {1}")]
+    Encoding(&'static str, usize),
     #[error("body is null")]
     NoBody,
     #[error("body is empty, but a message needs at least one character")]
@@ -70,6 +72,9 @@ impl<'a> Message<'a> {
         is_fifo: bool,
         id_attribute: Option<&str>,
     ) -> Result<Self, InvalidRow> {
+        if let Some((column, offset)) = row.invalid_text {
+            return Err(InvalidRow::Encoding(column, offset));
+        }
         let body = match &row.body {
             Some(body) if body.is_empty() => return Err(InvalidRow::EmptyBody),
             Some(body) => body,
@@ -81,7 +86,7 @@ impl<'a> Message<'a> {
         }
         let given = row.attributes.as_deref();
         let mut attributes = given.map(attributes).transpose()?.unwrap_or_default();
-        if let Some(name) = id_attribute {
+        if let Some(name) = id_attribute.filter(|_| !row.id.is_empty()) {
             let id = Attribute::text("String", row.id.clone());
             attributes.entry(name.to_owned()).or_insert(id);
         }
@@ -90,7 +95,7 @@ impl<'a> Message<'a> {
             id: position.to_string(),
             message_body: body,
             message_group_id: row.group.as_deref(),
-            message_deduplication_id: is_fifo.then_some(&row.id),
+            message_deduplication_id: is_fifo.then_some(&row.deduplication_id),
             message_attributes: attributes,
         };
         match message.bytes() {
@@ -174,6 +179,7 @@ mod tests {
     fn row(attributes: &str) -> Row {
         Row {
             id: "id-1".to_owned(),
+            deduplication_id: "digest".to_owned(),
             group: Some("g".to_owned()),
             body: Some("b".to_owned()),
             attributes: Some(attributes.to_owned()),
@@ -190,7 +196,7 @@ mod tests {
         let mut row = row("null");
         let mut expected = json!({"Id": "3", "MessageBody": "b", "MessageGroupId": "g"});
         assert_eq!(entry(&row, false, None).unwrap(), expected);
-        expected["MessageDeduplicationId"] = json!("id-1");
+        expected["MessageDeduplicationId"] = json!("digest");
         assert_eq!(entry(&row, true, None).unwrap(), expected);
         row.group = None;
         assert_eq!(entry(&row, true, None), Err(InvalidRow::NoGroup));

@@ -5,26 +5,25 @@ use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use hikyaku_client::SqsConnector;
+use hikyaku_client::{SqsConnector, monitoring};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
-use crate::database::{DatabaseError, Lease, Lock, Store};
+use crate::database::{DatabaseError, Lease, Lock, Store, Token};
+use crate::deduplication::Deduplication;
 use crate::dispatcher::{BACKOFF, dispatch};
-use crate::metrics::{self, Metrics};
+use crate::maintenance::maintain;
+use crate::metrics::Metrics;
 use crate::sender::Sender;
 use crate::session::{Session, Settings, Shared};
 use crate::unwritten::Unwritten;
 
-/// The pause between measurements of the table for the metrics.
-const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The pause between attempts to write the outcomes of locked rows.
-const REWRITE_INTERVAL: Duration = Duration::from_secs(1);
+/// From this many consecutive failures, even a transient one is logged as an error. PgBouncer reports all as transient.
+const LASTING_FAILURES: u32 = 5;
 
 /// The longest graceful shutdown. Docker kills a container after 10 s.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(8);
@@ -58,16 +57,19 @@ pub async fn relay(
     };
     let shared = Arc::new(Shared {
         sender: Sender::new(endpoint, settings.id_attribute.clone()),
-        metrics: Metrics::default(),
+        metrics: Metrics::new(Instant::now()),
+        deduplication: Deduplication::default(),
         unwritten: Unwritten::default(),
         settings,
     });
     let (request_stop, stop) = watch::channel(false);
     let sessions = run_sessions(&shared, stop);
     tokio::pin!(sessions);
+    let render = || shared.metrics.render(Instant::now());
+    let readiness = || shared.metrics.readiness();
     tokio::select! {
         result = &mut sessions => return Ok(result?),
-        never = metrics::serve(listener, &shared.metrics) => match never {},
+        never = monitoring::serve(listener, render, readiness) => match never {},
         () = shutdown => info!("shutting down"),
     }
     request_stop.send_replace(true);
@@ -103,8 +105,12 @@ async fn run_sessions(
         let Err(error) = result else {
             return Ok(());
         };
-        warn!(error = error.to_string(), "database error; reconnecting");
         failures = failures.saturating_add(1);
+        if error.is_transient() && failures < LASTING_FAILURES {
+            warn!(error = error.to_string(), "database error; reconnecting");
+        } else {
+            error!(error = error.to_string(), "database error; reconnecting");
+        }
         if timeout(BACKOFF.pause_after(failures), until_true(&mut stop))
             .await
             .is_ok()
@@ -119,15 +125,18 @@ async fn connect(shared: &Arc<Shared>) -> Result<(Arc<Session>, Lock), DatabaseE
         database, table, ..
     } = &shared.settings;
     let failover_timeout = shared.settings.failover_timeout;
-    let store = Store::new(database.connect().await?, table);
-    store.check().await?;
+    let token = Token::random();
+    let store = Store::open(database.connect().await?, table, token).await?;
+    store
+        .check(shared.settings.metrics_listen.is_some())
+        .await?;
     if !store.has_index().await? {
         warn!(
             "the table lacks the indexes of `hikyaku outbox --print-schema`, so a backlog will be slow"
         );
     }
     shared.unwritten.write(&store).await?;
-    let lock = Lock::new(database.connect().await?, table, failover_timeout);
+    let lock = Lock::new(database.connect().await?, table, token, failover_timeout);
     let session = Session {
         shared: Arc::clone(shared),
         store,
@@ -163,7 +172,7 @@ async fn run_session(
             pending().await
         };
         failure = Some(tokio::select! {
-            error = lock.hold(&session.lease) => error,
+            error = lock.hold(&session.lease, &session.store) => error,
             error = stopping => error,
         });
         // The lanes may take a while to notice.
@@ -194,37 +203,6 @@ async fn acquire(session: &Session, lock: &mut Lock) -> Result<(), DatabaseError
         if lock.try_acquire(&session.lease).await? {
             return Ok(());
         }
-    }
-}
-
-/// Does the periodic work, until the database fails.
-async fn maintain(session: &Session) -> DatabaseError {
-    tokio::select! {
-        error = measure(session) => error,
-        error = rewrite(session) => error,
-    }
-}
-
-async fn rewrite(session: &Session) -> DatabaseError {
-    loop {
-        sleep(REWRITE_INTERVAL).await;
-        if let Err(error) = session.shared.unwritten.write(&session.store).await {
-            return error;
-        }
-    }
-}
-
-/// Updates the table's metrics, if they are served, until the database fails.
-async fn measure(session: &Session) -> DatabaseError {
-    if session.shared.settings.metrics_listen.is_none() {
-        return pending().await;
-    }
-    loop {
-        match session.store.backlog().await {
-            Ok(backlog) => session.shared.metrics.set_backlog(backlog),
-            Err(error) => return error,
-        }
-        sleep(MEASUREMENT_INTERVAL).await;
     }
 }
 

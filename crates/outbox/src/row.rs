@@ -4,12 +4,18 @@
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Row {
     pub(crate) seq: i64,
+    /// Tells the row from another one with the same `seq`.
+    pub(crate) fingerprint: i64,
     pub(crate) id: String,
+    /// Empty unless the destination is FIFO.
+    pub(crate) deduplication_id: String,
     pub(crate) group: Option<String>,
     /// `None` also if the row is too large to be read.
     pub(crate) body: Option<String>,
     /// JSON.
     pub(crate) attributes: Option<String>,
+    /// A column that is not UTF-8, and the offset of its first invalid byte.
+    pub(crate) invalid_text: Option<(&'static str, usize)>,
     /// The size of the body and the attributes in the table.
     pub(crate) bytes: usize,
 }
@@ -28,7 +34,8 @@ pub(crate) enum Outcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Attempt {
     pub(crate) seq: i64,
-    pub(crate) id: String,
+    /// `None` if the row cannot be read.
+    pub(crate) fingerprint: Option<i64>,
     pub(crate) group: Option<String>,
     pub(crate) outcome: Outcome,
 }

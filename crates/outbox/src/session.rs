@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::database::{Database, Lease, Store, TableName};
+use crate::deduplication::Deduplication;
 use crate::metrics::Metrics;
 use crate::sender::Sender;
 use crate::unwritten::Unwritten;
@@ -24,7 +25,7 @@ pub struct Settings {
     pub failover_timeout: Duration,
     /// The message attribute that carries the row's id, if any.
     pub id_attribute: Option<String>,
-    /// Where to serve `/metrics`.
+    /// Where to serve `/metrics`, `/livez` and `/readyz`.
     pub metrics_listen: Option<SocketAddr>,
 }
 
@@ -32,6 +33,7 @@ pub struct Settings {
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) sender: Sender,
+    pub(crate) deduplication: Deduplication,
     pub(crate) metrics: Metrics,
     pub(crate) unwritten: Unwritten,
 }

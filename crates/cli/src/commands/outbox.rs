@@ -66,7 +66,7 @@ pub struct Outbox {
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = within(seconds, 1..=3_600))]
     failover_timeout: u64,
 
-    /// Serve Prometheus metrics at `/metrics` on this address.
+    /// Serve Prometheus metrics at `/metrics`, and the probes `/livez` and `/readyz`, on this address.
     #[arg(long, value_name = "IP:PORT")]
     metrics_listen: Option<SocketAddr>,
 

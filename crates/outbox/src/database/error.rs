@@ -26,7 +26,7 @@ pub enum DatabaseError {
     /// A file with a password, key or certificates is of no use.
     #[error("cannot read {0}: {1}")]
     File(PathBuf, String),
-    /// The table's advisory lock was released.
+    /// The table's advisory lock was released, or is on another server than the one that is read.
     #[error("lost the table's lock")]
     LockLost,
     /// A sent row, given by its `seq`, is still in the table after its deletion.
@@ -92,6 +92,19 @@ pub enum DatabaseUrlError {
 impl DatabaseError {
     pub(super) fn is_lock_timeout(&self) -> bool {
         matches!(self, Self::Query(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE))
+    }
+
+    /// Whether the statement may succeed for other rows. Class 42 concerns the schema and the privileges, except when a
+    /// policy rejects a changed row.
+    pub(crate) fn is_caused_by_row(&self) -> bool {
+        let Self::Query(error) = self else {
+            return false;
+        };
+        !is_transient(error)
+            && error.as_db_error().is_some_and(|reported| {
+                !reported.code().code().starts_with("42")
+                    || reported.routine() == Some("ExecWithCheckOptions")
+            })
     }
 
     /// Whether the error can pass without a change of the settings or the schema.

@@ -2,6 +2,9 @@
 //!
 //! It belongs to an open transaction on a connection of its own, which takes no snapshot or table lock between its
 //! statements and so does not hinder vacuum. PostgreSQL ends it if the relay stops sending heartbeats.
+//!
+//! A pooler can move the relay's other connection to another server at any transaction. So the lock's transaction also
+//! holds a [`Token`], and each read verifies that the token is held on its own server.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -11,7 +14,9 @@ use tokio_postgres::SimpleQueryMessage;
 
 use super::connection::Connection;
 use super::error::DatabaseError;
+use super::store::Store;
 use super::table::TableName;
+use super::token::Token;
 
 /// The first key of the lock, "hiky" in ASCII. The second is the table's OID.
 const NAMESPACE: i32 = 0x6869_6b79;
@@ -29,6 +34,8 @@ pub(crate) struct Lock {
     begin: String,
     /// Takes the lock, or confirms it.
     take: String,
+    /// The start time of the server that responded last.
+    server: Option<String>,
 }
 
 /// The time until which no other relay takes over from a relay that is connected. It stops a relay that resumes after
@@ -51,6 +58,7 @@ impl Lock {
     pub(crate) fn new(
         connection: Connection,
         table: &TableName,
+        Token(token): Token,
         failover_timeout: Duration,
     ) -> Self {
         let (timeout_ms, table) = (failover_timeout.as_millis(), table.literal());
@@ -61,8 +69,11 @@ impl Lock {
                 "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = {timeout_ms};"
             ),
             take: format!(
-                "SELECT pg_try_advisory_xact_lock({NAMESPACE}, {table}::regclass::oid::int)"
+                "SELECT CASE WHEN current_setting('transaction_read_only')::boolean THEN false \
+                             WHEN pg_try_advisory_xact_lock({NAMESPACE}, {table}::regclass::oid::int) \
+                             THEN pg_try_advisory_xact_lock({token}) END, pg_postmaster_start_time()"
             ),
+            server: None,
         }
     }
 
@@ -71,7 +82,13 @@ impl Lock {
     }
 
     pub(crate) async fn try_acquire(&mut self, lease: &Lease) -> Result<bool, DatabaseError> {
-        let is_held = self.take(&self.begin, lease).await?;
+        let (begin, previous) = (self.begin.clone(), self.server.clone());
+        let mut is_held = self.take(&begin, lease).await?;
+        if is_held && previous.is_some() && previous != self.server {
+            // The relay that holds the lock on the previous server needs time to notice, and to delete what it sent.
+            sleep(self.interval() * 2).await;
+            is_held = self.take("", lease).await?;
+        }
         if !is_held {
             self.query("ROLLBACK").await?;
         }
@@ -79,12 +96,17 @@ impl Lock {
     }
 
     /// Sends heartbeats until the lock is lost.
-    pub(crate) async fn hold(&mut self, lease: &Lease) -> DatabaseError {
+    pub(crate) async fn hold(&mut self, lease: &Lease, store: &Store) -> DatabaseError {
         let mut began_at = Instant::now();
         let error = loop {
             sleep(self.interval()).await;
             let mut prefix = String::new();
-            if began_at.elapsed() >= TRANSACTION_AGE_MAX {
+            // A read between the two transactions would find the token free.
+            let paused = match began_at.elapsed() >= TRANSACTION_AGE_MAX {
+                true => timeout(self.interval(), store.pause()).await.ok(),
+                false => None,
+            };
+            if paused.is_some() {
                 // In one message, so that the lock is free for only microseconds.
                 (prefix, began_at) = (format!("COMMIT; {}", self.begin), Instant::now());
             }
@@ -98,12 +120,16 @@ impl Lock {
         error
     }
 
-    async fn take(&self, prefix: &str, lease: &Lease) -> Result<bool, DatabaseError> {
+    async fn take(&mut self, prefix: &str, lease: &Lease) -> Result<bool, DatabaseError> {
         let sent_at = Instant::now();
         let messages = self.query(&format!("{prefix} {}", self.take)).await?;
-        let is_held = messages.iter().any(
-            |message| matches!(message, SimpleQueryMessage::Row(row) if row.get(0) == Some("t")),
-        );
+        let mut is_held = false;
+        for message in &messages {
+            if let SimpleQueryMessage::Row(row) = message {
+                is_held = row.get(0) == Some("t");
+                self.server = row.get(1).map(str::to_owned);
+            }
+        }
         lease.set(is_held.then(|| sent_at + self.failover_timeout));
         Ok(is_held)
     }
