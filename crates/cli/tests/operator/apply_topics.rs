@@ -59,6 +59,50 @@ fn dev_creates_topics_and_their_export_applies_to_another_tenant() {
 }
 
 #[test]
+fn topics_and_subscriptions_are_updated_and_reset_through_sns() {
+    let server = Server::start(&[]);
+    let endpoint = format!("--endpoint-url=http://{}", server.clients);
+    let nested = EXPORTED.replace(
+        r#"["paid",null]}'"#,
+        "{\"is\":[1]}}'\nFilterPolicyScope = \"MessageBody\"",
+    );
+    let bare: String = EXPORTED
+        .split_inclusive('\n')
+        .filter(|line| !line.contains('='))
+        .collect();
+    let unsubscribed = bare.replace("[\"topic:events\".subscriptions.orders]\n\n", "");
+    for file in [&*bare, &*nested, EXPORTED, &*nested, &*bare, &*unsubscribed] {
+        apply(
+            &server,
+            file,
+            &[&endpoint, "--delete-others", "--reset-omitted"],
+        );
+        assert_eq!(export(&server), file);
+    }
+}
+
+#[test]
+fn a_file_with_only_a_topic_is_rewritten_for_an_empty_tenant() {
+    let server = Server::start(&[]);
+    let file = r#"
+        "export:origin" = "eu-west-1:123456789012"
+        [["topic:events".Policy.Statement]]
+        Effect = "Deny"
+        Principal = "*"
+        Action = "sns:Publish"
+        Resource = "arn:aws:sns:eu-west-1:123456789012:events"
+    "#;
+    let invalid = try_apply(&server, &file.replacen(":123456789012", "", 1), &[]);
+    assert!(
+        invalid.notes.contains("line 2: export:origin"),
+        "{invalid:?}"
+    );
+    assert!(apply(&server, file, &[]).shown.contains("created"));
+    assert!(export(&server).contains("arn:aws:sns:us-east-1:000000000000:events"));
+    assert_eq!(apply(&server, file, &[]).notes, NO_CHANGES);
+}
+
+#[test]
 fn values_that_read_back_differently_are_applied_once() {
     let server = Server::start(&[]);
     let file = format!(

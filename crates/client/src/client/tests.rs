@@ -80,6 +80,29 @@ async fn calls_are_signed_and_share_a_connection() {
 }
 
 #[tokio::test]
+async fn sns_may_have_its_own_endpoint_and_keeps_its_own_connection() {
+    let ((sqs, sqs_url), (sns, sns_url)) = (listen().await, listen().await);
+    let serve = async |listener: &TcpListener, name: &str| {
+        let mut stream = accept(listener).await;
+        for _ in 0..2 {
+            let host = listener.local_addr().unwrap().to_string();
+            assert!(request(&mut stream).await.contains(&host));
+            answer(&mut stream, "200 OK", name).await;
+        }
+    };
+    let client = async {
+        let key = Credentials::new("id".to_owned(), Zeroizing::default(), None, "r".to_owned());
+        let connector = SqsConnector::new(&sqs_url, None, key.unwrap(), LONG).unwrap();
+        let mut client = connector.with_sns(&sns_url, None).unwrap().client();
+        for _ in 0..2 {
+            assert_eq!(call(&mut client).await.unwrap(), "sqs");
+            assert_eq!(client.post_sns(BODY).await.unwrap(), "sns");
+        }
+    };
+    tokio::join!(serve(&sqs, "sqs"), serve(&sns, "sns"), client);
+}
+
+#[tokio::test]
 async fn existing_clients_sign_with_renewed_credentials() {
     let (listener, url) = listen().await;
     let connector = |id: &str| {
