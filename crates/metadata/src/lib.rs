@@ -141,6 +141,7 @@ pub use record::sealed_secret::{
     SEALING_KEY_BYTES, SealedSecret, SealingKey, SealingKeys, StaysSealed,
 };
 pub use record::subscription::{Endpoint, SubscriptionKey, SubscriptionRecord, SubscriptionState};
+pub use record::tenant::lineage::{InheritedValue, Lineage, Origin};
 pub use record::tenant::{
     ACCESS_KEYS_MAX, ACCESS_KEYS_PER_TENANT_MAX, AccessKeyRecord, AccessKeyState,
     DEFAULT_TENANT_NAME, DESCRIPTION_BYTES_MAX, TENANT_NAME_BYTES_MAX, TENANTS_MAX,

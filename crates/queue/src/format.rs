@@ -75,6 +75,7 @@ features! {
     11 DeliveryUsage: "Usage records count the deliveries of topics and replays.",
     11 TopicRegion: "A topic on a server without access keys keeps the region in which it was created.",
     11 RestoreHolds: "Retention and timers wait for the end of a restore, and so do the sources of a FIFO dead-letter queue.",
+    11 TenantLineage: "A restored tenant records the clusters that it came from, and the keys and policies that it was given.",
     11 ConditionalChanges: "Tenants, keys, plans and tokens can be changed conditionally, and the metadata stores idempotency keys.",
 }
 

@@ -155,6 +155,7 @@ fn a_tenant_is_downgraded_to_the_layout_that_a_router_reads() {
         revision: 2,
         settings: hikyaku_metadata::TenantSettings::default(),
         ring: hikyaku_metadata::KeyRing::default(),
+        lineage: hikyaku_metadata::Lineage::default(),
         extensions: Extensions::default(),
     };
     let plain = record.encode();

@@ -5,8 +5,9 @@ use std::fmt::Display;
 use futures_util::future::try_join_all;
 use hikyaku_cluster::{AuditRule, ControlUnavailable, KeyError, Node};
 use hikyaku_metadata::{
-    AddCertificate, CreateToken, FinishRestore, RecordChange, RecordKind, RestoreQueue,
-    RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord, TokenError, Update,
+    AddCertificate, CreateToken, FinishRestore, RecordChange, RecordKind, RestoreError,
+    RestoreQueue, RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord, TokenError,
+    Update,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
@@ -108,7 +109,14 @@ async fn restore_one(
                 merges: request.merges,
                 revives: request.revives,
             };
-            outcome(control.execute(restore).await?)
+            match node
+                .catalogue()
+                .formats()
+                .supports(restore.required_feature())
+            {
+                true => outcome(control.execute(restore).await?),
+                false => outcome(Err(RestoreError::NotFinalized)),
+            }
         }
         RecordChange::Token(Update::Put(token)) => {
             let create = CreateToken {

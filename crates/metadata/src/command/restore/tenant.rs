@@ -6,6 +6,7 @@ use super::error::RestoreError;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
 use crate::command::tenant::create_tenant::CreateTenantError;
+use crate::record::tenant::lineage::Lineage;
 use crate::record::tenant::{DEFAULT_TENANT_NAME, TENANTS_MAX, TenantRecord, TenantState, is_name};
 use crate::record::tenant_id::TenantId;
 use crate::record::tenant_settings::TenantSettings;
@@ -16,7 +17,8 @@ use crate::state::ClusterState;
 pub struct RestoreTenant {
     /// The record of the backup.
     pub record: Box<TenantRecord>,
-    /// Whether an existing tenant also gets the access keys that it lacks, and the settings if it has none.
+    /// Whether an existing tenant also gets the access keys that it never had. The first merge also gives it the
+    /// settings if it has none, and the suspension of a record with a lineage.
     pub merges: bool,
     /// Whether it replaces the record of a deleted tenant.
     pub revives: bool,
@@ -30,8 +32,16 @@ impl TenantRecord {
 }
 
 impl RestoreTenant {
+    /// The feature without which replicas cannot decode the command.
+    pub fn required_feature(&self) -> Feature {
+        match self.record.lineage == Lineage::default() {
+            true => Feature::Restore,
+            false => Feature::TenantLineage,
+        }
+    }
+
     pub(crate) fn apply(self, state: &mut ClusterState) -> Result<(), RestoreError> {
-        if !state.formats.supports(Feature::Restore) {
+        if !state.formats.supports(self.required_feature()) {
             return Err(RestoreError::NotFinalized);
         }
         let saved = *self.record;
@@ -62,14 +72,34 @@ impl RestoreTenant {
 fn merged(mut record: TenantRecord, saved: TenantRecord, merges: bool) -> TenantRecord {
     record.ring.merge(&saved.ring);
     record.ring.take_newer_wrappings(&saved.ring);
-    // The time of creation marks the merge, so that a repeated restore brings back no key that was revoked since.
-    if merges && record.created_at_ms != saved.created_at_ms {
+    let has_lineage = !saved.lineage.is_empty();
+    let is_first = match has_lineage {
+        true => !record.lineage.is_related_to(&saved.lineage),
+        // The time of creation then marks the merge, so that a repeated restore brings back no key that was revoked since.
+        false => record.created_at_ms != saved.created_at_ms,
+    };
+    if merges && (is_first || has_lineage) {
+        for (id, key) in saved.keys {
+            if !record
+                .lineage
+                .keys
+                .contains_key(&(id.clone(), key.created_at_ms))
+            {
+                record.keys.entry(id).or_insert(key);
+            }
+        }
+    }
+    record.lineage.merge(saved.lineage);
+    if merges && is_first {
         record.created_at_ms = saved.created_at_ms;
         if record.is_unnamed() && is_name(&saved.name) {
             record.name = saved.name;
         }
-        for (id, key) in saved.keys {
-            record.keys.entry(id).or_insert(key);
+        if has_lineage
+            && saved.state == TenantState::Suspended
+            && record.tenant != TenantId::DEFAULT
+        {
+            record.state = TenantState::Suspended;
         }
         if record.settings == TenantSettings::default() {
             record.settings = saved.settings;
@@ -99,6 +129,10 @@ fn admitted(
     record.ring.activation = None;
     if let Some(deleted) = state.tenant(record.tenant) {
         record.ring.merge(&deleted.ring);
+        // Its values went with its keys and queues.
+        let mut earlier = deleted.lineage.clone();
+        earlier.values.clear();
+        record.lineage.merge(earlier);
     }
     if record.state.is_gone() {
         record.ring.drop_keys();

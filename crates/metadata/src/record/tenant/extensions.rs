@@ -3,6 +3,7 @@
 //! A restricted key is stored only there, never among the keys that every release reads. An older router would ignore
 //! its policy and expiry and treat it as the tenant's root; this way it does not know the key at all.
 
+use super::lineage::Lineage;
 use super::{AccessKeyRecord, TenantRecord};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
@@ -15,6 +16,7 @@ const SETTINGS: ExtensionTag = ExtensionTag::new(Feature::TenantLimits, 1);
 const RESTRICTED_KEYS: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys, 2);
 const KEY_USE: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys, 3);
 const RING: ExtensionTag = ExtensionTag::new(Feature::Encryption, 16);
+const LINEAGE: ExtensionTag = ExtensionTag::new(Feature::TenantLineage, 1);
 
 const VERSION: u8 = 1;
 
@@ -41,6 +43,7 @@ impl TenantRecord {
         block.set(RESTRICTED_KEYS, pack(&restricted));
         block.set(KEY_USE, pack(&used));
         block.set(RING, pack(&self.ring));
+        block.set(LINEAGE, pack(&self.lineage));
         block
     }
 
@@ -48,6 +51,7 @@ impl TenantRecord {
     pub(super) fn unpack_extensions(&mut self) -> Result<(), DecodeError> {
         self.settings = unpack(&mut self.extensions, SETTINGS)?;
         self.ring = unpack(&mut self.extensions, RING)?;
+        self.lineage = unpack(&mut self.extensions, LINEAGE)?;
         let restricted: RestrictedKeys = unpack(&mut self.extensions, RESTRICTED_KEYS)?;
         for (id, (mut key, restrictions)) in restricted {
             key.restrictions = restrictions;
@@ -64,6 +68,9 @@ impl TenantRecord {
 
     pub(super) fn downgrade_extensions(&mut self, level: FormatLevel) {
         self.extensions.downgrade(level);
+        if !level.supports(Feature::TenantLineage) {
+            self.lineage = Lineage::default();
+        }
         if !level.supports(Feature::Encryption) {
             self.ring = KeyRing::default();
         }

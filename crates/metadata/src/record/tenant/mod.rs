@@ -9,6 +9,7 @@
 //! tenant; a tenant that is being deleted has no keys, and a deleted one has no queues either.
 
 mod extensions;
+pub(crate) mod lineage;
 
 use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
@@ -19,6 +20,7 @@ use crate::record::sealed_secret::SealedSecret;
 use crate::record::tenant_id::TenantId;
 use crate::record::tenant_settings::{KeyRestrictions, TenantSettings};
 use hikyaku_queue::{Extensions, Feature, FormatLevel};
+use lineage::Lineage;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -79,6 +81,8 @@ pub struct TenantRecord {
     pub settings: TenantSettings,
     /// Its data keys.
     pub ring: KeyRing,
+    /// Where it was restored from. This outlives its deletion.
+    pub lineage: Lineage,
     /// Tagged fields that have no field of their own above.
     pub extensions: Extensions,
 }
@@ -194,6 +198,7 @@ impl TenantRecord {
             revision: 0,
             settings: TenantSettings::default(),
             ring: KeyRing::default(),
+            lineage: Lineage::default(),
             extensions: Extensions::default(),
         }
     }
@@ -245,6 +250,7 @@ impl TenantRecord {
             revision: Coded::read(reader)?,
             settings: TenantSettings::default(),
             ring: KeyRing::default(),
+            lineage: Lineage::default(),
             extensions: match extended {
                 true => Coded::read(reader)?,
                 false => Extensions::default(),
