@@ -5,14 +5,19 @@ use std::time::Duration;
 use hikyaku_metadata::{RecordChange, RecordKind, Records};
 use hikyaku_proto::{Message, admin as wire};
 
-use crate::cluster::{Cluster, snapshot};
+use crate::cluster::{Cluster, incomplete_response, snapshot};
 use crate::error::{BackupError, Result};
 use crate::manifest::Manifest;
+use crate::object::Object;
 use crate::pace::Pace;
 use crate::repository::Repository;
 
 /// For how many seconds a restore waits for a new cluster, which finalizes itself once all its nodes have joined.
 const FINALIZE_SECONDS: u32 = 10;
+
+/// The most records, and about the most bytes, in one request.
+pub(crate) const REQUEST_RECORDS: usize = 256;
+const REQUEST_BYTES: usize = 2 << 20;
 
 /// The catalogue of a running cluster.
 pub(crate) struct Catalogue {
@@ -67,12 +72,45 @@ pub(crate) async fn of_backup(repository: &Repository, manifest: &Manifest) -> R
     Ok(records)
 }
 
+/// The records in one object of a backup's catalogue.
+pub(crate) async fn part(repository: &Repository, object: Object) -> Result<Records> {
+    let mut records = Records::default();
+    add(&mut records, repository.message(object).await?)?;
+    Ok(records)
+}
+
 fn add(records: &mut Records, saved: wire::SavedRecords) -> Result<()> {
     for record in saved.records {
         let kind = RecordKind::try_from(record.kind).map_err(undecodable)?;
         records.apply(RecordChange::decode(kind, &[], Some(&record.value)).map_err(undecodable)?);
     }
     Ok(())
+}
+
+/// Sends records in as many requests like `template` as they need. Returns one result for each.
+pub(crate) async fn send_records(
+    cluster: &mut impl Cluster,
+    template: &wire::RestoreRecordsRequest,
+    records: impl Iterator<Item = RecordChange>,
+) -> Result<Vec<wire::RestoredRecord>> {
+    let mut rest = records.map(|it| saved(&it)).peekable();
+    let mut results = Vec::new();
+    while rest.peek().is_some() {
+        let (mut request, mut bytes) = (template.clone(), 0);
+        while let Some(record) =
+            rest.next_if(|_| request.records.len() < REQUEST_RECORDS && bytes < REQUEST_BYTES)
+        {
+            bytes += record.value.len();
+            request.records.push(record);
+        }
+        let count = request.records.len();
+        let response = cluster.restore_records(request).await?;
+        if response.results.len() != count {
+            return Err(incomplete_response());
+        }
+        results.extend(response.results);
+    }
+    Ok(results)
 }
 
 pub(crate) fn saved(record: &RecordChange) -> wire::SavedRecord {

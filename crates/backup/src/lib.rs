@@ -8,6 +8,7 @@
 //! - Memory holds one pack or one batch of bodies at a time.
 //! - A restore numbers each message the same way on every run, so the cluster skips those that it has.
 
+mod access;
 mod catalogue;
 mod cluster;
 mod create;
@@ -34,4 +35,4 @@ pub use restore::abandon::UnfinishedRestore;
 pub use restore::plan::Selection;
 pub use restore::summary::{LeftOut, Restored};
 pub use restore::{RestoreOptions, restore};
-pub use verify::verify;
+pub use verify::{KeyProblems, verify, verify_keys};

@@ -6,8 +6,7 @@ use hikyaku_metadata::QueueRole;
 use hikyaku_proto::admin as wire;
 use serde::Serialize;
 
-use super::records::REQUEST_RECORDS;
-use crate::catalogue;
+use crate::catalogue::{self, REQUEST_RECORDS};
 use crate::cluster::Cluster;
 use crate::error::{BackupError, Result};
 use crate::pace::Pace;

@@ -7,7 +7,7 @@ use hikyaku_proto::admin as wire;
 
 use super::messages::{Target, Transfer};
 use super::plan::{Plan, describe};
-use super::records::REQUEST_RECORDS;
+use crate::catalogue::REQUEST_RECORDS;
 use crate::cluster::{Cluster, incomplete_response};
 use crate::error::{BackupError, Result, some_of};
 

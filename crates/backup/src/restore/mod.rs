@@ -11,14 +11,15 @@ mod messages;
 pub(crate) mod plan;
 mod reader;
 mod records;
-mod revocations;
 pub(crate) mod summary;
+mod tenants;
 
 use std::collections::BTreeMap;
 
 use hikyaku_metadata::{Feature, QueueRecord, RecordChange, TenantId};
 use hikyaku_proto::admin as wire;
 
+use crate::access::{Access, cluster_number};
 use crate::catalogue;
 use crate::cluster::Cluster;
 use crate::error::{BackupError, Result, some_of};
@@ -30,7 +31,6 @@ use messages::{Target, Transfer};
 use plan::{Plan, Selection, Sides};
 use reader::Reader;
 use records::RecordWriter;
-use revocations::Revocations;
 use summary::{Restored, Summary};
 
 /// How to restore.
@@ -74,44 +74,49 @@ pub async fn restore(
         )));
     }
     let mut saved = catalogue::of_backup(repository, manifest).await?;
-    let revocations = Revocations::apply(repository, backup, &mut saved).await?;
     let level = manifest.format_level.max(Feature::Restore.level().0);
     let target = catalogue::at_level(cluster, level, pace).await?;
+    let access = Access::for_restore(repository, backup, &mut saved, &target).await?;
     let sides = Sides {
         backup: &backup.id,
         saved: &saved,
         target: &target.records,
         source: &manifest.cluster,
         is_same_cluster: target.cluster == manifest.cluster,
+        access: &access,
+        target_cluster: cluster_number(&target.cluster),
+        stores_lineages: target.format_level >= Feature::TenantLineage.level().0,
     };
     let mut plan = Plan::new(&sides, &options.selection)?;
     plan.check_conflicts(options.skips_existing)?;
     plan.check_dead_letter_sources(&sides)?;
+    plan.prepare_tenants(
+        &sides,
+        cluster,
+        &options.selection,
+        options.skips_unreadable,
+    )
+    .await?;
     let request = wire::RestoreRecordsRequest {
         backup: backup.id.clone(),
         merges: plan.merges,
         revives: matches!(options.selection, Selection::Tenant(_)),
         ..Default::default()
     };
-    let mut records = RecordWriter { cluster, request };
-    records
-        .check_keys(&mut plan, options.skips_unreadable)
-        .await?;
-    if options.selection == Selection::Everything {
-        plan.apply_deletions(revocations.deleted, &target.records);
-    }
-    plan.note_later_policies(&revocations.policies);
-    plan.warnings.extend(revocations.warnings);
     admission::check(&plan, &sides)?;
 
-    let RecordWriter { cluster, request } = records;
     let mut transfer = Transfer {
         cluster,
         pace,
         reader: Reader::new(repository, manifest, inventory, options.skips_unreadable),
         targets: plan.queues.iter().map(check_target).collect(),
         source: hex::decode(&manifest.cluster).unwrap_or_default().into(),
-        keys: BodyKeys::new(plan.tenants.iter().chain(saved.tenants.values())),
+        keys: BodyKeys::new(
+            plan.tenants
+                .iter()
+                .chain(saved.tenants.values())
+                .chain(access.other_wrappings()),
+        ),
         counts: BTreeMap::new(),
         has_unchecked: false,
     };

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
     DEFAULT_TENANT_NAME, Endpoint, QueueRecord, QueueRole, Records, SubscriptionRecord, TenantId,
-    TenantRecord, TenantState,
+    TenantRecord,
 };
 use hikyaku_queue::QueueId;
 
+use crate::access::Access;
 use crate::error::{BackupError, Result, some_of};
 
 /// What to restore.
@@ -37,12 +38,18 @@ pub(super) struct Sides<'a> {
     /// The id of the cluster that was backed up.
     pub source: &'a str,
     pub is_same_cluster: bool,
+    pub access: &'a Access,
+    pub target_cluster: u128,
+    /// Whether the cluster's format level has lineages.
+    pub stores_lineages: bool,
 }
 
 /// The records to restore, as the backup has them.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub tenants: Vec<TenantRecord>,
+    /// Records for tenants that have none in the backup, but need a lineage.
+    pub lineage_holders: Vec<TenantRecord>,
     /// Queues, topics and buffers that are new or unfinished.
     pub queues: Vec<QueueRecord>,
     /// Those of them that an earlier run has created.
@@ -66,18 +73,6 @@ impl Sides<'_> {
     pub fn is_repeated(&self) -> bool {
         let mut queues = self.target.queues.values();
         queues.any(|it| it.tenant == TenantId::SYSTEM && it.name.contains(self.source))
-    }
-
-    /// Whether a tenant of the cluster was restored before, which gave it its time of creation. Default tenants also have
-    /// equal times if their clusters were bootstrapped together.
-    pub fn has_restored(&self, saved: &TenantRecord, existing: &TenantRecord) -> bool {
-        if saved.tenant != TenantId::DEFAULT {
-            return existing.created_at_ms == saved.created_at_ms;
-        }
-        let is_restored =
-            |it: &QueueRecord| it.tenant == saved.tenant && it.restore_origin().is_some();
-        existing.created_at_ms.abs_diff(saved.created_at_ms) <= 1
-            && (self.is_repeated() || self.target.queues.values().any(is_restored))
     }
 }
 
@@ -168,15 +163,7 @@ impl Plan {
                 self.conflicts.push(conflict);
                 excluded.insert(id);
             } else if !saved.state.is_gone() || existing.is_none() {
-                let mut record = saved.clone();
-                let living = existing.filter(|_| is_alive);
-                if living.is_some_and(|it| !self.merges || sides.has_restored(saved, it)) {
-                    record.keys.clear();
-                } else if living.is_some_and(|it| it.created_at_ms == saved.created_at_ms) {
-                    // The cluster merges only a record with another time.
-                    record.created_at_ms = saved.created_at_ms.saturating_sub(1);
-                }
-                self.tenants.push(record);
+                self.tenants.push(saved.clone());
             }
         }
         excluded
@@ -278,26 +265,6 @@ impl Plan {
             }
             self.subscriptions.push(record.clone());
         }
-    }
-
-    /// Suspends the deleted tenants that the restore would create. One that is left out is restored as deleted, so that its id
-    /// is not used again.
-    pub fn apply_deletions(
-        &mut self,
-        mut deleted: BTreeMap<TenantId, TenantRecord>,
-        target: &Records,
-    ) {
-        deleted.retain(|id, _| target.tenants.get(id).is_none());
-        for record in &mut self.tenants {
-            if deleted.remove(&record.tenant).is_some() {
-                record.state = TenantState::Suspended;
-                let name = &record.name;
-                self.warnings.push(format!(
-                    "tenant {name} was deleted after the backup, and is restored as suspended; resume it or delete it again"
-                ));
-            }
-        }
-        self.tenants.extend(deleted.into_values());
     }
 
     pub fn note_later_policies(&mut self, changed: &BTreeSet<QueueId>) {
@@ -459,38 +426,4 @@ fn renamed(
     }
     new_name.clone_into(&mut queue.name);
     Ok(queue)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use hikyaku_metadata::{RecordChange, TenantSettings, Update};
-
-    use super::*;
-
-    #[test]
-    fn the_default_tenant_is_merged_into_a_cluster_that_was_bootstrapped_in_the_same_millisecond() {
-        let catalogue = |plan: Option<&str>| {
-            let mut tenant =
-                TenantRecord::new(TenantId::DEFAULT, DEFAULT_TENANT_NAME.to_owned(), 1_000);
-            tenant.settings = TenantSettings {
-                plan: plan.map(str::to_owned),
-                ..TenantSettings::default()
-            };
-            let mut records = Records::default();
-            records.apply(RecordChange::Tenant(Update::Put(Arc::new(tenant))));
-            records
-        };
-        let sides = Sides {
-            backup: "backup",
-            saved: &catalogue(Some("gold")),
-            target: &catalogue(None),
-            source: "source",
-            is_same_cluster: false,
-        };
-        let plan = Plan::new(&sides, &Selection::Everything).unwrap();
-        assert!(plan.merges);
-        assert_ne!(plan.tenants[0].created_at_ms, 1_000);
-    }
 }

@@ -12,13 +12,9 @@ use hikyaku_queue::QueueId;
 use super::finish::progress_of;
 use super::messages::Target;
 use super::plan::{Plan, Sides, describe};
-use crate::catalogue;
-use crate::cluster::{Cluster, incomplete_response};
+use crate::catalogue::send_records;
+use crate::cluster::Cluster;
 use crate::error::{BackupError, Result, some_of};
-
-/// The most records, and about the most bytes, in one request.
-pub(super) const REQUEST_RECORDS: usize = 256;
-const REQUEST_BYTES: usize = 2 << 20;
 
 /// Writes records to a cluster.
 pub(super) struct RecordWriter<'a, C> {
@@ -28,36 +24,10 @@ pub(super) struct RecordWriter<'a, C> {
 }
 
 impl<C: Cluster> RecordWriter<'_, C> {
-    async fn send(
-        &mut self,
-        records: impl Iterator<Item = RecordChange>,
-        dry_run: bool,
-    ) -> Result<Vec<wire::RestoredRecord>> {
-        let mut rest = records.map(|it| catalogue::saved(&it)).peekable();
-        let mut results = Vec::new();
-        while rest.peek().is_some() {
-            let (mut request, mut bytes) = (self.request.clone(), 0);
-            request.dry_run = dry_run;
-            while let Some(record) =
-                rest.next_if(|_| request.records.len() < REQUEST_RECORDS && bytes < REQUEST_BYTES)
-            {
-                bytes += record.value.len();
-                request.records.push(record);
-            }
-            let count = request.records.len();
-            let response = self.cluster.restore_records(request).await?;
-            if response.results.len() != count {
-                return Err(incomplete_response());
-            }
-            results.extend(response.results);
-        }
-        Ok(results)
-    }
-
     /// Restores records, each given with its description. Returns the ids of queues.
     async fn write(&mut self, records: Vec<(String, RecordChange)>) -> Result<Vec<u64>> {
         let (names, records): (Vec<_>, Vec<_>) = records.into_iter().unzip();
-        let results = self.send(records.into_iter(), false).await?;
+        let results = send_records(self.cluster, &self.request, records.into_iter()).await?;
         let failed = names
             .iter()
             .zip(&results)
@@ -72,48 +42,6 @@ impl<C: Cluster> RecordWriter<'_, C> {
                 some_of(&failed)
             ))),
         }
-    }
-
-    /// Checks that the cluster can decrypt the keys of the plan's tenants. With `skips`, a tenant loses the access keys
-    /// that it cannot, or else is left out.
-    pub async fn check_keys(&mut self, plan: &mut Plan, skips: bool) -> Result<()> {
-        let results = self.send(plan.tenants.iter().map(tenant), true).await?;
-        let failed = plan
-            .tenants
-            .iter_mut()
-            .zip(results)
-            .filter(|(_, it)| !it.error.is_empty());
-        let mut failed: Vec<_> = failed.map(|(record, it)| (record, it.error)).collect();
-        if !skips && !failed.is_empty() {
-            let each: Vec<_> = failed
-                .iter()
-                .map(|(it, error)| format!("tenant {}: {error}", it.name))
-                .collect();
-            return Err(BackupError::Invalid(format!(
-                "nothing was restored, because the cluster lacks a key: {}. Give the nodes that key, which is the one of \
-                 the latest backup that has the tenant, or leave out what they cannot decrypt with --skip-unreadable",
-                some_of(&each)
-            )));
-        }
-        for (record, _) in &mut failed {
-            plan.unreadable_keys
-                .extend(std::mem::take(&mut record.keys).into_keys());
-        }
-        let results = self
-            .send(failed.iter().map(|(it, _)| tenant(it)), true)
-            .await?;
-        let mut excluded = BTreeSet::new();
-        for ((record, error), again) in failed.into_iter().zip(results) {
-            let name = &record.name;
-            plan.warnings.push(if again.error.is_empty() {
-                format!("tenant {name} is restored without its access keys: {error}")
-            } else {
-                excluded.insert(record.tenant);
-                format!("tenant {name} is left out: {}", again.error)
-            });
-        }
-        plan.exclude(&excluded);
-        Ok(())
     }
 
     /// Restores the records of every kind. Returns the target of each queue of the backup.
@@ -173,7 +101,7 @@ pub(super) fn select(
             }
         }
         RecordKind::Tenant => {
-            for saved in &plan.tenants {
+            for saved in plan.tenants.iter().chain(&plan.lineage_holders) {
                 add(format!("tenant {}", saved.name), tenant(saved));
             }
         }
@@ -226,7 +154,9 @@ fn tokens<'a>(plan: &Plan, sides: &Sides<'a>) -> Vec<&'a TokenRecord> {
     // A single tenant may have neither, but its tokens follow its record at once.
     let is_repeated_alone = |saved: &TenantRecord| {
         let existing = sides.target.tenants.get(&saved.tenant);
-        !plan.is_whole && existing.is_some_and(|it| sides.has_restored(saved, it))
+        !plan.is_whole
+            && existing
+                .is_some_and(|it| sides.has_restored(&sides.saved.tenants[&saved.tenant], it))
     };
     let is_first =
         |it: &TenantRecord| !is_repeated && !earlier.contains(&it.tenant) && !is_repeated_alone(it);
