@@ -150,6 +150,9 @@ pub struct SnapshotPage {
     pub partitions: u32,
     #[prost(uint32, tag = "6")]
     pub format_level: u32,
+    /// the time of day on the node; 0 before 0.10.0
+    #[prost(uint64, tag = "7")]
+    pub now_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadBodiesRequest {

@@ -25,6 +25,8 @@ pub(crate) struct Catalogue {
     pub cluster: String,
     pub partitions: u32,
     pub format_level: u32,
+    /// The time of day on the node. A node of 0.9 does not report it.
+    pub now_ms: Option<u64>,
     pub records: Records,
 }
 
@@ -42,6 +44,7 @@ pub(crate) async fn of_cluster(
         cluster: hex::encode(whole.cluster_id),
         partitions: whole.partitions,
         format_level: whole.format_level,
+        now_ms: (whole.now_ms > 0).then_some(whole.now_ms),
         records,
     })
 }

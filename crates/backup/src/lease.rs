@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use object_store::ObjectMeta;
 use object_store::path::Path;
 use tokio::time::Instant;
 
@@ -71,12 +72,23 @@ impl<'a> Lease<'a> {
         Ok(before.elapsed() < TRUSTED)
     }
 
+    /// When it was last written, by the store's clock.
+    pub async fn written_at_ms(&self) -> Result<u64> {
+        let all = self.repository.list(LEASES).await?;
+        Ok(u64::try_from(self.own(&all)?.last_modified.timestamp_millis()).unwrap_or(0))
+    }
+
+    fn own<'b>(&self, all: &'b [ObjectMeta]) -> Result<&'b ObjectMeta> {
+        let own = all.iter().find(|file| file.location == self.path);
+        own.ok_or_else(|| {
+            BackupError::Store("a file that was just written is not listed".to_owned())
+        })
+    }
+
     /// Whether a command of the other kind holds a lease. `prune` also deletes the expired ones.
     pub async fn is_contested(&self) -> Result<bool> {
         let all = self.repository.list(LEASES).await?;
-        let own = all.iter().find(|it| it.location == self.path);
-        let lost = || BackupError::Store("a file that was just written is not listed".to_owned());
-        let now = own.ok_or_else(lost)?.last_modified;
+        let now = self.own(&all)?.last_modified;
         let mut is_contested = false;
         for lease in &all {
             let name = lease.location.filename().unwrap_or_default();
@@ -84,7 +96,13 @@ impl<'a> Lease<'a> {
             let Some(holder) = holders.into_iter().find(|it| name.starts_with(it.prefix())) else {
                 continue;
             };
-            if (now - lease.last_modified).to_std().unwrap_or_default() < LIFE {
+            // One from the future was left before the clock was set back.
+            if (now - lease.last_modified)
+                .abs()
+                .to_std()
+                .unwrap_or_default()
+                < LIFE
+            {
                 is_contested |= holder != self.holder;
             } else if self.holder == Holder::Prune {
                 self.repository.delete(&lease.location).await?;

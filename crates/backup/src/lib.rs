@@ -17,6 +17,7 @@ mod lease;
 mod location;
 mod manifest;
 mod object;
+mod order;
 mod pace;
 mod prune;
 mod repository;

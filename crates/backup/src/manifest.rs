@@ -1,5 +1,7 @@
 //! The manifest of a backup: a JSON document whose name ends with its checksum.
 
+use std::collections::BTreeMap;
+
 use chrono::DateTime;
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
@@ -37,6 +39,15 @@ pub struct Manifest {
     pub started_at_ms: u64,
     /// When it ended.
     pub finished_at_ms: u64,
+    /// Its place in the [order](crate::order) of the location. Absent in backups of 0.9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) order_ms: Option<u64>,
+    /// The start of a backup of 0.9 whose client's clock was wrong.
+    #[serde(skip)]
+    pub(crate) corrected_start_ms: Option<u64>,
+    /// The corrected starts of earlier backups, by id: a copy of the location lacks the evidence for them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) corrections: BTreeMap<String, u64>,
     /// What it holds.
     pub contents: Contents,
     pub(crate) catalogue: Vec<Object>,
@@ -116,8 +127,7 @@ impl Manifest {
     /// Its id and its bytes.
     pub(crate) fn encode(&self) -> (String, Vec<u8>) {
         let bytes = serde_json::to_vec(self).expect("a manifest has string keys");
-        let started = DateTime::from_timestamp_millis(self.started_at_ms.cast_signed());
-        let started = started.unwrap_or_default().format("%Y%m%dT%H%M%SZ");
+        let started = id_time(self.started_at_ms);
         (format!("{started}-{}", checksum(&bytes)), bytes)
     }
 }
@@ -144,11 +154,6 @@ impl Backup {
         })
     }
 
-    /// The time in seconds that a valid id begins with. Such texts sort in order of time.
-    pub(crate) fn second_of(id: &str) -> &str {
-        &id[..15]
-    }
-
     /// Whether a text has the form of an id.
     pub(crate) fn is_id(text: &str) -> bool {
         let parts = text.split_once('-');
@@ -169,6 +174,12 @@ impl Backup {
         let object = Self::path(id).into();
         Corruption { object, problem }
     }
+}
+
+/// A time as an id begins with it. Such texts sort in order of time.
+pub(crate) fn id_time(at_ms: u64) -> String {
+    let time = DateTime::from_timestamp_millis(at_ms.cast_signed()).unwrap_or_default();
+    time.format("%Y%m%dT%H%M%SZ").to_string()
 }
 
 const CHECKSUM_DIGITS: usize = 12;

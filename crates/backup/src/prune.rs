@@ -23,6 +23,8 @@ pub struct Retention {
     pub last: usize,
     /// Those that began at or after this time, in ms since the epoch.
     pub since_ms: Option<u64>,
+    /// Those that began at most this long before the latest backup in the location, which needs no clock.
+    pub within_ms: Option<u64>,
     /// Only backups of this cluster are deleted.
     pub cluster: Option<String>,
 }
@@ -119,13 +121,16 @@ async fn survey(repository: &Repository, retention: &Retention) -> Result<(Prune
         .values()
         .flat_map(|it| &it.manifest.contents.unfinished_restores);
     let in_use: BTreeSet<_> = in_use.collect();
+    let window = backups.last().zip(retention.within_ms);
+    let window_start_ms = window
+        .map(|(last, within_ms)| last.manifest.estimated_start_ms().saturating_sub(within_ms));
+    let since_ms = window_start_ms.into_iter().chain(retention.since_ms).min();
     let mut intact = BTreeMap::<&str, usize>::new();
     for backup in backups.iter().rev() {
         let manifest = &backup.manifest;
         let newer = intact.entry(&manifest.cluster).or_default();
-        let is_recent = retention
-            .since_ms
-            .is_some_and(|it| manifest.started_at_ms >= it);
+        let start_ms = manifest.started_at_ms.max(manifest.estimated_start_ms());
+        let is_recent = since_ms.is_some_and(|since_ms| start_ms >= since_ms);
         if *newer >= retention.last
             && !is_recent
             && is_selected(backup)

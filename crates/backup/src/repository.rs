@@ -13,6 +13,7 @@ use crate::error::{BackupError, Corruption, Result};
 use crate::location::Location;
 use crate::manifest::{BACKUPS, Backup};
 use crate::object::{ALTERED, Digest, OBJECTS, Object};
+use crate::order;
 
 /// How many reads are in progress at once.
 pub(crate) const CONCURRENT_READS: usize = 8;
@@ -50,27 +51,25 @@ impl Repository {
     /// If the store fails, or a backup has a later format.
     pub async fn backups(&self) -> Result<(Vec<Backup>, Vec<(String, Corruption)>)> {
         let files = self.list(BACKUPS).await?;
-        let ids = files
-            .iter()
-            .filter_map(|it| it.location.filename()?.strip_suffix(".json"));
-        let ids = stream::iter(ids.filter(|it| Backup::is_id(it)));
-        let mut all = ids
-            .map(async |id| (id, self.backup(id).await))
+        let ids = files.iter().filter_map(|file| {
+            let id = file.location.filename()?.strip_suffix(".json")?;
+            let is_manifest = Backup::is_id(id) && file.location == Backup::path(id);
+            is_manifest.then_some((id, order::written_by_ms(file)))
+        });
+        let mut all = stream::iter(ids)
+            .map(async |(id, written_ms)| (id, written_ms, self.backup(id).await))
             .buffered(CONCURRENT_READS);
         let (mut backups, mut corrupted) = (Vec::new(), Vec::new());
-        while let Some((id, backup)) = all.next().await {
+        while let Some((id, written_ms, backup)) = all.next().await {
             match backup {
-                Ok(backup) => backups.extend(backup),
+                Ok(backup) => backups.extend(backup.map(|backup| (written_ms, backup))),
                 Err(BackupError::Corrupted(corruption)) => {
                     corrupted.push((id.to_owned(), corruption))
                 }
                 Err(error) => return Err(error),
             }
         }
-        backups.sort_by(|one, other| {
-            (one.manifest.started_at_ms, &one.id).cmp(&(other.manifest.started_at_ms, &other.id))
-        });
-        Ok((backups, corrupted))
+        Ok((order::sorted(self, backups).await?, corrupted))
     }
 
     async fn backup(&self, id: &str) -> Result<Option<Backup>> {
@@ -96,8 +95,8 @@ impl Repository {
                 .ok_or_else(|| BackupError::Invalid(missing().to_string()));
         }
         let (mut backups, corrupted) = self.backups().await?;
-        let latest = backups.last().map_or("", |it| Backup::second_of(&it.id));
-        if let Some((_, corruption)) = corrupted.into_iter().find(|(id, _)| id.as_str() > latest) {
+        let may_be_latest = |id: &str| backups.last().is_none_or(|last| last.may_precede(id));
+        if let Some((_, corruption)) = corrupted.into_iter().find(|(id, _)| may_be_latest(id)) {
             return Err(BackupError::Invalid(format!(
                 "the latest backup is corrupted: {corruption}; choose another with --backup"
             )));

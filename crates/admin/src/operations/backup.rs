@@ -41,6 +41,7 @@ pub(super) async fn read_snapshot(
         cluster_id: node.cluster_id().to_be_bytes().to_vec().into(),
         partitions,
         format_level: node.catalogue().formats().0,
+        now_ms: node.clock().wall_ms(),
     })
 }
 

@@ -62,7 +62,7 @@ impl Access {
             Some(cluster_number(&target.cluster)),
         );
         for (id, corruption) in corrupted {
-            if Backup::second_of(&id) >= Backup::second_of(&backup.id) {
+            if position.map_or(backup, |at| &all[at]).may_precede(&id) {
                 access.warn(&id, &corruption.to_string());
             }
         }

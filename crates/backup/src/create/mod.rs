@@ -13,11 +13,11 @@ mod stranded;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use hikyaku_metadata::{QueueRole, RecordChange, Records, TenantId, Update, Wrapper};
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::{Destination, Partition, PartitionId, QueueId};
+use tokio::time::Instant;
 
 use crate::catalogue::{self, Catalogue, undecodable};
 use crate::cluster::{Cluster, snapshot};
@@ -62,6 +62,7 @@ struct Run<'a, 'b, 'c, C> {
     /// The catalogue at the start.
     catalogue: Catalogue,
     manifest: Manifest,
+    started: Instant,
     counts: Counts,
     /// The snapshots of the first stage that have outbox items.
     outboxes: Vec<(Partition, StoredBodies)>,
@@ -81,10 +82,31 @@ pub async fn create(
     options: CreateOptions,
     pace: &mut Pace<'_>,
 ) -> Result<Created> {
-    let started_at_ms = now_ms();
+    let started = Instant::now();
     let catalogue = catalogue::of_cluster(cluster, pace).await?;
     let mut lease = Lease::take(repository, Holder::Create).await?;
     let created = async {
+        let mut manifest = Manifest {
+            format: FORMAT,
+            cluster: catalogue.cluster.clone(),
+            started_at_ms: match catalogue.now_ms {
+                Some(now_ms) => now_ms,
+                None => lease.written_at_ms().await?,
+            },
+            ..Manifest::default()
+        };
+        // A backup that is out of order is better than none.
+        let (existing, warning) = match repository.backups().await {
+            Ok((existing, _)) => (existing, None),
+            Err(error) => {
+                let warning = format!(
+                    "the backup is ordered by its time alone, because another is unreadable: {error}"
+                );
+                (Vec::new(), Some(warning))
+            }
+        };
+        manifest.follow(&existing);
+        drop(existing);
         let waiting = || {
             pace.step(
                 "waiting for a prune; the lease of a killed one lasts 5 minutes",
@@ -110,19 +132,17 @@ pub async fn create(
                 packs: BTreeSet::new(),
                 written_bytes: 0,
             },
-            manifest: Manifest {
-                format: FORMAT,
-                cluster: catalogue.cluster.clone(),
-                started_at_ms,
-                ..Manifest::default()
-            },
+            manifest,
+            started,
             catalogue,
             counts: Counts::new(),
             outboxes: Vec::new(),
             marks: BTreeMap::new(),
             last_numbers: BTreeMap::new(),
         };
-        run.run().await
+        let mut created = run.run().await?;
+        created.warnings.extend(warning);
+        Result::Ok(created)
     };
     let created = created.await;
     lease.release().await;
@@ -352,7 +372,8 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         manifest.catalogue = write_catalogue(&records, &mut writer).await?;
         manifest.packs = writer.packs.iter().copied().collect();
         manifest.format_level = last.format_level;
-        manifest.finished_at_ms = now_ms();
+        manifest.finished_at_ms =
+            manifest.started_at_ms + self.started.elapsed().as_millis() as u64;
         let (id, bytes) = manifest.encode();
         let backup = Backup { id, manifest };
 
@@ -438,11 +459,4 @@ fn count(records: &Records, counts: &Counts, contents: &mut Contents) {
             QueueRole::Buffer => {}
         }
     }
-}
-
-fn now_ms() -> u64 {
-    let since_epoch = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)
 }

@@ -112,7 +112,7 @@ struct Prune {
     /// Keep this many of each cluster's latest backups. 0 requires --cluster.
     #[arg(long, value_name = "COUNT")]
     keep: usize,
-    /// Also keep the backups since this time, or of this duration (12h, 30d).
+    /// Also keep the backups since this time, or of this duration (12h, 30d) before the latest one.
     #[arg(long, value_name = "TIME", value_parser = Time::parse)]
     keep_within: Option<Time>,
     /// Delete only backups of this cluster.
@@ -217,10 +217,11 @@ impl Verify {
         let repository = Repository::open(self.at.location, false)?;
         let (mut backups, mut unreadable) = repository.backups().await?;
         if !self.all {
-            let ids = backups.iter().map(|it| &it.id).next_back().into_iter();
-            let latest = ids
-                .chain(unreadable.iter().map(|(id, _)| id))
-                .max_by_key(|id| &id[..16]);
+            let last = backups.last();
+            let corrupted = unreadable.iter().map(|(id, _)| id).max();
+            let latest = corrupted
+                .filter(|id| last.is_none_or(|last| last.may_precede(id)))
+                .or(last.map(|last| &last.id));
             let id = self.backup.or(latest.cloned());
             backups.retain(|it| Some(&it.id) == id.as_ref());
             unreadable.retain(|(it, _)| Some(it) == id.as_ref());
@@ -332,6 +333,10 @@ impl Prune {
         let retention = Retention {
             last: self.keep,
             since_ms: self.keep_within.map(Time::past_ms),
+            within_ms: match self.keep_within {
+                Some(Time::Relative(seconds)) => Some(seconds * 1_000),
+                Some(Time::Absolute(_)) | None => None,
+            },
             cluster: self.cluster,
         };
         let repository = Repository::open(self.at.location, false)?;
