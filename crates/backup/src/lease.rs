@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use object_store::ObjectMeta;
 use object_store::path::Path;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::error::{BackupError, Result};
 use crate::repository::Repository;
@@ -18,6 +18,9 @@ const LEASES: &str = "leases";
 const LIFE: Duration = Duration::from_secs(300);
 const RENEWAL: Duration = Duration::from_secs(30);
 const TRUSTED: Duration = Duration::from_secs(200);
+
+/// How long a release may take: a command that has given up on the store does not wait for it again.
+const RELEASE_LIMIT: Duration = Duration::from_secs(10);
 
 /// Who holds a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +73,11 @@ impl<'a> Lease<'a> {
             self.write().await?;
         }
         Ok(before.elapsed() < TRUSTED)
+    }
+
+    /// Until when its holder can rely on it without a renewal.
+    pub fn trusted_until(&self) -> Instant {
+        self.written + TRUSTED
     }
 
     /// When it was last written, by the store's clock.
@@ -130,6 +138,8 @@ impl<'a> Lease<'a> {
 
     /// Without permission to delete, the lease expires instead.
     pub async fn release(self) {
-        self.repository.delete(&self.path).await.ok();
+        timeout(RELEASE_LIMIT, self.repository.delete(&self.path))
+            .await
+            .ok();
     }
 }

@@ -22,6 +22,7 @@ mod pace;
 mod prune;
 mod repository;
 mod restore;
+mod transport;
 mod verify;
 
 pub use cluster::Cluster;
@@ -36,4 +37,5 @@ pub use restore::abandon::UnfinishedRestore;
 pub use restore::plan::Selection;
 pub use restore::summary::{LeftOut, Restored};
 pub use restore::{RestoreOptions, restore};
+pub use transport::PATIENCE;
 pub use verify::{KeyProblems, verify, verify_keys};

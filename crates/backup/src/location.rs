@@ -12,9 +12,10 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ClientConfigKey, ObjectStore};
+use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 
 use crate::error::{BackupError, Result};
+use crate::transport::RetryingConnector;
 
 /// How long one request to S3 may take: a pack at about 20 KiB per second.
 const REQUEST_LIMIT: Duration = Duration::from_secs(240);
@@ -67,7 +68,7 @@ impl fmt::Display for Location {
 
 impl Location {
     /// With `creates`, a missing directory is created, readable only by its owner.
-    pub(crate) fn open(&self, creates: bool) -> Result<Arc<dyn ObjectStore>> {
+    pub(crate) fn open(&self, creates: bool, note: fn(&str)) -> Result<Arc<dyn ObjectStore>> {
         match self {
             Self::Directory(path) => {
                 if creates {
@@ -90,7 +91,15 @@ impl Location {
                 rustls::crypto::ring::default_provider()
                     .install_default()
                     .ok();
-                let store = builder.with_bucket_name(bucket).build()?;
+                let no_retries = RetryConfig {
+                    max_retries: 0,
+                    ..RetryConfig::default()
+                };
+                let store = builder
+                    .with_bucket_name(bucket)
+                    .with_retry(no_retries)
+                    .with_http_connector(RetryingConnector { note })
+                    .build()?;
                 Ok(Arc::new(PrefixStore::new(store, prefix.clone())))
             }
         }
@@ -101,8 +110,10 @@ impl Location {
 fn s3_builder(variables: impl Iterator<Item = (String, String)>) -> Result<AmazonS3Builder> {
     use AmazonS3ConfigKey as Key;
     let limit = format!("{}s", REQUEST_LIMIT.as_secs());
-    let mut builder =
-        AmazonS3Builder::new().with_config(Key::Client(ClientConfigKey::Timeout), limit);
+    // Not every store has DeleteObjects, and it reports failures with a status of 200.
+    let mut builder = AmazonS3Builder::new()
+        .with_disable_bulk_delete(true)
+        .with_config(Key::Client(ClientConfigKey::Timeout), limit);
     let mut uses_instance = false;
     for (name, value) in variables {
         // Secrets that were made from files often end with a line break.
@@ -112,6 +123,9 @@ fn s3_builder(variables: impl Iterator<Item = (String, String)>) -> Result<Amazo
             && !value.is_empty()
             && let Ok(key) = name.to_ascii_lowercase().parse()
         {
+            if !is_well_formed(key, value) {
+                return Err(BackupError::Store(format!("{name} is malformed")));
+            }
             builder = builder.with_config(key, value);
         }
     }
@@ -134,6 +148,22 @@ fn s3_builder(variables: impl Iterator<Item = (String, String)>) -> Result<Amazo
             "AWS_ENDPOINT_URL must begin with https:// or http://".to_owned(),
         )),
         Some(_) | None => Ok(builder),
+    }
+}
+
+/// The library panics on a value that does not fit into a URL or a header.
+fn is_well_formed(key: AmazonS3ConfigKey, value: &str) -> bool {
+    use AmazonS3ConfigKey as Key;
+    match key {
+        // A missing scheme has its own error.
+        Key::Endpoint | Key::S3Endpoint if value.contains("://") => {
+            value.parse::<http::Uri>().is_ok() && value.parse::<reqwest::Url>().is_ok()
+        }
+        Key::Region | Key::DefaultRegion => value
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)),
+        Key::AccessKeyId | Key::Token => !value.contains(char::is_control),
+        _ => true,
     }
 }
 
@@ -178,6 +208,19 @@ mod tests {
         ] {
             let error = builder(variables).unwrap_err().to_string();
             assert!(error.contains("no S3 credentials"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_malformed_variable_is_named() {
+        for (name, value) in [
+            ("AWS_ENDPOINT_URL", "http://127.0.0.1:99999"),
+            ("AWS_ENDPOINT_URL_S3", "http://127.0.0.1/a b"),
+            ("AWS_REGION", "US East"),
+            ("AWS_SESSION_TOKEN", "two\nlines"),
+        ] {
+            let error = builder(&[(name, value)]).unwrap_err().to_string();
+            assert!(error.contains(&format!("{name} is malformed")), "{error}");
         }
     }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::try_join_all;
 use object_store::path::Path;
 use serde::Serialize;
+use tokio::time::timeout_at;
 
 use crate::create::pack_index::{INDEXES, pack_of};
 use crate::error::{BackupError, Result};
@@ -80,12 +81,20 @@ async fn delete(
             ..pruned
         });
     }
+    let stalled = || {
+        let text =
+            "stopped after a stall, during which a backup may have begun; run the command again";
+        BackupError::Invalid(text.to_owned())
+    };
     for paths in unused.chunks(CONCURRENT_DELETES) {
         if !lease.renew().await? {
-            let text = "stopped after a stall, during which a backup may have begun; run the command again";
-            return Err(BackupError::Invalid(text.to_owned()));
+            return Err(stalled());
         }
-        try_join_all(paths.iter().map(|it| repository.delete(it))).await?;
+        // Retries must not outlast the lease.
+        let deletes = try_join_all(paths.iter().map(|it| repository.delete(it)));
+        timeout_at(lease.trusted_until(), deletes)
+            .await
+            .map_err(|_| stalled())??;
     }
     Ok(pruned)
 }

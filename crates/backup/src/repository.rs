@@ -28,12 +28,12 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// Opens a location. With `creates`, a missing directory is created.
+    /// Opens a location. With `creates`, a missing directory is created. `note` is told when requests are retried.
     ///
     /// # Errors
     /// If there is no such directory, or S3 is not configured.
-    pub fn open(location: Location, creates: bool) -> Result<Self> {
-        let store = location.open(creates)?;
+    pub fn open(location: Location, creates: bool, note: fn(&str)) -> Result<Self> {
+        let store = location.open(creates, note)?;
         Ok(Self { location, store })
     }
 

@@ -25,7 +25,7 @@ use crate::error::{BackupError, Result, some_of};
 use crate::lease::{Holder, Lease};
 use crate::manifest::{Backup, Contents, FORMAT, Manifest, Section, SectionKind};
 use crate::pace::Pace;
-use crate::repository::{Inventory, Repository, absent};
+use crate::repository::{Inventory, Repository};
 use bodies::{BodyReader, StoredBodies};
 use lists::{Lists, write_catalogue};
 use writer::Writer;
@@ -377,16 +377,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         let (id, bytes) = manifest.encode();
         let backup = Backup { id, manifest };
 
-        writer.keep_lease().await?;
-        let lost = absent(&backup, &writer.repository.inventory().await?);
-        if !lost.is_empty() {
-            let text = format!(
-                "objects changed during the backup ({}); run it again",
-                some_of(&lost)
-            );
-            return Err(BackupError::Store(text));
-        }
-        writer.file(&Backup::path(&backup.id), bytes).await?;
+        writer.commit(&backup, bytes).await?;
         if backup.manifest.contents.is_complete() {
             let request = wire::RecordBackupRequest {
                 backup: backup.id.clone(),

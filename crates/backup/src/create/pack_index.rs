@@ -41,10 +41,12 @@ fn path(folder: &str, pack: &[u8], index: &[u8]) -> Path {
 /// it has no effect.
 pub(super) async fn delete_all(repository: &Repository, cluster: &str) -> Result<()> {
     let files = repository.list(&format!("{INDEXES}/{cluster}")).await?;
-    let delete = async |at: Path| drop(repository.delete(&at).await);
+    let delete = async |at: Path| repository.delete(&at).await;
     stream::iter(files)
-        .for_each_concurrent(CONCURRENT_READS, |it| delete(it.location))
-        .await;
+        .map(Result::Ok)
+        .try_for_each_concurrent(CONCURRENT_READS, |file| delete(file.location))
+        .await
+        .ok();
     Ok(())
 }
 

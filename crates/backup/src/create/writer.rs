@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use object_store::path::Path;
+use tokio::time::Instant;
 
-use crate::error::Result;
+use crate::error::{BackupError, Result, some_of};
 use crate::lease::Lease;
+use crate::manifest::Backup;
 use crate::object::{Digest, Object};
-use crate::repository::{Inventory, Repository};
+use crate::repository::{Inventory, Repository, absent};
 
 /// See the module.
 pub(super) struct Writer<'a, 'b> {
@@ -37,6 +39,34 @@ impl Writer<'_, '_> {
         self.keep_lease().await?;
         self.written_bytes += bytes.len() as u64;
         self.repository.write(path, bytes).await
+    }
+
+    /// Writes the manifest, if all its objects exist. If retries outlast the lease, they are checked again.
+    pub async fn commit(&mut self, backup: &Backup, manifest: Vec<u8>) -> Result<()> {
+        self.keep_lease().await?;
+        let (path, trusted_until) = (Backup::path(&backup.id), self.lease.trusted_until());
+        self.check_objects(backup).await?;
+        self.file(&path, manifest).await?;
+        if Instant::now() < trusted_until {
+            return Ok(());
+        }
+        self.keep_lease().await?;
+        let checked = self.check_objects(backup).await;
+        if checked.is_err() {
+            self.repository.delete(&path).await.ok();
+        }
+        checked
+    }
+
+    async fn check_objects(&self, backup: &Backup) -> Result<()> {
+        let lost = absent(backup, &self.repository.inventory().await?);
+        if lost.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::Store(format!(
+            "objects changed during the backup ({}); run it again",
+            some_of(&lost)
+        )))
     }
 
     pub fn has(&self, object: Object) -> bool {

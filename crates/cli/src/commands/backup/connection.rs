@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hikyaku_backup::{BackupError, Cluster};
+use hikyaku_backup::{BackupError, Cluster, PATIENCE};
 use hikyaku_proto::admin as wire;
 use tokio::time::{Instant, sleep};
 
@@ -10,8 +10,6 @@ use crate::connection::admin::{Connection, NotReady};
 use crate::connection::channel::Client;
 use crate::output::note;
 
-/// How long a request is retried: a long command should outlast the restart of a node.
-const PATIENCE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_secs(1);
 
 macro_rules! rpcs {

@@ -152,7 +152,7 @@ impl Create {
     async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
         args.output.check_columns(&view::backups(&[], Some(0)))?;
         let mut connection = Connection::open(args).await?;
-        let repository = Repository::open(self.at.location, true)?;
+        let repository = Repository::open(self.at.location, true, note)?;
         let (options, mut report) = (CreateOptions { is_full: self.full }, view::progress());
         let created = backup::create(
             &repository,
@@ -196,7 +196,7 @@ impl Create {
 }
 
 async fn list(at: At, args: &ConnectionArgs) -> anyhow::Result<()> {
-    let repository = Repository::open(at.location, false)?;
+    let repository = Repository::open(at.location, false, note)?;
     let (backups, corrupted) = repository.backups().await?;
     args.output.print(&view::backups(&backups, None), || {
         backups.iter().map(view::json).collect()
@@ -214,7 +214,7 @@ async fn list(at: At, args: &ConnectionArgs) -> anyhow::Result<()> {
 
 impl Verify {
     async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
-        let repository = Repository::open(self.at.location, false)?;
+        let repository = Repository::open(self.at.location, false, note)?;
         let (mut backups, mut unreadable) = repository.backups().await?;
         if !self.all {
             let last = backups.last();
@@ -281,7 +281,7 @@ impl Restore {
             pauses_http_subscriptions: self.pause_http_subscriptions,
             dry_run: self.dry_run,
         };
-        let repository = Repository::open(self.at.location, false)?;
+        let repository = Repository::open(self.at.location, false, note)?;
         let chosen = repository.choose(self.backup.as_deref(), true).await?;
         let mut connection = Connection::open(args).await?;
         let mut report = view::progress();
@@ -339,7 +339,7 @@ impl Prune {
             },
             cluster: self.cluster,
         };
-        let repository = Repository::open(self.at.location, false)?;
+        let repository = Repository::open(self.at.location, false, note)?;
         let pruned = backup::prune(&repository, &retention, self.dry_run).await?;
         if args.output.is_text() {
             let verb = if self.dry_run {
