@@ -1,20 +1,21 @@
 //! Where backups are kept: a directory, or a prefix in an S3-compatible bucket.
 
 use std::fmt;
-use std::fs::DirBuilder;
+use std::fs::{DirBuilder, DirEntry};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
 
 use crate::error::{BackupError, Result};
+use crate::object::{Digest, OBJECTS};
 use crate::transport::RetryingConnector;
 
 /// How long one request to S3 may take: a pack at about 20 KiB per second.
@@ -67,6 +68,23 @@ impl fmt::Display for Location {
 }
 
 impl Location {
+    /// The files and sizes of objects whose writing was interrupted. The library names them `NAME#NUMBER`, and neither
+    /// lists nor deletes them.
+    pub(crate) fn partial_objects(&self) -> Vec<(PathBuf, u64)> {
+        let Self::Directory(path) = self else {
+            return Vec::new();
+        };
+        let partial = |entry: std::io::Result<DirEntry>| {
+            let path = entry.ok()?.path();
+            let (digest, number) = path.file_name()?.to_str()?.split_once('#')?;
+            Digest::parse(digest).and(number.parse::<u64>().ok())?;
+            let size = path.metadata().ok()?.len();
+            Some((path, size))
+        };
+        let entries = path.join(OBJECTS).read_dir().into_iter().flatten();
+        entries.filter_map(partial).collect()
+    }
+
     /// With `creates`, a missing directory is created, readable only by its owner.
     pub(crate) fn open(&self, creates: bool, note: fn(&str)) -> Result<Arc<dyn ObjectStore>> {
         match self {
@@ -114,11 +132,13 @@ fn s3_builder(variables: impl Iterator<Item = (String, String)>) -> Result<Amazo
     let mut builder = AmazonS3Builder::new()
         .with_disable_bulk_delete(true)
         .with_config(Key::Client(ClientConfigKey::Timeout), limit);
-    let mut uses_instance = false;
+    let (mut uses_instance, mut omits_checksums) = (false, false);
     for (name, value) in variables {
         // Secrets that were made from files often end with a line break.
         let value = value.trim_start_matches('\u{feff}').trim();
         uses_instance |= name == "AWS_EC2_METADATA_DISABLED" && value.eq_ignore_ascii_case("false");
+        omits_checksums |= name == "AWS_REQUEST_CHECKSUM_CALCULATION"
+            && value.eq_ignore_ascii_case("when_required");
         if name.starts_with("AWS_")
             && !value.is_empty()
             && let Ok(key) = name.to_ascii_lowercase().parse()
@@ -128,6 +148,10 @@ fn s3_builder(variables: impl Iterator<Item = (String, String)>) -> Result<Amazo
             }
             builder = builder.with_config(key, value);
         }
+    }
+    // Object Lock requires a checksum. The signature needs this digest anyway.
+    if !omits_checksums && builder.get_config_value(&Key::Checksum).is_none() {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     let has = |key| builder.get_config_value(&key).is_some();
     let has_credentials = (has(Key::AccessKeyId) && has(Key::SecretAccessKey))

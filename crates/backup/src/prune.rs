@@ -37,8 +37,10 @@ pub struct Pruned {
     pub deleted: Vec<String>,
     /// How many backups remain.
     pub kept: usize,
-    /// The size of the deleted objects.
+    /// The size of the deleted objects, unless the bucket keeps them.
     pub freed_bytes: u64,
+    /// The size of the deleted objects that a versioned bucket keeps as noncurrent versions.
+    pub noncurrent_bytes: u64,
     /// Whether the objects were left for a later run, because a backup is in progress.
     pub is_deferred: bool,
 }
@@ -77,9 +79,20 @@ async fn delete(
     if is_deferred {
         return Ok(Pruned {
             freed_bytes: 0,
+            noncurrent_bytes: 0,
             is_deferred,
             ..pruned
         });
+    }
+    for (path, _) in repository.location.partial_objects() {
+        if let Err(error) = std::fs::remove_file(&path)
+            && error.kind() != std::io::ErrorKind::NotFound
+        {
+            return Err(BackupError::Store(format!(
+                "cannot delete {}: {error}",
+                path.display()
+            )));
+        }
     }
     let stalled = || {
         let text =
@@ -164,6 +177,11 @@ async fn survey(repository: &Repository, retention: &Retention) -> Result<(Prune
     for (digest, size) in inventory.into_iter().filter(|(it, _)| !needed.contains(it)) {
         pruned.freed_bytes += size;
         unused.push(digest.path());
+    }
+    let partial = repository.location.partial_objects();
+    pruned.freed_bytes += partial.iter().map(|(_, size)| size).sum::<u64>();
+    if repository.is_versioned() {
+        pruned.noncurrent_bytes = std::mem::take(&mut pruned.freed_bytes);
     }
     Ok((pruned, unused))
 }

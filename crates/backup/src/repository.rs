@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -23,8 +24,9 @@ pub(crate) type Inventory = BTreeMap<Digest, u64>;
 
 /// The backups in one location.
 pub struct Repository {
-    location: Location,
+    pub(crate) location: Location,
     pub(crate) store: Arc<dyn ObjectStore>,
+    is_versioned: AtomicBool,
 }
 
 impl Repository {
@@ -34,7 +36,11 @@ impl Repository {
     /// If there is no such directory, or S3 is not configured.
     pub fn open(location: Location, creates: bool, note: fn(&str)) -> Result<Self> {
         let store = location.open(creates, note)?;
-        Ok(Self { location, store })
+        Ok(Self {
+            location,
+            store,
+            is_versioned: AtomicBool::new(false),
+        })
     }
 
     /// An empty location in this process's memory; used by the simulation.
@@ -42,6 +48,7 @@ impl Repository {
         Self {
             location: Location::Directory("memory".into()),
             store: Arc::new(object_store::memory::InMemory::new()),
+            is_versioned: AtomicBool::new(false),
         }
     }
 
@@ -150,15 +157,26 @@ impl Repository {
     /// `None` if it does not exist.
     pub(crate) async fn read(&self, path: &Path) -> Result<Option<Bytes>> {
         match self.store.get(path).await {
-            Ok(found) => Ok(Some(found.bytes().await?)),
+            Ok(found) => {
+                self.is_versioned
+                    .fetch_or(found.meta.version.is_some(), Ordering::Relaxed);
+                Ok(Some(found.bytes().await?))
+            }
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error.into()),
         }
     }
 
     pub(crate) async fn write(&self, path: &Path, bytes: Vec<u8>) -> Result<()> {
-        self.store.put(path, bytes.into()).await?;
+        let written = self.store.put(path, bytes.into()).await?;
+        self.is_versioned
+            .fetch_or(written.version.is_some(), Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Whether a read or write so far has returned a version id. Unlike GetBucketVersioning, this needs no permission.
+    pub(crate) fn is_versioned(&self) -> bool {
+        self.is_versioned.load(Ordering::Relaxed)
     }
 
     pub(crate) async fn delete(&self, path: &Path) -> Result<()> {

@@ -6,7 +6,7 @@ use hikyaku_metadata::{Activation, TenantRecord, TenantState, Wrapper};
 const RETAINED: &str = "Not erased: its id, name, labels, usage and audit records. Until they are overwritten or pruned, volumes \
                         and backups also keep the names, attributes and tags of its queues and topics, its subscriptions, and the \
                         ids, group ids, sizes and times of its messages, and the deduplication ids in queues and topics that are \
-    older than the cluster's encryption.";
+    older than the cluster's encryption. A versioned bucket keeps pruned backups until their noncurrent versions expire.";
 
 /// `None` unless the tenant is deleted.
 pub(super) fn of(record: &TenantRecord, activation: Option<Activation>) -> Option<v1::Erasure> {
@@ -21,7 +21,7 @@ pub(super) fn of(record: &TenantRecord, activation: Option<Activation>) -> Optio
     let (mut transit_keys, mut sealing_keys) = (Vec::new(), Vec::new());
     report.push(match (ring.wrappers.is_empty(), activation.is_some_and(Activation::is_from_start)) {
         (true, true) => "It stored no messages in this cluster.",
-        (true, false) => "Its messages were not encrypted. They stay readable in volumes until they are overwritten, and in backups until those are pruned.",
+        (true, false) => "Its messages were not encrypted. They stay readable in volumes until they are overwritten, and in backups until those are pruned and no version of them remains.",
         (false, _) => "Volumes and backups still have its encrypted messages and wrapped data keys. They are unreadable once all of these steps are done:",
     }.to_owned());
     for wrapper in &ring.wrappers {

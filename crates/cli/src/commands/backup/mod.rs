@@ -352,6 +352,12 @@ impl Prune {
                 .iter()
                 .for_each(|id| note(&format!("{verb} {id}")));
         }
+        if pruned.noncurrent_bytes > 0 {
+            note(&format!(
+                "the bucket is versioned: {} deleted bytes stay stored and readable until a lifecycle rule expires noncurrent versions",
+                pruned.noncurrent_bytes
+            ));
+        }
         if pruned.is_deferred {
             note(
                 "a backup is running, or was interrupted in the last 5 minutes; a later prune frees the space",
