@@ -279,6 +279,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "hikyaku backup create backups\nhikyaku backup list backups",
     ),
     (
+        "backup show",
+        DEV,
+        "hikyaku backup create backups\nhikyaku backup show backups",
+    ),
+    (
         "backup verify",
         DEV,
         "hikyaku backup create backups\nhikyaku backup verify backups --all",

@@ -2,6 +2,7 @@
 
 mod abandon;
 mod connection;
+mod show;
 mod view;
 
 use anyhow::{bail, ensure};
@@ -32,6 +33,8 @@ enum Command {
     Create(Create),
     /// List the backups in a location, oldest first.
     List(At),
+    /// List the tenants, queues and topics of a backup, with their message counts.
+    Show(show::Show),
     /// Read a backup and name every object that is missing, truncated or altered. Exits with 3 if there is one.
     Verify(Verify),
     /// Restore everything, one tenant or one queue into a running cluster. Run it again to resume.
@@ -130,6 +133,7 @@ impl Backup {
             match self.command {
                 Command::Create(create) => create.run(args).await,
                 Command::List(at) => list(at, args).await,
+                Command::Show(show) => show.run(args).await,
                 Command::Verify(verify) => verify.run(args).await,
                 Command::Restore(restore) => restore.run(args).await,
                 Command::Abandon(abandon) => abandon.run(args).await,
