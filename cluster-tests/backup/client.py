@@ -64,8 +64,8 @@ class Client:
             raise ResponseError(response.status, content.decode())
         return content
 
-    def s3(self, method: str, target: str) -> bytes:
-        return self.request(method, target, b"", self.sign("s3", method, target, b"", {}))
+    def s3(self, method: str, target: str, body: bytes = b"", headers: dict[str, str] | None = None) -> bytes:
+        return self.request(method, target, body, self.sign("s3", method, target, body, headers or {}))
 
     def sqs(self, action: str, **members: Any) -> Any:
         body = json.dumps(members).encode()

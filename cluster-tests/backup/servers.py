@@ -198,6 +198,26 @@ class Store:
             self.process.assert_listens_on_loopback()
         return f"s3://{BUCKET}/{prefix}"
 
+    def versioned_bucket(self, name: str, is_locked: bool) -> str:
+        """Creates a bucket, optionally with a default retention of Object Lock, and returns its location."""
+        self.location("")
+        client = Client(self.port, STORE_KEY)
+        client.s3("PUT", f"/{name}", headers={"x-amz-bucket-object-lock-enabled": str(is_locked).lower()})
+        versioning = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+        client.s3("PUT", f"/{name}?versioning=", versioning)
+        if is_locked:
+            lock = (
+                b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"
+                b"<Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>"
+            )
+            client.s3("PUT", f"/{name}?object-lock=", lock)
+        return f"s3://{name}"
+
+    def noncurrent_bytes(self, bucket: str, prefix: str) -> int:
+        page = ElementTree.fromstring(Client(self.port, STORE_KEY).s3("GET", f"/{bucket}?prefix={prefix}&versions="))
+        versions = [version for version in page.iterfind("{*}Version") if version.findtext("{*}IsLatest") != "true"]
+        return sum(int(version.findtext("{*}Size", "")) for version in versions)
+
     def objects(self, prefix: str) -> dict[tuple[str, str, str], int]:
         """Sizes by key, ETag and time of the last write."""
         sizes = {}

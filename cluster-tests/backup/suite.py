@@ -6,6 +6,7 @@ import unittest
 from collections.abc import Callable
 
 from client import AccessKey, ResponseError
+from proxy import Fault, Request, checksums, once, outage, proxied, truncate
 from servers import Cluster, Servers, Store, Vault, eventually, files_with
 from workload import ATTRIBUTES, MARKER, Workload, body, depth
 
@@ -88,6 +89,52 @@ class Backups(unittest.TestCase):
                 cluster.command("backup", "restore", location).succeed()
                 workload.check_restored(cluster)
                 self.assert_encrypted(cluster)
+
+    def assert_retries(self, cluster: Cluster, fault: Fault, *arguments: str) -> None:
+        with proxied(self.servers, self.store, fault, AWS_TIMEOUT="2s"):
+            self.assertIn("retrying for up to", cluster.command("backup", *arguments).succeed().log())
+
+    def test_every_command_outlasts_failures_of_the_store_and_says_so(self) -> None:
+        location = self.store.location("faults")
+        with Cluster(self.servers, 1) as cluster:
+            tenant = Tenant(cluster, "patient")
+            self.assert_retries(cluster, outage(4), "create", location)
+            self.assert_retries(cluster, once("PUT", "/objects/", Request.hang), "create", location)
+            self.assert_retries(cluster, once("DELETE", "/objects/", lambda _: None), "prune", location, "--keep=1")
+            self.assert_retries(cluster, once("GET", "list-type", truncate), "verify", location)
+        with Cluster(self.servers, 1) as cluster:
+            self.assert_retries(cluster, once("GET", "/objects/", truncate), "restore", location)
+            self.assert_first_delivery(tenant, cluster)
+
+    def test_prune_frees_nothing_in_a_versioned_or_locked_bucket_and_says_so(self) -> None:
+        with proxied(self.servers, self.store, checksums(required=True)), Cluster(self.servers, 1) as cluster:
+            tenant = Tenant(cluster, "versioned")
+            for bucket in ("versioned", "locked"):
+                location = self.store.versioned_bucket(bucket, is_locked=bucket == "locked")
+                ids = [cluster.command("backup", "create", location).json()["id"] for _ in range(2)]
+                planned = cluster.command("backup", "prune", location, "--keep=1", "--dry-run").json()
+                prune = cluster.command("backup", "prune", location, "--keep=1")
+                self.assertEqual(prune.json(), planned)
+                self.assertEqual((planned["deleted"], planned["freed_bytes"]), (ids[:1], 0))
+                self.assertEqual(planned["noncurrent_bytes"], self.store.noncurrent_bytes(bucket, "objects"))
+                self.assertIn("the bucket is versioned", prune.log())
+        with Cluster(self.servers, 1) as cluster:
+            cluster.command("backup", "restore", location).succeed()
+            self.assert_first_delivery(tenant, cluster)
+
+    def test_prune_frees_bytes_in_a_store_without_versions_and_checksums(self) -> None:
+        location, fault = self.store.location("simple"), checksums(required=False)
+        with (
+            proxied(self.servers, self.store, fault, AWS_REQUEST_CHECKSUM_CALCULATION="when_required"),
+            Cluster(self.servers, 1) as cluster,
+        ):
+            for name in ("first", "second"):
+                Tenant(cluster, name)
+                cluster.command("backup", "create", location).succeed()
+            before = sum(self.store.objects("simple/objects").values())
+            freed = cluster.command("backup", "prune", location, "--keep=1").json()["freed_bytes"]
+        self.assertGreater(freed, 0)
+        self.assertEqual(freed, before - sum(self.store.objects("simple/objects").values()))
 
     def test_without_encryption_the_marker_is_found_in_the_volume_and_the_backup(self) -> None:
         with Cluster(self.servers, 1, "--encryption-on-bootstrap=false") as cluster:

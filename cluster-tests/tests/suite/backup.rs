@@ -5,6 +5,8 @@ mod corruption;
 mod fidelity;
 mod fixture;
 mod interruptions;
+mod listing;
 mod model;
 mod node;
+mod order;
 mod selection;
