@@ -56,6 +56,23 @@ func handle(ctx context.Context, event events.SQSEvent) (response events.SQSEven
 }
 
 func TestOnlyTheMessagesThatALambdaHandlerFailsOnBecomeDeadLetters(t *testing.T) {
+	bodies := []string{"panic", "a", "hang", "b", "exit", "c", "error", "fail"}
+	expected := []string{"error", "exit", "fail", "hang", "panic"}
+	expectDeadLetters(t, "", 1, bodies, expected, "--batch-size", "1", "--concurrency", "1", "--timeout", "2")
+}
+
+func TestPoisonMessagesDoNotBlockTheirFifoGroup(t *testing.T) {
+	bodies := []string{"first", "panic", "panic", "panic", "last"}
+	expectDeadLetters(t, ".fifo", 2, bodies, bodies[1:4])
+}
+
+func TestPoisonMessagesDoNotBlockAStandardQueue(t *testing.T) {
+	poison := slices.Repeat([]string{"panic"}, 60)
+	expectDeadLetters(t, "", 2, slices.Concat(poison, []string{"a", "b", "c"}), poison, "--concurrency", "20")
+}
+
+// Runs a worker until a queue with these bodies is empty, and compares the sorted dead letters.
+func expectDeadLetters(t *testing.T, suffix string, receives int, bodies, expected []string, flags ...string) {
 	ctx := context.Background()
 	attributes := func(url *string) map[string]string {
 		all := []types.QueueAttributeName{"All"}
@@ -65,40 +82,54 @@ func TestOnlyTheMessagesThatALambdaHandlerFailsOnBecomeDeadLetters(t *testing.T)
 		}
 		return got.Attributes
 	}
-	dead := queue(t, "", nil)
-	policy := fmt.Sprintf(`{"deadLetterTargetArn":%q,"maxReceiveCount":1}`, attributes(dead)["QueueArn"])
-	url := queue(t, "", map[string]string{"RedrivePolicy": policy})
+	settings := map[string]string{"VisibilityTimeout": "30"}
+	if suffix == ".fifo" {
+		settings["FifoQueue"] = "true"
+	}
+	dead := queue(t, suffix, settings)
+	policy := `{"deadLetterTargetArn":%q,"maxReceiveCount":%d}`
+	settings["RedrivePolicy"] = fmt.Sprintf(policy, attributes(dead)["QueueArn"], receives)
+	url := queue(t, suffix, settings)
 	binary := map[string]types.MessageAttributeValue{"b": {DataType: aws.String("Binary"), BinaryValue: []byte{0, 255}}}
-	for _, body := range []string{"panic", "a", "hang", "b", "exit", "c", "error", "fail"} {
+	for index, body := range bodies {
 		input := sqs.SendMessageInput{QueueUrl: url, MessageBody: &body, MessageAttributes: binary}
+		if suffix == ".fifo" {
+			input.MessageGroupId, input.MessageDeduplicationId = aws.String("a"), aws.String(fmt.Sprint(index))
+		}
 		if _, err := client.SendMessage(ctx, &input); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	worker := exec.CommandContext(t.Context(), os.Getenv("HIKYAKU_BIN"), "worker", *url,
-		"--endpoint-url", os.Getenv("HIKYAKU_ENDPOINT"), "--batch-size", "1", "--concurrency", "1",
-		"--timeout", "2", "--error-visibility-timeout", "0", "--", os.Args[0])
+	common := []string{"worker", *url, "--endpoint-url", os.Getenv("HIKYAKU_ENDPOINT"), "--error-visibility-timeout", "0"}
+	arguments := slices.Concat(common, flags, []string{"--", os.Args[0]})
+	worker := exec.CommandContext(t.Context(), os.Getenv("HIKYAKU_BIN"), arguments...)
 	worker.Stderr = os.Stderr
 	if err := worker.Start(); err != nil {
 		t.Fatal(err)
 	}
-	var failed []string
-	for deadline := time.Now().Add(40 * time.Second); len(failed) < 5 && time.Now().Before(deadline); {
-		for _, message := range receive(t, dead) {
-			failed = append(failed, *message.Body)
+	for deadline := time.Now().Add(40 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+		left, moved := attributes(url), attributes(dead)["ApproximateNumberOfMessages"]
+		isEmpty := left["ApproximateNumberOfMessages"] == "0" && left["ApproximateNumberOfMessagesNotVisible"] == "0"
+		if isEmpty && moved == fmt.Sprint(len(expected)) {
+			break
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s dead letters, and the queue has %v", moved, left)
 		}
 	}
 	if err := errors.Join(worker.Process.Signal(syscall.SIGTERM), worker.Wait()); err != nil {
 		t.Fatal(err)
 	}
 
-	slices.Sort(failed)
-	if !slices.Equal(failed, []string{"error", "exit", "fail", "hang", "panic"}) {
-		t.Fatalf("dead letters: %v", failed)
+	var failed []string
+	for attempt := 0; attempt < len(expected) && len(failed) < len(expected); attempt++ {
+		for _, message := range receive(t, dead) {
+			failed = append(failed, *message.Body)
+		}
 	}
-	left := attributes(url)
-	if left["ApproximateNumberOfMessages"] != "0" || left["ApproximateNumberOfMessagesNotVisible"] != "0" {
-		t.Fatalf("the queue is not empty: %v", left)
+	slices.Sort(failed)
+	if !slices.Equal(failed, expected) {
+		t.Fatalf("dead letters: %v", failed)
 	}
 }

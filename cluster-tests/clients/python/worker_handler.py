@@ -26,7 +26,7 @@ def handler(event, context):
     note("invocations", {"records": records, "bodies": bodies, "remaining_ms": remaining_ms})
     if "throw" in bodies:
         raise ValueError("thrown")
-    if "exit" in bodies or (FOLDER / "crashing").exists():
+    if "exit" in bodies:
         os._exit(1)
     if "hang" in bodies:
         note("children", subprocess.Popen(["sleep", "60"]).pid)

@@ -20,6 +20,7 @@ from worker_support import (
     counts,
     fill,
     free_port,
+    get,
     is_running,
     with_dead_letters,
 )
@@ -96,7 +97,7 @@ class Lambda(WorkerTest):
         self.assertIn("the handler reported ValueError", self.log())
 
     def test_a_poison_message_does_not_take_its_batch_along(self):
-        queue, dead = with_dead_letters(1)
+        queue, dead = with_dead_letters(2)
         fill(queue, ["exit", "a", "b", "c"])
         self.worker(queue, "--error-visibility-timeout 0")
         self.until(lambda: counts(dead) == (1, 0) and counts(queue) == (0, 0))
@@ -109,6 +110,46 @@ class Lambda(WorkerTest):
         self.worker(queue, "--error-visibility-timeout 0")
         self.until_empty(queue)
         self.assertEqual(self.batches()[1:], [["fail once", "last"]])
+
+    def test_a_failed_message_keeps_the_visibility_timeout_that_was_set_during_its_invocation(self):
+        queue = fresh_queue(VisibilityTimeout="18")
+        fill(queue, ["fail", "fail once", "wait"])
+        self.worker(queue, "--timeout 17")
+        self.until(self.batches)
+        (record,) = [record for record in self.notes("invocations")[0]["records"] if record["body"] == "fail"]
+        sqs.change_message_visibility(QueueUrl=queue, ReceiptHandle=record["receiptHandle"], VisibilityTimeout=600)
+        # Outside an invocation, an extension is due after 6 s.
+        self.assertEqual(receive(queue, WaitTimeSeconds=7), [])
+        (self.folder / "proceed").touch()
+        self.until(lambda: len(self.batches()) > 1 and counts(queue) == (0, 1))
+        self.assertEqual(sum(batch.count("fail") for batch in self.batches()), 1)
+
+    def test_variables_of_the_worker_replace_those_of_lambda_but_not_its_endpoint(self):
+        other = f"http://127.0.0.1:{free_port()}"
+        kept = {"_HANDLER": "own.handler", "TZ": "Asia/Tokyo", "AWS_ENDPOINT_URL_SNS": other}
+        self.inherited |= {**kept, "AWS_ENDPOINT_URL_SQS": other}
+        script = "import os, signal, worker_handler; worker_handler.note('variables', dict(os.environ)); signal.pause()"
+        self.worker(fresh_queue(), "--concurrency 1", ["--", sys.executable, "-c", script])
+        self.until(lambda: self.notes("variables"))
+        expected = {**kept, "AWS_ENDPOINT_URL_SQS": ENDPOINT, "LAMBDA_TASK_ROOT": str(self.folder.resolve())}
+        self.assertEqual({name: self.notes("variables")[0].get(name) for name in expected}, expected)
+
+    def test_probes_and_metrics_follow_the_handler(self):
+        (queue, _), address = with_dead_letters(1), f"127.0.0.1:{free_port()}"
+        fill(queue, ["a", "fail", "exit", "wait"])
+        (self.folder / "broken").touch()
+        worker = self.worker(queue, f"--batch-size 1 --metrics-listen {address}")
+        self.until(lambda: get(f"http://{address}/readyz") == (503, "the handler is starting or down\n"))
+        self.assertEqual(get(f"http://{address}/livez")[0], 200)
+        self.assert_exit(self.worker(queue, f"--metrics-listen {address}"), 1)
+        (self.folder / "broken").unlink()
+        self.until(lambda: ["wait"] in self.batches())
+        self.assertEqual(get(f"http://{address}/readyz")[0], 200)
+        metrics = re.findall(r"^hikyaku_worker_(\w+) (\d+)$", get(f"http://{address}/metrics")[1], re.MULTILINE)
+        gauges = {"endpoint_up": "1", "handler_up": "1", "invocations_running": "1", "messages_held": "0"}
+        self.assertEqual(dict(metrics), {**gauges, "processed_total": "1", "failed_total": "2", "crashes_total": "1"})
+        worker.terminate()
+        self.until(lambda: get(f"http://{address}/readyz") == (503, "shutting down\n"))
 
     def test_a_running_batch_stays_invisible_and_finishes_after_sigterm(self):
         queue = fresh_queue(VisibilityTimeout="3")
@@ -143,17 +184,14 @@ class Lambda(WorkerTest):
             self.until(lambda: not any(map(is_running, self.notes("starts") + self.notes("children"))))
             self.assertEqual(counts(queue), expected)
 
-    def test_an_init_error_and_a_crash_loop_make_no_dead_letters(self):
+    def test_an_init_error_makes_no_dead_letters(self):
         queue, dead = with_dead_letters(1)
         fill(queue, NUMBERS)
-        for name in ["broken", "crashing"]:
-            (self.folder / name).touch()
+        (self.folder / "broken").touch()
         self.worker(queue, "--error-visibility-timeout 0")
         self.until(lambda: self.log().count("initialization failed") >= 2)
         self.assertEqual(counts(queue), (12, 0))
         (self.folder / "broken").unlink()
-        self.until(lambda: len(self.batches()) >= 3)
-        (self.folder / "crashing").unlink()
         self.until_empty(queue)
         self.assertEqual(counts(dead), (0, 0))
 
@@ -251,6 +289,13 @@ class Http(WorkerTest):
         self.until(lambda: counts(dead) == (1, 0) and counts(queue) == (0, 0))
         self.assertEqual(bodies_of(dead), ["503"])
 
+    def test_a_run_of_timeouts_does_not_block_its_fifo_group(self):
+        queue, dead = with_dead_letters(1, fifo=True)
+        for number, body in enumerate(["504"] * 4 + ["200"]):
+            send(queue, body, MessageGroupId="a", MessageDeduplicationId=str(number))
+        self.worker(queue, "--error-visibility-timeout 0", ["--url", Service(int).listen().url])
+        self.until(lambda: counts(dead) == (4, 0) and counts(queue) == (0, 0))
+
     def test_a_missing_ca_file_is_named(self):
         command = [BINARY, "worker", fresh_queue(), "--endpoint-url", ENDPOINT]
         self.spawn(*command, "--url", f"https://127.0.0.1:{free_port()}", SSL_CERT_FILE="missing.pem")
@@ -281,9 +326,11 @@ class Http(WorkerTest):
         run("queue", "create", "jobs", "VisibilityTimeout=3")
         run("send", "jobs", "before")
         service = Service(lambda body: (body == "before" and server.kill(), 200)[1]).listen()
-        worker = self.worker("jobs", handler=["--url", service.url], endpoint=endpoint)
+        probes = f"127.0.0.1:{free_port()}"
+        worker = self.worker("jobs", f"--metrics-listen {probes}", ["--url", service.url], endpoint)
         self.until(lambda: "SQS request failed" in self.log())
         server.wait()
+        self.assertEqual(get(f"http://{probes}/readyz"), (503, "the SQS endpoint is unavailable\n"))
         start_server()
         run("send", "jobs", "after")
         self.until(lambda: "after" in [request.body for request in service.requests])

@@ -11,6 +11,8 @@ import time
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from urllib.error import HTTPError
+from urllib.request import urlopen
 
 from boto3_support import ENDPOINT, attributes_of, fresh_fifo_queue, fresh_queue, sqs
 
@@ -53,6 +55,27 @@ def free_port():
         return probe.getsockname()[1]
 
 
+def get(url):
+    """The status and the text of a page; no status if nothing listens."""
+    try:
+        with urlopen(url, timeout=PATIENCE) as response:
+            return response.status, response.read().decode()
+    except HTTPError as error:
+        return error.code, error.read().decode()
+    except OSError:
+        return None, ""
+
+
+def wait_for(condition):
+    """Whether the condition came true in time."""
+    deadline = time.monotonic() + PATIENCE
+    while time.monotonic() < deadline:
+        if condition():
+            return True
+        time.sleep(0.1)
+    return False
+
+
 class Service(ThreadingHTTPServer):
     """Records each POST, and responds with `status(body)`. It rejects connections until `listen`."""
 
@@ -87,9 +110,10 @@ class WorkerTest(unittest.TestCase):
     def setUp(self):
         self.folder = Path(tempfile.mkdtemp(prefix="worker-"))
         (self.folder / "log").touch()
+        self.inherited = dict(os.environ)
 
     def spawn(self, *command, **variables):
-        environment = {**os.environ, "FOLDER": str(self.folder), "PYTHONPATH": str(HERE), **variables}
+        environment = {**self.inherited, "FOLDER": str(self.folder), "PYTHONPATH": str(HERE), **variables}
         with open(self.folder / "log", "a") as log:
             process = subprocess.Popen(command, cwd=self.folder, env=environment, stdout=log, stderr=log)
         self.addCleanup(process.wait)
@@ -114,10 +138,7 @@ class WorkerTest(unittest.TestCase):
         return [invocation["bodies"] for invocation in self.notes("invocations")]
 
     def until(self, condition):
-        deadline = time.monotonic() + PATIENCE
-        while not condition():
-            self.assertLess(time.monotonic(), deadline, self.log()[-3000:])
-            time.sleep(0.1)
+        self.assertTrue(wait_for(condition), self.log()[-3000:])
 
     def until_empty(self, queue):
         self.until(lambda: counts(queue) == (0, 0))
