@@ -262,10 +262,19 @@ class Vault:
         eventually("Vault", lambda: self.call("POST", "sys/mounts/transit", type="transit") is not None)
         self.process.assert_listens_on_loopback()
 
-    def call(self, method: str, path: str, **members: Any) -> Any:
+    def call(self, method: str, path: str, /, **members: Any) -> Any:
         client = Client(self.port, ROOT_KEY)
         body = json.dumps(members).encode() if members else b""
         return json.loads(client.request(method, f"/v1/{path}", body, {"x-vault-token": self.root_token}) or "{}")
+
+    @contextlib.contextmanager
+    def sealed(self) -> Iterator[None]:
+        (key,) = eventually("the unseal key", lambda: re.findall(r"Unseal Key: (\S+)", self.process.output()))
+        self.call("POST", "sys/seal")
+        try:
+            yield
+        finally:
+            self.call("POST", "sys/unseal", key=key)
 
     @contextlib.contextmanager
     def unreachable(self) -> Iterator[None]:

@@ -158,6 +158,62 @@ class Backups(unittest.TestCase):
             self.assert_first_delivery(tenant, cluster)
             eventually("a healthy status", lambda: cluster.command("cluster", "status").wait() == 0)
 
+    def assert_fails(self, cluster: Cluster, line: str, text: str) -> None:
+        command = cluster.command(*line.split())
+        self.assertNotEqual(command.wait(), 0, command.output())
+        self.assertIn(text, command.output() + command.log())
+
+    def test_a_retired_version_a_disabled_engine_and_a_recreated_key_are_missing_keys(self) -> None:
+        with Cluster(self.servers, 1, *self.transit) as cluster:
+            tenant = Tenant(cluster, "lost")
+            key = f"transit/keys/hikyaku-{tenant.id}"
+            self.vault.call("POST", f"{key}/rotate")
+            self.vault.call("POST", f"{key}/config", min_decryption_version=2)
+            self.assert_fails(cluster, "encryption reseal", "cannot decrypt: ciphertext or signature version")
+
+            self.vault.call("DELETE", "sys/mounts/transit")
+            try:
+                # A running process would notice at its next check, within five minutes.
+                cluster.kill()
+                cluster.start()
+                self.assert_key_unavailable(lambda: tenant.send(cluster))
+                self.wait_for_problem(cluster, "key_missing")
+            finally:
+                self.vault.call("POST", "sys/mounts/transit", type="transit")
+            self.vault.call("POST", key, type="rsa-2048")
+            rotated = cluster.command("encryption", "rotate", "lost", "--abandon-missing", "--yes").json()
+            self.assertEqual(len(rotated["abandoned"]), 1)
+            tenant.send(cluster)
+
+    def test_a_sealed_or_rate_limited_vault_loses_no_key(self) -> None:
+        with Cluster(self.servers, 1, *self.transit) as cluster:
+            tenant = Tenant(cluster, "patient")
+            with self.vault.sealed():
+                self.assert_fails(cluster, "encryption rotate patient --abandon-missing --yes", "status 503")
+                self.assert_first_delivery(tenant, cluster)
+            self.vault.call("POST", "sys/quotas/rate-limit/slow", path="transit/", rate=1)
+            self.addCleanup(self.vault.call, "DELETE", "sys/quotas/rate-limit/slow")
+            self.assertEqual(cluster.command("encryption", "reseal").json()["abandoned_data_keys"], 0)
+
+    def test_no_key_moves_to_transit_while_it_rejects_the_token(self) -> None:
+        def new_token() -> str:
+            return str(self.vault.call("POST", "auth/token/create", policies=["hikyaku"])["auth"]["client_token"])
+
+        revoked = new_token()
+        self.vault.call("POST", "auth/token/revoke", token=revoked)
+        token_file = self.servers.file("moving.token", revoked)
+        with Cluster(self.servers, 3) as cluster:
+            tenant = Tenant(cluster, "moving")
+            cluster.kill()
+            cluster.flags = (self.transit[0], f"--encryption-transit-token-file={token_file}")
+            cluster.start()
+            self.wait_for_problem(cluster, "status 403")
+            self.assert_fails(cluster, "encryption reseal", "cannot use Transit: give every node")
+            token_file.write_text(new_token())
+            eventually("a reseal", lambda: cluster.command("encryption", "reseal").wait() == 0)
+            self.assertIn("transit", str(cluster.command("encryption", "status").json()["wrapping_keys"]))
+            self.assert_first_delivery(tenant, cluster)
+
     def test_an_erased_tenant_is_unreadable_in_backups_and_volumes_and_the_other_restores(self) -> None:
         location = self.store.location("erased")
         copy = Cluster(self.servers, 1, *self.transit)

@@ -2,6 +2,7 @@
 
 mod contents;
 mod corruption;
+mod deleted_queues;
 mod fidelity;
 mod fixture;
 mod interruptions;

@@ -106,7 +106,7 @@ fn url(queue: &str) -> String {
     format!("http://localhost/000000000000/{queue}")
 }
 
-fn write_keys(file: &Path, keys: &[u8]) -> anyhow::Result<()> {
+pub fn write_keys(file: &Path, keys: &[u8]) -> anyhow::Result<()> {
     let line = |first: &u8| {
         (*first..first + 64)
             .map(|it| format!("{it:02x}"))
@@ -474,4 +474,17 @@ async fn an_erased_tenant_stays_deleted_after_a_restore_from_before_its_erasure(
     );
     ensure!(target.run(&format!("tenant show {id}")).await?["state"] == "deleted");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_names_an_active_access_key_whose_sealing_key_is_missing() -> anyhow::Result<()>
+{
+    let mut node = Node::start(&[]).await?;
+    let key = node.run("key create default").await?;
+    let id = key["access_key_id"].as_str().context("a key has an id")?;
+    node.restart_with(&[2]).await?;
+    node.wait_for("cluster status", &format!("key_missing (access key {id}"))
+        .await?;
+    node.run(&format!("key disable {id}")).await?;
+    node.wait_for("cluster status", "code: 0").await
 }

@@ -22,6 +22,7 @@ mod peer_tls;
 mod power;
 mod recovery;
 mod released;
+mod reseal;
 mod resources;
 mod restored_records;
 mod roles;
