@@ -245,6 +245,11 @@ class Backups(unittest.TestCase):
             self.assert_first_delivery(kept, cluster)
             with self.assertRaisesRegex(ResponseError, "^403"):
                 erased.receive(cluster)
+            # If this is a drill, the first cluster still needs the key.
+            erasure = cluster.command("tenant", "delete", kept.name, "--yes").json()["erasure"]
+            self.assertNotIn("vault delete", str(erasure))
+            self.assertEqual(erasure["transit_keys"], [])
+            self.assertEqual(erasure["shared_keys"], [f"transit/keys/hikyaku-{kept.id}"])
         self.assertNotIn(key.rpartition("/")[2], self.vault.call("LIST", "transit/keys")["data"]["keys"])
 
 

@@ -488,3 +488,25 @@ async fn the_status_names_an_active_access_key_whose_sealing_key_is_missing() ->
     node.run(&format!("key disable {id}")).await?;
     node.wait_for("cluster status", "code: 0").await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drill_does_not_advise_destroying_the_sealing_key_of_its_source() -> anyhow::Result<()> {
+    let (source, drill) = tokio::try_join!(Node::start(&[]), Node::start(&[]))?;
+    let folder = tempfile::tempdir()?;
+    let location = folder.path().display();
+    for (node, tenant, command) in [(&source, "acme", "create"), (&drill, "local", "restore")] {
+        node.run(&format!("tenant create {tenant}")).await?;
+        node.run(&format!("queue create q --tenant {tenant}"))
+            .await?;
+        node.run(&format!("send q text --tenant {tenant}")).await?;
+        node.run(&format!("backup {command} {location}")).await?;
+    }
+    let original = source.run("tenant delete acme --yes").await?["erasure"].take();
+    for tenant in ["acme", "local"] {
+        let erasure = drill.run(&format!("tenant delete {tenant} --yes")).await?["erasure"].take();
+        ensure!(!erasure.to_string().contains("Destroy"), "{erasure}");
+        assert_eq!(erasure["sealing_keys"], json!([]));
+        assert_eq!(erasure["shared_keys"], original["sealing_keys"]);
+    }
+    Ok(())
+}

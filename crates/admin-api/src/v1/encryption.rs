@@ -107,6 +107,10 @@ pub struct Erasure {
     pub transit_keys: Vec<String>,
     /// The numbers of the sealing keys that have to be destroyed.
     pub sealing_keys: Vec<String>,
+    /// The paths and numbers of further keys, which a cluster whose backup was restored here may still need. The messages are
+    /// not erased while these exist.
+    #[serde(default)]
+    pub shared_keys: Vec<String>,
     /// The same with the steps, for people. The wording may change.
     pub report: Vec<String>,
 }

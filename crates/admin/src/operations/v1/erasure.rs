@@ -1,6 +1,7 @@
 //! The report on a deleted tenant. The cluster cannot see whether a key was destroyed, so it never claims an erasure.
 
 use hikyaku_admin_api::v1::{self, time};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{Activation, TenantRecord, TenantState, Wrapper};
 
 const RETAINED: &str = "Not erased: its id, name, labels, usage and audit records. Until they are overwritten or pruned, volumes \
@@ -9,7 +10,28 @@ const RETAINED: &str = "Not erased: its id, name, labels, usage and audit record
     older than the cluster's encryption. A versioned bucket keeps pruned backups until their noncurrent versions expire.";
 
 /// `None` unless the tenant is deleted.
-pub(super) fn of(record: &TenantRecord, activation: Option<Activation>) -> Option<v1::Erasure> {
+pub(super) fn of(node: &Node, record: &TenantRecord) -> Option<v1::Erasure> {
+    let catalogue = node.catalogue();
+    describe(record, catalogue.activation(), |wrapper| {
+        let has_inherited = |tenant: &TenantRecord| tenant.lineage.wrappers.contains(wrapper);
+        match wrapper {
+            // Its name follows from the tenant's id, so both clusters may have begun to use it after the backup.
+            Wrapper::Transit(_) => {
+                let mut clusters = record.lineage.clusters.keys();
+                has_inherited(record) || clusters.any(|cluster| *cluster != node.cluster_id())
+            }
+            // It also wraps the keys of tenants that were created here.
+            Wrapper::Sealing(_) => !catalogue.tenants_after(None, 1, has_inherited).is_empty(),
+        }
+    })
+}
+
+/// `is_shared` tells whether another cluster may depend on a key.
+fn describe(
+    record: &TenantRecord,
+    activation: Option<Activation>,
+    is_shared: impl Fn(&Wrapper) -> bool,
+) -> Option<v1::Erasure> {
     let deleted = match record.state {
         TenantState::Active | TenantState::Suspended => return None,
         TenantState::Deleting => {
@@ -18,14 +40,26 @@ pub(super) fn of(record: &TenantRecord, activation: Option<Activation>) -> Optio
         TenantState::Deleted => "Deleted: its access keys, tokens, data keys, queues and topics.",
     };
     let (ring, mut report) = (&record.ring, vec![deleted.to_owned()]);
-    let (mut transit_keys, mut sealing_keys) = (Vec::new(), Vec::new());
+    let (mut transit_keys, mut sealing_keys, mut shared_keys) =
+        (Vec::new(), Vec::new(), Vec::new());
     report.push(match (ring.wrappers.is_empty(), activation.is_some_and(Activation::is_from_start)) {
         (true, true) => "It stored no messages in this cluster.",
         (true, false) => "Its messages were not encrypted. They stay readable in volumes until they are overwritten, and in backups until those are pruned and no version of them remains.",
+        (false, _) if ring.wrappers.iter().any(&is_shared) => "Volumes and backups still have its encrypted messages and wrapped data keys, under these keys:",
         (false, _) => "Volumes and backups still have its encrypted messages and wrapped data keys. They are unreadable once all of these steps are done:",
     }.to_owned());
     for wrapper in &ring.wrappers {
         report.push(match wrapper {
+            shared if is_shared(shared) => {
+                shared_keys.push(match shared {
+                    Wrapper::Transit(path) => path.clone(),
+                    Wrapper::Sealing(number) => format!("{number:08x}"),
+                });
+                format!(
+                    "- Keep {shared} while the cluster whose backup was restored here may need it, as after a drill. The messages \
+                     are not erased while that key exists: see \"Erase a tenant\" in the manual."
+                )
+            }
             Wrapper::Transit(path) => {
                 transit_keys.push(path.clone());
                 format!("- Destroy the Transit key: `vault write {path}/config deletion_allowed=true`, then `vault delete {path}`. Snapshots of Vault keep it.")
@@ -48,6 +82,7 @@ pub(super) fn of(record: &TenantRecord, activation: Option<Activation>) -> Optio
         encrypted_since,
         transit_keys,
         sealing_keys,
+        shared_keys,
         report,
     })
 }
@@ -61,9 +96,11 @@ mod tests {
     #[test]
     fn the_report_names_every_key_that_ever_wrapped_and_admits_plaintext() {
         let mut record = TenantRecord::new(TenantId::DEFAULT, "acme".to_owned(), 0);
-        assert_eq!(of(&record, None), None);
+        assert_eq!(describe(&record, None, |_| false), None);
         record.state = TenantState::Deleted;
-        assert!(of(&record, None).unwrap().report[1].contains("were not encrypted"));
+        assert!(
+            describe(&record, None, |_| false).unwrap().report[1].contains("were not encrypted")
+        );
 
         record.ring.wrappers = [
             Wrapper::Sealing(10),
@@ -71,7 +108,7 @@ mod tests {
         ]
         .into();
         record.ring.plaintext_until_ms = Some(0);
-        let erasure = of(&record, None).unwrap();
+        let erasure = describe(&record, None, |_| false).unwrap();
         assert_eq!(erasure.sealing_keys, ["0000000a"]);
         assert_eq!(erasure.transit_keys, ["transit/keys/a"]);
         assert!(erasure.report.concat().contains("before 1970-01-01"));

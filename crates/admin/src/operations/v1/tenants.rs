@@ -214,7 +214,7 @@ fn to_json(node: &Node, record: &TenantRecord) -> v1::Tenant {
         effective_limits: limits::effective(catalogue.limits_of(record.tenant)),
         queues: catalogue.queue_count_of(record.tenant) as u64,
         keys: record.keys.len() as u64,
-        erasure: erasure::of(record, catalogue.activation()),
+        erasure: erasure::of(node, record),
     }
 }
 
