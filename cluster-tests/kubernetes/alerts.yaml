@@ -377,6 +377,19 @@ tests:
           - exp_labels: {severity: warning, namespace: n, release: stale}
             exp_annotations: {summary: stale has no recent successful backup}
 
+  - name: one restore ends, and another does not
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_restores_unfinished{namespace="n", release="ended", pod="q-0"}', values: 1x50 0x20}
+      - {series: 'hikyaku_restores_unfinished{namespace="n", release="q", pod="q-0"}', values: 1x70}
+    alert_rule_test:
+      - {alertname: HikyakuRestoreUnfinished, eval_time: 50m, exp_alerts: []}
+      - alertname: HikyakuRestoreUnfinished
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q}
+            exp_annotations: {summary: q has had an unfinished restore for an hour}
+
   - name: two pods cannot reach the key service, and one briefly lacks a key
     interval: 1m
     input_series:

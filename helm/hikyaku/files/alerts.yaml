@@ -216,3 +216,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} has no recent successful backup"
+      - alert: HikyakuRestoreUnfinished
+        expr: max by (namespace, release) (hikyaku_restores_unfinished) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.release }} has had an unfinished restore for an hour"
