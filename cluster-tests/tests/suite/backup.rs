@@ -3,6 +3,7 @@
 mod contents;
 mod corruption;
 mod deleted_queues;
+mod dry_run;
 mod fidelity;
 mod fixture;
 mod interruptions;
@@ -11,3 +12,4 @@ mod model;
 mod node;
 mod order;
 mod selection;
+mod unfinished;

@@ -74,7 +74,7 @@ async fn fill_dead_letters(node: &Node) -> anyhow::Result<()> {
 }
 
 /// The owner of the subscriber is at its limit of stored bytes, so the publishes of another tenant wait.
-async fn fill_outbox(node: &Node) -> anyhow::Result<()> {
+pub async fn fill_outbox(node: &Node) -> anyhow::Result<()> {
     let policy = json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": "sns:Subscribe" }] });
     let create = format!("topic create news Policy={policy} --tenant acme");
     let topic = node.run(&create).await?;

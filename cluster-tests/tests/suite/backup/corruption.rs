@@ -61,7 +61,7 @@ async fn verify_and_restore_name_each_corrupted_file() -> anyhow::Result<()> {
                 "altered" => alter(&path)?,
                 _ => fs::remove_file(&path)?,
             }
-            for command in ["verify", "restore"] {
+            for command in ["verify", "restore --dry-run", "restore"] {
                 let line = format!("{command} --backup {id}");
                 let answer = target.try_backup(&line, &location).await?;
                 rejected(&answer, file)?;
@@ -78,6 +78,7 @@ async fn verify_and_restore_name_each_corrupted_file() -> anyhow::Result<()> {
         .await?;
     let is_named = restored["warnings"].to_string().contains(pack);
     ensure!(is_named && restored["unreadable"] == 1, "{restored}");
+    assert_eq!(restored["left_out"]["objects"][0], **pack);
     let (all, rest) = tokio::try_join!(source.messages("q"), target.messages("q"))?;
     ensure!(rest.len() == 9 && rest.iter().all(|it| all.contains(it)));
     Ok(())

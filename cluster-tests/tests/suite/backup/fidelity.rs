@@ -138,7 +138,7 @@ async fn serve(listener: TcpListener, is_up: Arc<AtomicBool>, seen: mpsc::Sender
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_notification_that_waits_for_its_endpoint_is_delivered_after_the_restore()
+async fn a_notification_that_waits_for_its_endpoint_is_delivered_after_a_restore_unless_that_pauses_it()
 -> anyhow::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let subscribe = format!("topic subscribe hooks http://{}/", listener.local_addr()?);
@@ -158,6 +158,12 @@ async fn a_notification_that_waits_for_its_endpoint_is_delivered_after_the_resto
     source.server.kill()?;
 
     is_up.store(true, Ordering::SeqCst);
+    let drill = Node::start(1).await?;
+    let restored = drill
+        .backup("restore --pause-http-subscriptions", &source.location())
+        .await?;
+    ensure!(restored["paused_subscriptions"] == 1, "{restored}");
+    drill.run("publish hooks rehearsal").await?;
     target.backup("restore", &source.location()).await?;
     let delivered = next().await?;
     for field in ["MessageId", "Message", "Subject", "Timestamp", "TopicArn"] {
@@ -168,5 +174,16 @@ async fn a_notification_that_waits_for_its_endpoint_is_delivered_after_the_resto
         let subscription = &topic["Subscriptions"][0];
         Ok(subscription["Delivered"] == 1 && subscription["Backlog"] == 0)
     };
-    until("an empty buffer", is_counted).await
+    until("an empty buffer", is_counted).await?;
+
+    let paused = &drill.run("topic show hooks").await?["Subscriptions"][0];
+    ensure!(
+        paused["Paused"] == true && paused["Delivered"] == 0,
+        "{paused}"
+    );
+    drill.run("topic resume hooks").await?;
+    let mut posted = [next().await?, next().await?].map(|post| post["Message"].clone());
+    posted.sort_by_key(Value::to_string);
+    assert_eq!(posted, ["paid", "rehearsal"]);
+    Ok(())
 }

@@ -84,3 +84,65 @@ fn exceeded_limits(plan: &Plan, sides: &Sides<'_>) -> Vec<String> {
         })
         .collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_metadata::{
+        AccessKeyRecord, AccessKeyState, PlanRecord, Records, SealedSecret, TenantId, TenantRecord,
+    };
+
+    use super::*;
+    use crate::restore::records::put;
+
+    fn with_key(number: u64, name: &str) -> TenantRecord {
+        let key = AccessKeyRecord {
+            sealed: SealedSecret {
+                key: 1,
+                bytes: Vec::new(),
+            },
+            state: AccessKeyState::Active,
+            description: String::new(),
+            created_at_ms: 0,
+            restrictions: Default::default(),
+            last_used_at_ms: None,
+        };
+        let mut record =
+            TenantRecord::new(TenantId::from_number(number).unwrap(), name.to_owned(), 0);
+        record.keys.insert("KEY".to_owned(), key);
+        record
+    }
+
+    #[test]
+    fn a_taken_access_key_and_an_exceeded_limit_are_found() {
+        let (mut saved, mut target) = (Records::default(), Records::default());
+        target.apply(RecordChange::Tenant(put(&with_key(2, "beta"))));
+        for number in 0..=PLANS_MAX {
+            let record = PlanRecord {
+                name: format!("plan-{number}"),
+                limits: Default::default(),
+                revision: number as u64,
+            };
+            let side = if number == 0 { &mut saved } else { &mut target };
+            side.apply(RecordChange::Plan(put(&record)));
+        }
+        let sides = Sides {
+            backup: "backup",
+            saved: &saved,
+            target: &target,
+            source: "source",
+            is_same_cluster: false,
+            access: &Default::default(),
+            target_cluster: 1,
+            stores_lineages: true,
+        };
+        let plan = Plan {
+            tenants: vec![with_key(1, "acme")],
+            is_whole: true,
+            ..Plan::default()
+        };
+        let error = check(&plan, &sides).unwrap_err().to_string();
+        for part in ["access key KEY of tenant acme belongs to", "1001 plans"] {
+            assert!(error.contains(part), "{error}");
+        }
+    }
+}

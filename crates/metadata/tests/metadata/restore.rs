@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use hikyaku_metadata::{
     Attributes, Command, CreateAccessKey, CreateQueue, CreateQueueError, CreateTenant,
     CreateTenantError, CreateTopic, Endpoint, Envelope, Feature, FinishRestore, FormatLevel,
-    Metadata, QueueRecord, RaiseFormats, RedriveTarget, Reply, RestoreError, RestoreQueue,
-    RestoreSubscription, RestoreTenant, SetTenantState, SubscriptionKey, SubscriptionRecord,
-    SubscriptionState, TenantRecord, TenantState,
+    Metadata, PauseQueue, QueueRecord, RaiseFormats, RedriveTarget, Reply, RestoreError,
+    RestoreQueue, RestoreSubscription, RestoreTenant, SetTenantState, SubscriptionKey,
+    SubscriptionRecord, SubscriptionState, TenantRecord, TenantState,
 };
 use hikyaku_queue::{QueueId, QueueOptions, SubscriptionId};
 
@@ -201,6 +201,51 @@ fn a_history_keeps_its_start_through_two_restores() {
         record = cluster.record(queue).clone();
         assert_eq!(record.history_start_ms(NOW), start_ms);
         assert_eq!(record.restore_origin().unwrap().backup, backup);
+    }
+}
+
+#[test]
+fn a_fifo_source_is_paused_until_its_dead_letter_queue_opens_or_is_deleted() {
+    let target = RedriveTarget {
+        queue: "dead.fifo".to_owned(),
+        max_receive_count: 3,
+    };
+    let attributes = Attributes {
+        redrive_target: Some(Some(target)),
+        ..Attributes::default()
+    };
+    for level in [Feature::Restore.level(), Feature::RestoreHolds.level()] {
+        for (paused, is_deleted) in [(false, false), (true, false), (false, true)] {
+            let (mut cluster, source) = (at_level(level), QueueId(1));
+            let holds = level.supports(Feature::RestoreHolds);
+            apply(&mut cluster, create("work.fifo", attributes.clone()));
+            let queue = restore(&mut cluster, &saved_queue("dead.fifo"), "b").unwrap();
+            assert_eq!(cluster.record(queue).descriptor.is_closed(), holds);
+            assert_eq!(cluster.record(source).descriptor.paused.queue, holds);
+
+            apply(
+                &mut cluster,
+                PauseQueue {
+                    queue: source,
+                    message_group: None,
+                    paused,
+                },
+            );
+            assert_eq!(
+                cluster.record(source).descriptor.paused.queue,
+                holds || paused
+            );
+            if is_deleted {
+                cluster.delete(NOW, queue);
+            } else {
+                let is_paused = false;
+                apply(&mut cluster, FinishRestore { queue, is_paused });
+                assert!(!cluster.record(queue).descriptor.is_closed());
+            }
+            let descriptor = &cluster.record(source).descriptor;
+            assert_eq!(descriptor.paused.queue, paused);
+            assert!(descriptor.extensions.is_empty());
+        }
     }
 }
 

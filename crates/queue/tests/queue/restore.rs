@@ -13,7 +13,7 @@ use proptest::test_runner::RngSeed;
 
 use crate::encodings::{hex, unhex};
 use crate::option_script::{initial_options, option_scripts};
-use crate::options::add_dead_letters;
+use crate::options::{DROP, add_dead_letters};
 use crate::script::{Entry, PARTITION, Script, fair_scripts};
 use crate::support::{DAY, FIFO, HOUR, QUEUE, Queue, SECOND, grouped};
 
@@ -121,6 +121,50 @@ fn earlier_receives_are_reported_but_do_not_make_a_dead_letter() {
         let received = received.map(|it| (it.receive_count, it.first_received_at));
         assert_eq!(received.collect::<Vec<_>>(), [(5, SECOND)]);
         assert!(queue.receive(2 * HOUR, 10).is_empty());
+    }
+}
+
+#[test]
+fn retention_starts_when_the_queue_opens() {
+    for kind in [QueueKind::Standard, FIFO] {
+        let mut queue = finalized(kind);
+        queue.set_level_and_day(0, Feature::RestoreHolds.level(), 0);
+        queue.put(0, |descriptor| {
+            descriptor.retention_ms = HOUR;
+            descriptor.set_closed(true);
+            assert!(descriptor.is_routable_at(Feature::Restore.level()));
+        });
+        let held_at = |queue: &mut Queue, now| {
+            queue.reopen();
+            queue.put(now, |_| ());
+            queue.counts(now).0
+        };
+        queue.apply(0, waiting(&[1, 2]));
+        assert_eq!(held_at(&mut queue, DAY), 2);
+        queue.apply(DAY, waiting(&[3]));
+        queue.put(2 * DAY, |descriptor| descriptor.set_closed(false));
+        assert_eq!(held_at(&mut queue, 2 * DAY + HOUR - 1), 3);
+        assert_eq!(held_at(&mut queue, 2 * DAY + HOUR), 0);
+    }
+}
+
+#[test]
+fn no_message_expires_in_a_closed_queue_or_a_held_source() {
+    for hold in [Descriptor::set_closed, Descriptor::set_held_source] {
+        let mut queue = Queue::with_options(FIFO, &[DROP]);
+        queue.set_level_and_day(0, Feature::RestoreHolds.level(), 0);
+        queue.put(0, |descriptor| hold(descriptor, true));
+        let state = MessageState {
+            expires_at_ms: Some(SECOND),
+            ..MessageState::default()
+        };
+        queue.apply(0, restore([(1, RestoredAs::Waiting(state))]));
+        assert_eq!(queue.run_timers(HOUR), 0);
+        queue.apply(HOUR, Operation::RunTimers);
+        assert_eq!(queue.counts(HOUR), (1, 0, 0));
+        queue.put(HOUR, |descriptor| hold(descriptor, false));
+        queue.run_timers(HOUR);
+        assert_eq!(queue.counts(HOUR), (0, 0, 0));
     }
 }
 
