@@ -7,6 +7,7 @@ mod dry_run;
 mod fidelity;
 mod fixture;
 mod interruptions;
+mod lineage;
 mod listing;
 mod model;
 mod node;

@@ -7,6 +7,7 @@ use object_store::path::Path;
 use serde::Serialize;
 use tokio::time::timeout_at;
 
+use crate::access::retention::take_needed;
 use crate::create::pack_index::{INDEXES, pack_of};
 use crate::error::{BackupError, Result};
 use crate::lease::{Holder, Lease};
@@ -37,6 +38,8 @@ pub struct Pruned {
     pub deleted: Vec<String>,
     /// How many backups remain.
     pub kept: usize,
+    /// The ids of those that remain only because their revocations, keys or policies apply to another.
+    pub kept_for_access: Vec<String>,
     /// The size of the deleted objects, unless the bucket keeps them.
     pub freed_bytes: u64,
     /// The size of the deleted objects that a versioned bucket keeps as noncurrent versions.
@@ -163,8 +166,14 @@ async fn survey(repository: &Repository, retention: &Retention) -> Result<(Prune
         }
         *newer +=
             usize::from(manifest.contents.is_complete() && absent(backup, &inventory).is_empty());
+    }
+    pruned.kept_for_access = take_needed(repository, &backups, &mut pruned.deleted).await?;
+    for backup in backups
+        .iter()
+        .filter(|backup| !pruned.deleted.contains(&backup.id))
+    {
         pruned.kept += 1;
-        needed.extend(manifest.objects().map(|it| it.sha256));
+        needed.extend(backup.manifest.objects().map(|it| it.sha256));
     }
     let indexes = repository
         .list(INDEXES)

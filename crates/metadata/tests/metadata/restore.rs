@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use hikyaku_metadata::{
     Attributes, Command, CreateAccessKey, CreateQueue, CreateQueueError, CreateTenant,
     CreateTenantError, CreateTopic, Endpoint, Envelope, Feature, FinishRestore, FormatLevel,
-    Metadata, PauseQueue, QueueRecord, RaiseFormats, RedriveTarget, Reply, RestoreError,
-    RestoreQueue, RestoreSubscription, RestoreTenant, SetTenantState, SubscriptionKey,
-    SubscriptionRecord, SubscriptionState, TenantRecord, TenantState,
+    InheritedValue, Lineage, Metadata, Origin, PauseQueue, QueueRecord, RaiseFormats,
+    RedriveTarget, Reply, RestoreError, RestoreQueue, RestoreSubscription, RestoreTenant,
+    SetTenantState, SubscriptionKey, SubscriptionRecord, SubscriptionState, TenantRecord,
+    TenantState, Wrapper,
 };
 use hikyaku_queue::{QueueId, QueueOptions, SubscriptionId};
 
@@ -301,6 +302,57 @@ fn an_existing_tenant_gets_access_keys_only_by_a_merge() {
     let other = restore_tenant(&saved_tenant(1, "other", &["K3"]), true, true);
     let id_taken = failed(CreateTenantError::IdTaken);
     assert_eq!(apply(&mut cluster, other), id_taken);
+}
+
+/// A suspended tenant with these keys, as a restore from cluster 7 sends it.
+fn with_lineage(keys: &[&str]) -> TenantRecord {
+    let mut record = saved_tenant(1, "acme", keys);
+    let origin = Origin {
+        cluster: 7,
+        revision: 8,
+    };
+    let keys = record.keys.iter();
+    record.state = TenantState::Suspended;
+    record.lineage = Lineage {
+        clusters: [(7, 9)].into(),
+        keys: keys
+            .map(|(id, key)| ((id.clone(), key.created_at_ms), origin))
+            .collect(),
+        values: [(3, InheritedValue { origin, digest: 4 })].into(),
+        wrappers: [Wrapper::Sealing(5)].into(),
+    };
+    record
+}
+
+#[test]
+fn a_lineage_is_pinned_and_needs_its_level() {
+    let acme = with_lineage(&["K1"]);
+    let reply = apply(&mut finalized(), restore_tenant(&acme, true, false));
+    assert_eq!(reply, failed(RestoreError::NotFinalized));
+    let pinned = include_str!("lineage.hex").trim_end();
+    assert_eq!(hex(&acme.encode()), pinned);
+    assert_eq!(TenantRecord::decode(&bytes(pinned)), Ok(acme));
+}
+
+#[test]
+fn a_merge_with_a_lineage_suspends_once_and_adds_no_key_that_the_tenant_has_had() {
+    let mut cluster = at_level(Feature::TenantLineage.level());
+    let state = |cluster: &Cluster| cluster.metadata.tenant(tenant(1)).unwrap().state;
+    add_tenant(&mut cluster, 1, "acme", &[]);
+    let mut without_key = with_lineage(&["K1"]);
+    without_key.keys.clear();
+    apply(&mut cluster, restore_tenant(&without_key, true, false));
+    assert_eq!(state(&cluster), TenantState::Suspended);
+
+    set_state(&mut cluster, 1, TenantState::Active);
+    apply(
+        &mut cluster,
+        restore_tenant(&with_lineage(&["K1", "K2"]), true, false),
+    );
+    assert_eq!(
+        (state(&cluster), keys(&cluster)),
+        (TenantState::Active, vec!["K2"])
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod abandon;
 mod connection;
 mod show;
+mod verdict;
 mod view;
 
 use anyhow::{bail, ensure};
@@ -18,6 +19,7 @@ use crate::connection::ConnectionArgs;
 use crate::connection::admin::Connection;
 use crate::output::note;
 use crate::times::Time;
+use verdict::Verdict;
 
 #[derive(Debug, Args)]
 pub struct Backup {
@@ -35,7 +37,7 @@ enum Command {
     List(At),
     /// List the tenants, queues and topics of a backup, with their message counts.
     Show(show::Show),
-    /// Read a backup and name every object that is missing, truncated or altered. Exits with 3 if there is one.
+    /// Check that a backup is complete, not corrupted, and that a cluster has its keys. Exits with 3 otherwise.
     Verify(Verify),
     /// Restore everything, one tenant or one queue into a running cluster. Run it again to resume.
     Restore(Restore),
@@ -73,6 +75,9 @@ struct Verify {
     /// Verify every backup.
     #[arg(long, conflicts_with = "backup")]
     all: bool,
+    /// Require the check of the keys. Otherwise it runs only if a cluster is configured and reachable.
+    #[arg(long)]
+    keys: bool,
 }
 
 #[derive(Debug, Args)]
@@ -241,27 +246,26 @@ impl Verify {
         let corrupted =
             backup::verify(&repository, &backups, &mut Pace::new(None, &mut report)).await;
         drop(report);
-        let mut results: Vec<_> = backups
-            .into_iter()
-            .map(|it| it.id)
-            .zip(corrupted?)
-            .collect();
-        results.extend(
-            unreadable
-                .into_iter()
-                .map(|(id, corruption)| (id, vec![corruption])),
-        );
-        view::verified(&results, &args.output)?;
-        match results
-            .iter()
-            .filter(|(_, corrupted)| !corrupted.is_empty())
-            .count()
-        {
-            0 => Ok(()),
-            count => bail!(Unhealthy(format!(
-                "corrupted backups: {count}. Take a new one with `hikyaku backup create --full`"
-            ))),
+        let corrupted = corrupted?;
+        let keys = verdict::check_keys(&repository, &backups, args, self.keys).await?;
+        let (mut keys, mut verdicts) = (keys.into_iter(), Vec::new());
+        for (backup, corrupted) in backups.into_iter().zip(corrupted) {
+            verdicts.push(Verdict::new(
+                backup.id,
+                &backup.manifest.contents,
+                corrupted,
+                keys.next(),
+            ));
         }
+        for (id, corruption) in unreadable {
+            verdicts.push(Verdict::new(
+                id,
+                &Default::default(),
+                vec![corruption],
+                None,
+            ));
+        }
+        verdict::report(&verdicts, &args.output)
     }
 }
 
@@ -360,6 +364,11 @@ impl Prune {
             note(&format!(
                 "the bucket is versioned: {} deleted bytes stay stored and readable until a lifecycle rule expires noncurrent versions",
                 pruned.noncurrent_bytes
+            ));
+        }
+        for id in &pruned.kept_for_access {
+            note(&format!(
+                "kept {id}: it has revocations or keys that apply to a remaining backup"
             ));
         }
         if pruned.is_deferred {

@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use hikyaku_admin_api::v1::time;
-use hikyaku_backup::{Backup, Corruption, LeftOut, Progress, Pruned, Restored};
+use hikyaku_backup::{Backup, LeftOut, Progress, Pruned, Restored};
 use serde_json::{Value, json};
 
 use crate::output::table::{Cell, Table};
-use crate::output::{OutputArgs, is_interactive, note, progress};
+use crate::output::{is_interactive, note, progress};
 use crate::times::ms_to_second;
 
 /// How often progress is shown on a terminal, and in a log.
@@ -86,23 +86,6 @@ pub fn json(Backup { id, manifest }: &Backup) -> Value {
     value["finished_at"] = json!(time::format(manifest.finished_at_ms));
     value["size_bytes"] = json!(manifest.size());
     value
-}
-
-/// The corrupted objects of each backup.
-pub fn verified(results: &[(String, Vec<Corruption>)], output: &OutputArgs) -> anyhow::Result<()> {
-    let mut table = Table::new(&["ID", "RESULT"]);
-    for (id, corrupted) in results {
-        if corrupted.is_empty() {
-            table.row([id.as_str(), "intact"]);
-        }
-        corrupted
-            .iter()
-            .for_each(|it| table.row([id.clone(), it.to_string()]));
-    }
-    let each = results
-        .iter()
-        .map(|(id, it)| json!({"id": id, "intact": it.is_empty(), "corrupted": it}));
-    output.print(&table, || each.collect())
 }
 
 pub fn restored(it: &Restored) -> Table {
