@@ -95,13 +95,71 @@ class Relay(Process):
     def __init__(self, servers: "Servers", table: str, *flags: str, **variables: str) -> None:
         self.metrics_port = free_port()
         command = [BINARY, "outbox", "--table", table, "--metrics-listen", f"127.0.0.1:{self.metrics_port}", *flags]
-        if not any(flag.startswith("--endpoint-url") for flag in flags):
+        if not any(flag.startswith("--endpoint-url") for flag in flags) and "AWS_ENDPOINT_URL_SQS" not in variables:
             command += ["--endpoint-url", servers.endpoint]
         super().__init__(servers, command, None, **({"DATABASE_URL": servers.relay_url} | variables))
 
     def metric(self, name: str) -> float | None:
         lines = request(self.metrics_port, "GET", "/metrics").splitlines()
         return next((float(line.split()[1]) for line in lines if line.startswith(f"hikyaku_outbox_{name} ")), None)
+
+    def status(self, path: str) -> int:
+        connection = http.client.HTTPConnection("127.0.0.1", self.metrics_port, timeout=DEADLINE_SECONDS)
+        with contextlib.closing(connection):
+            connection.request("GET", path)
+            return connection.getresponse().status
+
+
+class Session:
+    """A connection that stays open between statements."""
+
+    def __init__(self, servers: "Servers") -> None:
+        command = ["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-o", os.devnull, servers.url]
+        pipe = subprocess.PIPE
+        self.child = subprocess.Popen(command, stdin=pipe, stdout=pipe, env=servers.environment, text=True)
+
+    def sql(self, text: str) -> None:
+        print(f"{text};\n\\echo done", file=self.child.stdin, flush=True)
+        assert self.child.stdout.readline() == "done\n", text
+
+    def close(self) -> None:
+        self.child.communicate(timeout=DEADLINE_SECONDS)
+
+
+class PgBouncer(Process):
+    """In transaction mode."""
+
+    def __init__(self, servers: "Servers") -> None:
+        self.port = free_port()
+        self.url = f"postgres://app@127.0.0.1:{self.port}/postgres"
+        self.settings = servers.directory / f"pgbouncer-{self.port}.ini"
+        (servers.directory / "users").write_text(f'"app" "{PASSWORD}"\n')
+        self.configure(servers.database_port)
+        super().__init__(servers, ["pgbouncer", str(self.settings)], OWNER)
+        servers.callback(self.stop)
+        self.wait_for("process up")
+
+    def configure(self, database_port: int) -> None:
+        self.settings.write_text(
+            f"[databases]\npostgres = host=127.0.0.1 port={database_port}\n"
+            f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {self.port}\nunix_socket_dir =\n"
+            "pool_mode = transaction\nserver_round_robin = 1\nserver_login_retry = 1\n"
+            "auth_type = scram-sha-256\nauth_file = users\nadmin_users = app\n"
+        )
+
+
+class Replica(Process):
+    """A streaming replica, which starts with the primary's present contents."""
+
+    def __init__(self, servers: "Servers") -> None:
+        self.port = free_port()
+        self.url = f"postgres://app@127.0.0.1:{self.port}/postgres?sslmode=disable"
+        directory = f"replica-{self.port}"
+        flags = ["--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest"]
+        servers.run("pg_basebackup", "-d", servers.url, "-D", directory, *flags, user=OWNER)
+        super().__init__(servers, ["postgres", "-D", directory, "-p", str(self.port)], OWNER)
+        servers.callback(self.stop, signal.SIGINT)
+        self.wait_for("ready to accept")
 
 
 class StallingProxy(http.server.ThreadingHTTPServer):
@@ -156,7 +214,8 @@ class Servers(contextlib.ExitStack):
         self.start_database()
         self.callback(self.stop_database)
         if os.environ.get("OUTBOX_PGBOUNCER"):
-            self.start_pgbouncer()
+            self.relay_url = PgBouncer(self).url
+            print("relays connect through PgBouncer", file=sys.stderr)
         eventually("the server", lambda: is_listening(self.port))
         eventually("the server's first response", self.is_ready)
 
@@ -200,11 +259,14 @@ class Servers(contextlib.ExitStack):
         (self.directory / "postgres/pg_hba.conf").write_text(
             "hostssl all certified 127.0.0.1/32 cert\n"
             "hostssl all encrypted 127.0.0.1/32 scram-sha-256\n"
-            "host all app,reader,restricted 127.0.0.1/32 scram-sha-256\n"
+            "host all app,reader,restricted,revoked,tenant 127.0.0.1/32 scram-sha-256\n"
+            "host replication app 127.0.0.1/32 scram-sha-256\n"
+            "local all app scram-sha-256\n"
         )
         with (self.directory / "postgres/postgresql.conf").open("a") as settings:
             settings.write(
-                f"listen_addresses = '127.0.0.1'\nport = {self.database_port}\nunix_socket_directories = ''\n"
+                f"listen_addresses = '127.0.0.1'\nport = {self.database_port}\n"
+                f"unix_socket_directories = '{self.directory}'\n"
                 "ssl = on\nssl_cert_file = '../server.crt'\nssl_key_file = '../server.key'\nssl_ca_file = '../ca.crt'\n"
                 f"fsync = {durable}\n"
             )
@@ -216,26 +278,11 @@ class Servers(contextlib.ExitStack):
     def stop_database(self) -> None:
         self.postgres.stop(signal.SIGINT)
 
-    def start_pgbouncer(self) -> None:
-        port = free_port()
-        (self.directory / "users").write_text(f'"app" "{PASSWORD}"\n')
-        (self.directory / "pgbouncer.ini").write_text(
-            f"[databases]\npostgres = host=127.0.0.1 port={self.database_port}\n"
-            f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
-            "pool_mode = transaction\nserver_round_robin = 1\nserver_login_retry = 1\n"
-            "auth_type = scram-sha-256\nauth_file = users\n"
-        )
-        pgbouncer = Process(self, ["pgbouncer", "pgbouncer.ini"], OWNER)
-        self.callback(pgbouncer.stop)
-        pgbouncer.wait_for("process up")
-        self.relay_url = f"postgres://app@127.0.0.1:{port}/postgres"
-        print("relays connect through PgBouncer", file=sys.stderr)
+    def sql(self, text: str, url: str = "") -> str:
+        return self.run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url or self.url, text=text)
 
-    def sql(self, text: str) -> str:
-        return self.run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", self.url, text=text)
-
-    def create_table(self, name: str) -> None:
-        self.sql(self.run(BINARY, "outbox", "--print-schema", "--table", name))
+    def create_table(self, name: str, url: str = "") -> None:
+        self.sql(self.run(BINARY, "outbox", "--print-schema", "--table", name), url)
 
     def sqs(self, action: str, **members: Any) -> Any:
         headers = {"Content_Type": "application/x-amz-json-1.0", "X_Amz_Target": f"AmazonSQS.{action}"}

@@ -6,13 +6,15 @@ import re
 import signal
 import unittest
 from pathlib import Path
-from typing import Any
 
-from servers import BINARY, PASSWORD, Process, Relay, Servers, StallingProxy, eventually, free_port
+from case import ACTIVE, STANDBY, Case, by_group, numbers, servers, sql
+from connections import Connections
+from servers import BINARY, PASSWORD, Process, StallingProxy, eventually, free_port
+from tables import Tables
+
+__all__ = ["Connections", "Outbox", "Tables"]
 
 PAGE = Path(__file__).parents[2] / "docs/outbox.md"
-ACTIVE = "became the active relay"
-STANDBY = "standing by"
 
 # The entity's row is locked before the insert, as the page requires. The pause makes `seq` values commit out of order.
 WRITER = r"""
@@ -30,48 +32,8 @@ COMMIT;
 \endif
 """
 
-servers = Servers()
-sql = servers.sql
 
-
-def by_group(messages: list[Any]) -> dict[str, list[str]]:
-    groups: dict[str, list[str]] = {}
-    for message in messages:
-        groups.setdefault(message["Attributes"]["MessageGroupId"], []).append(message["Body"])
-    return groups
-
-
-def numbers(count: int) -> list[str]:
-    return [str(number) for number in range(1, count + 1)]
-
-
-class Outbox(unittest.TestCase):
-    def create(self, name: str, suffix: str = ".fifo") -> str:
-        """Creates a table and a queue of this name, and returns the queue's URL."""
-        self.table = name
-        servers.create_table(name)
-        return servers.create_queue(name + suffix)
-
-    def relay(self, *flags: str, **variables: str) -> Relay:
-        relay = Relay(servers, self.table, *flags, **variables)
-        self.addCleanup(relay.stop)
-        return relay
-
-    def insert(self, destination: str, group: str, count: int) -> None:
-        """Inserts numbered rows. `group` is an SQL expression."""
-        columns = f"{self.table} (destination, group_id, body)"
-        sql(f"INSERT INTO {columns} SELECT '{destination}', {group}, n FROM generate_series(1, {count}) n")
-
-    def wait_for_rows(self, count: int, condition: str = "true") -> None:
-        query = f"SELECT count(*) FROM {self.table} WHERE {condition}"
-        eventually(f"{count} rows where {condition}", lambda: sql(query) == str(count))
-
-    def assert_rejected(self, reason: str, *flags: str, **variables: str) -> None:
-        relay = self.relay(*flags, **variables)
-        self.assertEqual(relay.wait(), 1, relay.log())
-        self.assertIn(reason, relay.log())
-        self.assertNotIn("s3cret", relay.log())
-
+class Outbox(Case):
     def test_committed_rows_arrive_once_and_in_order_while_relays_are_killed(self) -> None:
         queue = self.create("crashes")
         sql("CREATE TABLE entities AS SELECT id, 0 AS version FROM generate_series(1, 12) id")
@@ -94,11 +56,6 @@ class Outbox(unittest.TestCase):
         versions = json.loads(sql("SELECT json_object_agg(id, version) FROM entities WHERE version > 0"))
         self.assertEqual(by_group(servers.drain(queue)), {id: numbers(last) for id, last in versions.items()})
         self.assertGreater(int(sql("SELECT last_value FROM crashes_seq_seq")), sum(versions.values()), "no rollback")
-
-    def block_deletes(self) -> None:
-        """Makes deletes fail, after the relay has checked its privileges."""
-        sql(f"""CREATE OR REPLACE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE $$no delete$$; END';
-            CREATE TRIGGER fail BEFORE DELETE ON {self.table} FOR EACH ROW EXECUTE FUNCTION fail()""")
 
     def test_a_crash_between_send_and_delete_repeats_nothing_on_a_fifo_queue(self) -> None:
         queue = self.create("repeats")
