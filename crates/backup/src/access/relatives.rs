@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use hikyaku_metadata::{
-    AccessKeyRecord, AccessKeyState, KeyRestrictions, Origin, TenantId, TenantRecord, TenantState,
+    AccessKeyRecord, AccessKeyState, KeyRestrictions, KeyRing, Origin, TenantId, TenantRecord,
+    TenantState, Wrapper,
 };
 
 use super::history::ClusterHistory;
@@ -50,17 +51,30 @@ impl<'a> Relatives<'a> {
         }
         self.update_state(record, access);
         self.update_access_keys(record, access);
-        // With the data keys of later backups too, a rotation in the restored cluster keeps those backups readable.
-        if let Some(own) = self.own.living() {
-            for (id, key) in &own.record.ring.keys {
-                if !record.ring.is_empty() && record.ring.keys.insert(*id, key.clone()).is_none() {
+        if !record.ring.is_empty() {
+            self.add_data_keys(&mut record.ring, access);
+        }
+    }
+
+    /// With the data keys of related backups too, a rotation in the restored cluster keeps those backups readable.
+    fn add_data_keys(&self, ring: &mut KeyRing, access: &mut TenantAccess) {
+        for relative in self.living() {
+            let (theirs, is_own) = (
+                &relative.record.ring,
+                relative.cluster.id == self.own.cluster.id,
+            );
+            for (id, key) in &theirs.keys {
+                // Another cluster's Transit key may be destroyed with that cluster, which would block the tenant here.
+                let is_sealed = matches!(key.wrapped.wrapper, Wrapper::Sealing(_));
+                let is_taken = is_own || (is_sealed && !ring.keys.contains_key(id));
+                if is_taken && ring.keys.insert(*id, key.clone()).is_none() {
+                    ring.wrappers.insert(key.wrapped.wrapper.clone());
                     access.wrappings.optional_data_keys.insert(*id);
                 }
             }
-            record
-                .ring
-                .wrappers
-                .extend(own.record.ring.wrappers.iter().cloned());
+            if is_own {
+                ring.wrappers.extend(theirs.wrappers.iter().cloned());
+            }
         }
     }
 

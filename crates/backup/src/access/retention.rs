@@ -117,6 +117,10 @@ fn hash_access(history: &History, backup: &Backup, mut saved: Records, hasher: &
             .filter_map(|cluster| cluster.living.get(&record.tenant).cloned())
             .collect();
         let wrappings = wrappings_by_key(record, &copies).into_iter().flatten();
+        let optional = &access.tenants[&record.tenant].wrappings.optional_data_keys;
+        let wrappings = wrappings.filter(
+            |wrapping| !matches!(wrapping, Wrapping::DataKey(id, _) if optional.contains(id)),
+        );
         let bytes = wrappings.map(|wrapping| match wrapping {
             Wrapping::Secret(_, sealed) => sealed.bytes,
             Wrapping::DataKey(_, key) => key.wrapped.bytes,

@@ -71,7 +71,8 @@ pub struct Sequence {
 }
 
 impl Sequence {
-    pub async fn run(seed: u64, steps: usize) -> Result<()> {
+    /// Starts production with three tenants, and backs it up.
+    async fn start(seed: u64) -> Result<Self> {
         let mut sequence = Self {
             rng: StdRng::seed_from_u64(seed),
             location: tempfile::tempdir()?,
@@ -86,6 +87,11 @@ impl Sequence {
             sequence.create_tenant(name).await?;
         }
         sequence.back_up().await?;
+        Ok(sequence)
+    }
+
+    pub async fn run(seed: u64, steps: usize) -> Result<()> {
+        let mut sequence = Self::start(seed).await?;
         for _ in 0..steps {
             Box::pin(sequence.take_step()).await?;
         }
@@ -322,4 +328,15 @@ impl Sequence {
 fn toggle(flag: &mut bool, on: &'static str, off: &'static str) -> &'static str {
     *flag = !*flag;
     if *flag { on } else { off }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_covers_the_data_keys_of_a_cluster_that_was_restored_before() -> Result<()> {
+    let mut sequence = Sequence::start(0).await?;
+    sequence.replace_cluster().await?;
+    sequence.rotate_data_key("acme").await?;
+    sequence.back_up().await?;
+    (sequence.production, sequence.tenants) = sequence.restore(&sequence.ledger.kept[0]).await?;
+    sequence.rotate_sealing_key().await?;
+    sequence.restore(&sequence.ledger.kept[1]).await.map(drop)
 }
