@@ -8,17 +8,47 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::{StreamExt, stream};
 use hikyaku_metadata::TenantId;
 use object_store::ObjectMeta;
 
 use crate::catalogue;
-use crate::error::{BackupError, Result};
-use crate::manifest::{Backup, Manifest, id_time};
-use crate::repository::Repository;
+use crate::error::{BackupError, Corruption, Result};
+use crate::manifest::{BACKUPS, Backup, Manifest, id_time};
+use crate::repository::{CONCURRENT_READS, Repository};
 
 /// The internal queue and its tag in which 0.9 records the end of a cluster's latest backup.
 const BACKUPS_QUEUE: &str = "backups";
 const LAST_SUCCESS_TAG: &str = "last-success-ms";
+
+impl Repository {
+    /// All backups, oldest first, and the ids and problems of those whose manifests are corrupted.
+    ///
+    /// # Errors
+    /// If the store fails, or a backup has a later format.
+    pub async fn backups(&self) -> Result<(Vec<Backup>, Vec<(String, Corruption)>)> {
+        let files = self.list(BACKUPS).await?;
+        let ids = files.iter().filter_map(|file| {
+            let id = file.location.filename()?.strip_suffix(".json")?;
+            let is_manifest = Backup::is_id(id) && file.location == Backup::path(id);
+            is_manifest.then_some((id, written_by_ms(file)))
+        });
+        let mut all = stream::iter(ids)
+            .map(async |(id, written_ms)| (id, written_ms, self.backup(id).await))
+            .buffered(CONCURRENT_READS);
+        let (mut backups, mut corrupted) = (Vec::new(), Vec::new());
+        while let Some((id, written_ms, backup)) = all.next().await {
+            match backup {
+                Ok(backup) => backups.extend(backup.map(|backup| (written_ms, backup))),
+                Err(BackupError::Corrupted(corruption)) => {
+                    corrupted.push((id.to_owned(), corruption))
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok((sorted(self, backups).await?, corrupted))
+    }
+}
 
 impl Manifest {
     /// When it began, as far as that is known.
@@ -51,7 +81,7 @@ impl Backup {
 }
 
 /// The latest time at which a file can have been written, by the store's clock. Amazon S3 drops the milliseconds.
-pub(crate) fn written_by_ms(file: &ObjectMeta) -> u64 {
+fn written_by_ms(file: &ObjectMeta) -> u64 {
     let at_ms = u64::try_from(file.last_modified.timestamp_millis()).unwrap_or(0);
     match at_ms % 1_000 {
         0 => at_ms + 999,
@@ -60,10 +90,7 @@ pub(crate) fn written_by_ms(file: &ObjectMeta) -> u64 {
 }
 
 /// Sorts backups, oldest first. Each comes with the [`written_by_ms`] of its manifest.
-pub(crate) async fn sorted(
-    repository: &Repository,
-    mut found: Vec<(u64, Backup)>,
-) -> Result<Vec<Backup>> {
+async fn sorted(repository: &Repository, mut found: Vec<(u64, Backup)>) -> Result<Vec<Backup>> {
     found.sort_by_key(|(written_ms, backup)| (*written_ms, backup.manifest.position()));
     let corrections: BTreeMap<_, _> = found
         .iter()

@@ -5,16 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::TryStreamExt;
 use hikyaku_proto::Message;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 
 use crate::error::{BackupError, Corruption, Result};
 use crate::location::Location;
-use crate::manifest::{BACKUPS, Backup};
+use crate::manifest::Backup;
 use crate::object::{ALTERED, Digest, OBJECTS, Object};
-use crate::order;
 
 /// How many reads are in progress at once.
 pub(crate) const CONCURRENT_READS: usize = 8;
@@ -52,34 +51,7 @@ impl Repository {
         }
     }
 
-    /// All backups, oldest first, and the ids and problems of those whose manifests are corrupted.
-    ///
-    /// # Errors
-    /// If the store fails, or a backup has a later format.
-    pub async fn backups(&self) -> Result<(Vec<Backup>, Vec<(String, Corruption)>)> {
-        let files = self.list(BACKUPS).await?;
-        let ids = files.iter().filter_map(|file| {
-            let id = file.location.filename()?.strip_suffix(".json")?;
-            let is_manifest = Backup::is_id(id) && file.location == Backup::path(id);
-            is_manifest.then_some((id, order::written_by_ms(file)))
-        });
-        let mut all = stream::iter(ids)
-            .map(async |(id, written_ms)| (id, written_ms, self.backup(id).await))
-            .buffered(CONCURRENT_READS);
-        let (mut backups, mut corrupted) = (Vec::new(), Vec::new());
-        while let Some((id, written_ms, backup)) = all.next().await {
-            match backup {
-                Ok(backup) => backups.extend(backup.map(|backup| (written_ms, backup))),
-                Err(BackupError::Corrupted(corruption)) => {
-                    corrupted.push((id.to_owned(), corruption))
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok((order::sorted(self, backups).await?, corrupted))
-    }
-
-    async fn backup(&self, id: &str) -> Result<Option<Backup>> {
+    pub(crate) async fn backup(&self, id: &str) -> Result<Option<Backup>> {
         let bytes = self.read(&Backup::path(id)).await?;
         bytes.map(|it| Backup::decode(id, &it)).transpose()
     }

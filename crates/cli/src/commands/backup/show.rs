@@ -2,10 +2,10 @@
 
 use anyhow::ensure;
 use clap::Args;
-use hikyaku_backup::{ListedTenant, Listing, Repository, listing};
+use hikyaku_backup::{ListedTenant, Listing, Location, Repository, listing};
 use serde_json::json;
 
-use super::{At, view};
+use super::view;
 use crate::commands::Unhealthy;
 use crate::connection::ConnectionArgs;
 use crate::output::note;
@@ -14,8 +14,8 @@ use crate::times::ms_to_second;
 
 #[derive(Debug, Args)]
 pub struct Show {
-    #[command(flatten)]
-    at: At,
+    /// A directory, or `s3://BUCKET[/PREFIX]` with the endpoint and credentials in the `AWS_*` variables.
+    location: Location,
     /// The backup to show. Defaults to the latest, if all are of one cluster.
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
@@ -27,7 +27,7 @@ pub struct Show {
 impl Show {
     pub async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
         args.output.check_columns(&table(&[]))?;
-        let repository = Repository::open(self.at.location, false, note)?;
+        let repository = Repository::open(self.location, false, note)?;
         let backup = repository.choose(self.backup.as_deref(), true).await?;
         let (id, manifest) = (&backup.id, &backup.manifest);
         let Listing {
