@@ -298,3 +298,24 @@ async fn verify_does_not_call_an_incomplete_backup_intact() -> anyhow::Result<()
     );
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_restore_of_one_queue_does_not_activate_its_deleted_tenant() -> anyhow::Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    let location = source.location();
+    source
+        .run_all(&[
+            "tenant create acme",
+            "queue create q --tenant acme",
+            "send q kept --tenant acme",
+        ])
+        .await?;
+    let restore = back_up(&source, &location).await?;
+    source.run("tenant delete acme --yes").await?;
+    back_up(&source, &location).await?;
+
+    let restore = format!("{restore} --tenant acme --queue q");
+    assert_eq!(target.backup(&restore, &location).await?["messages"], 1);
+    assert_eq!(state(&target, "acme").await?, "suspended");
+    Ok(())
+}

@@ -81,7 +81,7 @@ impl Plan {
         }
         let excluded = self.check_keys(sides, cluster, skips_unreadable).await?;
         self.exclude(&excluded);
-        if *selection == Selection::Everything {
+        if !matches!(selection, Selection::Tenant(_)) {
             self.apply_deletions(sides, &excluded);
         }
         if sides.stores_lineages {
