@@ -86,6 +86,8 @@ impl Plan {
         }
         if sides.stores_lineages {
             self.add_lineages(sides);
+        } else {
+            self.check_suspensions(sides)?;
         }
         self.add_access_warnings(sides);
         Ok(())
@@ -157,6 +159,27 @@ impl Plan {
         }
     }
 
+    /// Without a lineage, a merge gives an active tenant the keys of a suspended one, but does not suspend it.
+    fn check_suspensions(&self, sides: &Sides<'_>) -> Result<()> {
+        let mut active = Vec::new();
+        for record in &self.tenants {
+            if let Arrival::Merged(existing) = sides.arrival(record.tenant, self.merges)
+                && record.state == TenantState::Suspended
+                && existing.state == TenantState::Active
+            {
+                active.push(existing.name.clone());
+            }
+        }
+        if active.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::Invalid(format!(
+            "nothing was restored, because a restore cannot suspend existing tenants at the cluster's format level. \
+             First run `hikyaku tenant suspend` for: {}",
+            some_of(&active)
+        )))
+    }
+
     fn add_lineages(&mut self, sides: &Sides<'_>) {
         let mut queues = BTreeMap::<_, Vec<_>>::new();
         for queue in &self.queues {
@@ -221,14 +244,6 @@ impl Plan {
             {
                 self.warnings.push(format!(
                     "tenant {name} has no access key; `hikyaku key create {name}` adds one"
-                ));
-            }
-            if matches!(arrival, Arrival::Merged(_))
-                && record.state == TenantState::Suspended
-                && !sides.stores_lineages
-            {
-                self.warnings.push(format!(
-                    "tenant {name} is not suspended, because the cluster's format level is too low; run `hikyaku tenant suspend {name}`"
                 ));
             }
         }
@@ -300,6 +315,35 @@ mod tests {
     use hikyaku_metadata::{RecordChange, Records, TenantSettings, Update};
 
     use super::*;
+
+    #[test]
+    fn without_lineages_a_suspended_tenant_is_merged_only_into_a_suspended_one() {
+        let id = TenantId::from_number(1).unwrap();
+        let catalogue = |state, created_at_ms| {
+            let mut tenant = TenantRecord::new(id, "acme".to_owned(), created_at_ms);
+            tenant.state = state;
+            let mut records = Records::default();
+            records.apply(RecordChange::Tenant(Update::Put(Arc::new(tenant))));
+            records
+        };
+        for (state, is_accepted) in [(TenantState::Active, false), (TenantState::Suspended, true)] {
+            let sides = Sides {
+                backup: "backup",
+                saved: &catalogue(TenantState::Suspended, 1_000),
+                target: &catalogue(state, 2_000),
+                source: "source",
+                is_same_cluster: false,
+                access: &Access {
+                    tenants: [(id, TenantAccess::default())].into(),
+                    ..Access::default()
+                },
+                target_cluster: 2,
+                stores_lineages: false,
+            };
+            let plan = Plan::new(&sides, &Selection::Everything).unwrap();
+            assert_eq!(plan.check_suspensions(&sides).is_ok(), is_accepted);
+        }
+    }
 
     #[test]
     fn the_default_tenant_is_merged_into_a_cluster_that_was_bootstrapped_in_the_same_millisecond() {
