@@ -90,7 +90,9 @@ async fn a_restore_that_stopped_before_its_subscriptions_is_reported_until_it_is
         )?;
     }
     check_metric(&target, 1).await?;
-    rejected(&target.try_run("backup abandon").await?, "--yes")?;
+    let unconfirmed = target.try_run("backup abandon").await?;
+    rejected(&unconfirmed, "--yes")?;
+    rejected(&unconfirmed, "dead-lettered")?;
     rejected(
         &target
             .try_run("backup abandon --yes --backup other")

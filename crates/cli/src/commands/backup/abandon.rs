@@ -43,7 +43,8 @@ impl Abandon {
             None => note("no restore is unfinished"),
             Some(restore) => {
                 let action = format!(
-                    "abandon the restore of backup {}, and delete its unfinished queues ({}) and topics ({})",
+                    "abandon the restore of backup {}, and delete its unfinished queues ({}) and topics ({}), including any \
+                     messages that other queues have moved or dead-lettered into them",
                     restore.backup, restore.queues, restore.topics
                 );
                 confirm(&action, self.yes)?;
