@@ -6,6 +6,7 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 
 use super::contents::{UNDELIVERED, fill_outbox};
+use super::lineage::{NEW_KEY, OLD_KEY, back_up, restart_with};
 use super::node::{Node, bodies, rejected};
 
 async fn encrypting() -> anyhow::Result<Node> {
@@ -82,5 +83,34 @@ async fn the_summary_names_what_was_left_out() -> anyhow::Result<()> {
         .backup("restore --queue both --as copy", &location)
         .await?;
     ensure!(copy["complete"] == true, "{copy}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backlog_that_cannot_be_decrypted_stops_a_restore_before_its_first_change()
+-> anyhow::Result<()> {
+    let (source, mut resealed, mut target) =
+        tokio::try_join!(with_foreign_backlog(), encrypting(), Node::start(1))?;
+    let location = source.location();
+    let restore = back_up(&source, &location).await? + " --tenant default";
+    // The new sealing key then opens the data keys of the subscriber, but not those of the topic's owner.
+    resealed.backup(&restore, &location).await?;
+    restart_with(&mut resealed, &[NEW_KEY, OLD_KEY]).await?;
+    resealed.run("encryption reseal").await?;
+    back_up(&resealed, &location).await?;
+    restart_with(&mut target, &[NEW_KEY]).await?;
+    target.run("encryption enable --yes").await?;
+
+    for line in [&format!("{restore} --dry-run"), &restore] {
+        let answer = target.try_backup(line, &location).await?;
+        rejected(&answer, "Nothing was changed; leave that out")?;
+    }
+    assert_eq!(target.run("queue list").await?, json!([]));
+    let skipping = format!("{restore} --skip-unreadable");
+    let restored = rehearse_and_restore(&target, &skipping, &location).await?;
+    ensure!(
+        restored["messages"] == 1 && restored["left_out"]["messages"] == 2,
+        "{restored}"
+    );
     Ok(())
 }

@@ -11,15 +11,15 @@ use super::node::{Node, bodies, rejected, text};
 const OPEN: &str = r#"Policy={"Statement":[{"Effect":"Allow","Principal":"*","Action":"sqs:*"}]}"#;
 
 /// Repeated to form sealing keys. Every node starts with the first.
-const OLD_KEY: &str = "0123456789abcdef";
-const NEW_KEY: &str = "fedcba9876543210";
+pub const OLD_KEY: &str = "0123456789abcdef";
+pub const NEW_KEY: &str = "fedcba9876543210";
 
 async fn three_clusters() -> anyhow::Result<(Node, Node, Node)> {
     tokio::try_join!(Node::start(1), Node::start(1), Node::start(1))
 }
 
 /// Takes a backup, and returns the command that restores it.
-async fn back_up(node: &Node, location: &Path) -> anyhow::Result<String> {
+pub async fn back_up(node: &Node, location: &Path) -> anyhow::Result<String> {
     let created = node.backup("create", location).await?;
     Ok(format!("restore --backup {}", text(&created, "id")?))
 }
@@ -46,7 +46,7 @@ async fn has_policy(node: &Node, queue: &str) -> anyhow::Result<bool> {
     Ok(!shown["Attributes"]["Policy"].is_null())
 }
 
-async fn restart_with(node: &mut Node, sealing_keys: &[&str]) -> anyhow::Result<()> {
+pub async fn restart_with(node: &mut Node, sealing_keys: &[&str]) -> anyhow::Result<()> {
     let lines: Vec<_> = sealing_keys.iter().map(|key| key.repeat(8)).collect();
     node.server.kill()?;
     fs::write(node.server.folder().join("sealing.key"), lines.join("\n"))?;
