@@ -32,6 +32,9 @@ const DEFAULT_RECEIVES: u32 = 3;
 /// Problems that one error lists.
 const PROBLEMS_SHOWN: usize = 50;
 
+/// The top-level key with which `--delete-others` spares topics and subscriptions. No queue can have this name.
+pub const KEEP_OTHER_TOPICS: &str = "export:keep-other-topics";
+
 /// A parsed file.
 #[derive(Clone, Debug, Default)]
 pub struct QueueFile {
@@ -39,6 +42,7 @@ pub struct QueueFile {
     pub topics: BTreeMap<String, WantedTopic>,
     /// The region and account that its policies were written for, if they are to be rewritten.
     pub origin: Option<Home>,
+    keeps_other_topics: bool,
     /// The file's name in errors.
     source: String,
     /// Line numbers by table and key; the empty key is the table's header.
@@ -60,6 +64,11 @@ pub struct WantedQueue {
 }
 
 impl QueueFile {
+    /// Whether `--delete-others` deletes the topics and subscriptions that it omits.
+    pub fn declares_all_topics(&self) -> bool {
+        !self.topics.is_empty() && !self.keeps_other_topics
+    }
+
     /// Reads a file, or standard input for `-`.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let (source, text) = match path == Path::new("-") {
@@ -94,6 +103,12 @@ impl QueueFile {
                 )
             })
         });
+        let keeps_other_topics = tables.remove(KEEP_OTHER_TOPICS).map(|value| {
+            let line = line_of(root, KEEP_OTHER_TOPICS);
+            value.as_bool().with_context(|| {
+                format!("{source}, line {line}: {KEEP_OTHER_TOPICS}: expected true or false")
+            })
+        });
         let mut declared = Vec::new();
         for (name, table) in tables {
             let (item, line) = (&root[&name], line_of(root, &name));
@@ -125,6 +140,7 @@ impl QueueFile {
         }
         let mut file = Self {
             origin: origin.transpose()?,
+            keeps_other_topics: keeps_other_topics.transpose()?.unwrap_or_default(),
             source: source.to_owned(),
             ..Self::default()
         };

@@ -44,7 +44,10 @@ fn dev_creates_topics_and_their_export_applies_to_another_tenant() {
     ]);
     // The client port holds requests until the file is applied.
     let endpoint = format!("--endpoint-url=http://{}", server.clients);
-    assert_eq!(line(&server, &format!("export {endpoint}")), EXPORTED);
+    assert_eq!(
+        line(&server, &format!("export {endpoint}")),
+        format!("\"export:keep-other-topics\" = true\n\n{EXPORTED}")
+    );
     assert_eq!(export(&server), EXPORTED);
     assert_eq!(apply(&server, EXPORTED, PRUNE_ALL).notes, NO_CHANGES);
     apply(&server, EXPORTED, &["--tenant", "111111111111"]);
@@ -56,6 +59,24 @@ fn dev_creates_topics_and_their_export_applies_to_another_tenant() {
         apply(&server, file, &[&endpoint, "--delete-others"]);
         assert_eq!(export(&server), file);
     }
+}
+
+#[test]
+fn an_export_from_an_endpoint_prunes_only_unused_queues() {
+    let server = Server::start(&["--cluster-cooldown-ms", "0"]);
+    let endpoint = format!("--endpoint-url=http://{}", server.clients);
+    apply(&server, "[orders]\n['topic:events']", &[]);
+    let file = line(&server, &format!("export {endpoint}"));
+    let others = "[audit]\n['topic:other']\n['topic:events']\n['topic:events'.subscriptions.audit]";
+    apply(&server, others, &[]);
+    let expected = export(&server);
+    for flags in [&["--delete-others"][..], &["--delete-others", &endpoint]] {
+        apply(&server, "[unused]", &[]);
+        apply(&server, &file, flags);
+        assert_eq!(export(&server), expected);
+    }
+    let invalid = try_apply(&server, &file.replace("true", "'yes'"), PRUNE_ALL);
+    assert!(invalid.notes.contains("true or false"), "{invalid:?}");
 }
 
 #[test]

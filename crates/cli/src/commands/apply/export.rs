@@ -9,6 +9,7 @@ use crate::connection::endpoint::is_missing_queue;
 use crate::connection::sqs::TenantQueues;
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings, TAGS};
 use crate::definitions::home::{Home, ORIGIN};
+use crate::definitions::queue_file::KEEP_OTHER_TOPICS;
 use crate::definitions::subscriber::{precedence, short_attributes, short_endpoint};
 use crate::definitions::topic_file::{SUBSCRIPTIONS, table_name};
 use crate::output::{escape, note};
@@ -71,7 +72,12 @@ pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
             "warning: the export omits any topics, because {cause}"
         ));
     }
-    for summary in topics.unwrap_or_default() {
+    let topics = topics.unwrap_or_default();
+    if !topics.is_empty() && !sqs.is_admin() {
+        // SNS does not describe every subscription, and scripts from before 0.10.0 expect this file to prune only queues.
+        tables.insert(0, format!("{} = true\n", key(KEEP_OTHER_TOPICS)));
+    }
+    for summary in topics {
         home = home.or_else(|| Home::of_arn(&summary.arn));
         let topic = read_topic(sqs, &summary.name).await?;
         tables.extend(topic.iter().flat_map(topic_tables));

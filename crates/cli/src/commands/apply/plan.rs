@@ -194,7 +194,7 @@ impl Plan {
         }
         self.keep(sqs, references, &mut others).await?;
         if !others.is_empty() {
-            let references = self.topics.references(sqs).await?;
+            let references = self.topics.references(sqs, file).await?;
             self.keep(sqs, references, &mut others).await?;
         }
         self.deleted = others.into_iter().collect();

@@ -68,7 +68,7 @@ impl TopicPlan {
         sqs: &mut impl Sqs,
         file: &QueueFile,
     ) -> anyhow::Result<()> {
-        if file.topics.is_empty() {
+        if !file.declares_all_topics() {
             return Ok(());
         }
         let topics = all_topics(sqs).await?.unwrap_or_default();
@@ -90,7 +90,11 @@ impl TopicPlan {
     }
 
     /// The queues that the remaining subscriptions use, each with the table of the topic.
-    pub async fn references(&self, sqs: &mut impl Sqs) -> anyhow::Result<Vec<(String, String)>> {
+    pub async fn references(
+        &self,
+        sqs: &mut impl Sqs,
+        file: &QueueFile,
+    ) -> anyhow::Result<Vec<(String, String)>> {
         let mut references = Vec::new();
         for diff in &self.declared {
             references.extend(
@@ -99,8 +103,7 @@ impl TopicPlan {
                     .map(|it| (it.clone(), diff.table.clone())),
             );
         }
-        // A file with topics declares every subscription that remains.
-        if !self.declared.is_empty() {
+        if file.declares_all_topics() {
             return Ok(references);
         }
         let topics = all_topics(sqs).await?.unwrap_or_default();
