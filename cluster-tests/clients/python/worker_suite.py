@@ -255,6 +255,17 @@ class Http(WorkerTest):
         self.until_empty(queue)
         self.assertEqual(counts(dead), (0, 0))
 
+    def test_a_tcp_proxy_that_loses_its_service_fails_only_the_current_message(self):
+        queue, dead = with_dead_letters(1)
+        fill(queue, NUMBERS)
+        service = Service(lambda _: 200)
+        service.verify_request = lambda *_: not service.requests
+        self.worker(queue, "--concurrency 1 --error-visibility-timeout 0", ["--url", service.listen().url])
+        self.until(lambda: "closes connections" in self.log())
+        service.verify_request = lambda *_: True
+        self.until(lambda: counts(dead) == (1, 0) and counts(queue) == (0, 0))
+        self.assertEqual(len(service.requests), 11)
+
     def test_an_overloaded_service_gets_few_extra_requests_and_makes_no_dead_letters(self):
         for fifo, rejection in [(False, 503), (True, 429)]:
             queue, dead = with_dead_letters(1, fifo)

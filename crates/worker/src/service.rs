@@ -15,6 +15,7 @@ use hikyaku_net::{Endpoint, EndpointError, HttpConnection, Stream};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
+use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout, timeout_at};
 use tracing::warn;
@@ -28,6 +29,9 @@ use crate::options::{InvalidOptions, Options};
 /// The time to connect, including TLS.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a connection must stay open to show that the service is up.
+const PROBE_TIME: Duration = Duration::from_millis(100);
+
 /// The most bytes of attribute headers in a request. Common servers reject more than 8 KiB of headers.
 const ATTRIBUTE_BYTES_MAX: usize = 7_000;
 
@@ -38,7 +42,7 @@ pub(crate) struct Service<'a> {
     target: Uri,
     content_type: HeaderValue,
     timeout: Duration,
-    /// Whether the last attempt to connect succeeded.
+    /// Whether a probe has succeeded, and no connection has failed since.
     is_reachable: &'a Cell<bool>,
     /// One slot at a time tries to reach the service.
     connect_turn: Semaphore,
@@ -70,14 +74,25 @@ impl<'a> Service<'a> {
     async fn connect(&self) -> Result<Box<dyn Stream>, String> {
         let stream = timeout(CONNECT_TIMEOUT, self.endpoint.connect()).await;
         let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        self.is_reachable.set(stream.is_ok());
         stream.map_err(|error| {
+            self.is_reachable.set(false);
             let mut cause = format!("cannot connect to {}: {error}", self.endpoint.authority());
             if cause.contains("UnknownIssuer") {
                 cause.push_str("; set SSL_CERT_FILE to the certificate of its CA");
             }
             cause
         })
+    }
+
+    /// A TCP proxy accepts connections even while its service is down, and then closes them.
+    async fn probe(&self) -> Result<(), String> {
+        let mut stream = self.connect().await?;
+        if let Ok(Err(_)) = timeout(PROBE_TIME, stream.read_u8()).await {
+            let authority = self.endpoint.authority();
+            return Err(format!("{authority} closes connections before a request"));
+        }
+        self.is_reachable.set(true);
+        Ok(())
     }
 
     fn request(&self, queue: &str, message: &Message) -> Request<Full<Bytes>> {
@@ -113,7 +128,7 @@ impl Handler for Caller<'_> {
         let _turn = self.service.connect_turn.acquire().await;
         let mut backoff = BACKOFF;
         while !self.is_ready() {
-            if let Err(cause) = self.service.connect().await {
+            if let Err(cause) = self.service.probe().await {
                 warn!(cause, "waiting for the handler");
                 sleep(jittered(backoff.next_pause())).await;
             }
@@ -143,7 +158,10 @@ impl Handler for Caller<'_> {
         .await;
         match (status, result) {
             (Some(status), _) => outcome(status),
-            (None, Ok(Err(error))) => Outcome::Crashed(format!("no response: {error}")),
+            (None, Ok(Err(error))) => {
+                self.service.is_reachable.set(false);
+                Outcome::Crashed(format!("no response: {error}"))
+            }
             (None, Ok(Ok(())) | Err(_)) => Outcome::Crashed(format!("timed out after {limit:?}")),
         }
     }
