@@ -183,6 +183,16 @@ class BetweenClusters(Case):
         self.at(new, "apply", "--file=-", text=self.at(old, "export").stdout)
         self.assertEqual(json.loads(new.attributes("failed")["RedriveAllowPolicy"]), allow_policy(new))
 
+    def test_an_unreadable_topic_is_omitted_with_a_warning(self):
+        server = self.cluster()
+        server.create_queue("billing")
+        deny = {"Effect": "Deny", "Principal": "*", "Action": "sns:ListSubscriptionsByTopic"}
+        policy = {"Statement": [deny | {"Resource": server.arn("sns", "sales")}]}
+        server.sns.create_topic(Name="sales", Attributes={"Policy": json.dumps(policy)})
+        exported = self.at(server, "export")
+        self.assertIn("cannot read topic sales", exported.stderr)
+        self.assertEqual(exported.stdout, '"export:keep-other-topics" = true\n\n[billing]\n')
+
     def test_a_worker_finds_the_endpoint_as_an_sdk_does(self):
         server = self.cluster()
         keys = {"AWS_ACCESS_KEY_ID": server.key, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_REGION": server.region}

@@ -5,7 +5,7 @@ use super::state::{QueueState, Sqs, list_names, read_tags};
 use super::topic_state::{all_topics, read_topic};
 use crate::commands::block_on;
 use crate::connection::TenantArgs;
-use crate::connection::endpoint::is_missing_queue;
+use crate::connection::endpoint::{SnsRejection, is_missing_queue};
 use crate::connection::sqs::TenantQueues;
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings, TAGS};
 use crate::definitions::home::{Home, ORIGIN};
@@ -79,8 +79,12 @@ pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
     }
     for summary in topics {
         home = home.or_else(|| Home::of_arn(&summary.arn));
-        let topic = read_topic(sqs, &summary.name).await?;
-        tables.extend(topic.iter().flat_map(topic_tables));
+        match read_topic(sqs, &summary.name).await {
+            Err(error) if error.is::<SnsRejection>() => {
+                note(&format!("warning: the export omits a topic: {error:#}"));
+            }
+            topic => tables.extend(topic?.iter().flat_map(topic_tables)),
+        }
     }
     let file = tables.join("\n");
     match home.filter(|home| !sqs.is_admin() && home.occurs_in(&file)) {
