@@ -214,6 +214,20 @@ class Backups(unittest.TestCase):
             self.assertIn("transit", str(cluster.command("encryption", "status").json()["wrapping_keys"]))
             self.assert_first_delivery(tenant, cluster)
 
+    def test_a_reseal_checks_transit_although_a_new_data_key_is_already_there(self) -> None:
+        with Cluster(self.servers, 3) as cluster:
+            Tenant(cluster, "early")
+            cluster.kill()
+            cluster.flags = tuple(self.transit)
+            cluster.start()
+            cluster.command("encryption", "rotate", "default").succeed()
+            cluster.kill()
+            token_file = self.servers.file("wrong.token", "wrong")
+            cluster.flags = (self.transit[0], f"--encryption-transit-token-file={token_file}")
+            cluster.start()
+            self.assert_fails(cluster, "encryption reseal", "cannot use Transit: give every node")
+            self.wait_for_problem(cluster, "status 403")
+
     def test_an_erased_tenant_is_unreadable_in_backups_and_volumes_and_the_other_restores(self) -> None:
         location = self.store.location("erased")
         copy = Cluster(self.servers, 1, *self.transit)

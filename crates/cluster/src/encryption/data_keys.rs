@@ -182,10 +182,14 @@ impl DataKeys {
             .map(drop)
     }
 
-    /// Whether this process has a key service, to which no reseal has moved the data keys yet.
+    /// Whether this process has a key service, to which no reseal has moved all data keys yet.
     pub fn is_moving_to_service(&self) -> bool {
+        let is_unmoved = |record: &TenantRecord| {
+            let mut keys = record.ring.keys.values();
+            keys.any(|key| matches!(key.wrapped.wrapper, Wrapper::Sealing(_)))
+        };
         self.wrapping.service.is_some()
-            && matches!(self.catalogue.wrapper_in_use(), Some(Wrapper::Sealing(_)))
+            && !self.catalogue.tenants_after(None, 1, is_unmoved).is_empty()
     }
 
     /// The wrapping keys of this process, whose id is `node`.
