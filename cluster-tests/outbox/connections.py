@@ -86,12 +86,10 @@ class Connections(Case):
         sql("ALTER USER revoked LOGIN")
         eventually("the recovery", lambda: relay.metric("oldest_row_age_seconds") == 0)
 
-    def test_a_ready_standby_takes_over_with_the_lock_and_ids_of_release_0_9(self) -> None:
+    def test_a_ready_standby_takes_over_with_the_lock_of_release_0_9(self) -> None:
         queue = self.create("handover")
         self.insert("handover.fifo", "'a'", 3)
         earlier = self.session("BEGIN; SELECT pg_advisory_xact_lock(x'68696b79'::int, 'handover'::regclass::oid::int)")
-        sent = sql("SELECT id FROM handover WHERE seq = 1")
-        servers.sqs("SendMessage", QueueUrl=queue, MessageBody="1", MessageGroupId="a", MessageDeduplicationId=sent)
         relay = self.relay()
         relay.wait_for(STANDBY)
         eventually("readiness", lambda: relay.status("/readyz") == 200)

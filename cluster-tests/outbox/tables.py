@@ -45,6 +45,30 @@ class Tables(Case):
         self.wait_for_rows(0)
         self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(5)})
 
+    def test_a_reused_uuid_loses_no_row_with_two_databases_and_restarted_relays(self) -> None:
+        queue, self.table = servers.create_queue("constant.fifo"), "constant"
+        for url in [servers.url, database("another")]:
+            servers.create_table("constant", url)
+            for _ in range(2):
+                row = "md5('')::uuid, 'constant.fifo', 'a', '1'"
+                sql("TRUNCATE constant RESTART IDENTITY", url)
+                sql(f"INSERT INTO constant (id, destination, group_id, body) VALUES ({row})", url)
+                relay = self.relay(DATABASE_URL=url)
+                eventually("an empty table", lambda url=url: sql("SELECT count(*) FROM constant", url) == "0")
+                relay.stop()
+        self.assertEqual(by_group(servers.drain(queue)), {"a": ["1"] * 4})
+
+    def test_an_unsent_row_with_the_seq_and_uuid_of_a_sent_one_is_not_deleted(self) -> None:
+        queue = self.create("twin")
+        sql("ALTER TABLE twin ALTER id SET DEFAULT md5('')::uuid")
+        self.insert("twin.fifo", "'a'", 1)
+        self.block_deletes()
+        self.relay().wait_for("no delete")
+        sql("""BEGIN; TRUNCATE twin RESTART IDENTITY; DROP TRIGGER fail ON twin;
+            INSERT INTO twin (destination, group_id, body) VALUES ('twin.fifo', 'a', '2'); COMMIT""")
+        self.wait_for_rows(0)
+        self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(2)})
+
     def test_an_unsent_row_with_the_seq_and_id_of_a_sent_one_is_not_deleted(self) -> None:
         queue = self.create("reused")
         self.insert("reused.fifo", "'a'", 1)
@@ -61,7 +85,6 @@ class Tables(Case):
         for name, expression in [("counted", "seq"), ("computed", "gen_random_uuid()"), ("stored", "id")]:
             queue = self.create(name)
             self.insert(f"{name}.fifo", "'a'", 12)
-            first_id = sql(f"SELECT id FROM {name} WHERE seq = 1")
             self.block_deletes()
             sql(view(name, id=expression, created_at="now()"))
             self.table = f"{name}_view"
@@ -71,9 +94,7 @@ class Tables(Case):
             sql(f"DROP TRIGGER fail ON {name}")
             self.relay()
             self.wait_for_rows(0)
-            messages = servers.drain(queue)
-            self.assertEqual(by_group(messages), {"a": numbers(12)})
-            self.assertEqual(messages[0]["Attributes"]["MessageDeduplicationId"] == first_id, name == "stored")
+            self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(12)})
 
     def test_row_level_security_is_an_error_and_the_age_grows(self) -> None:
         queue = self.create("hidden")

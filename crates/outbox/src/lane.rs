@@ -14,6 +14,7 @@ use tracing::warn;
 
 use crate::buffer::{Buffer, Group};
 use crate::database::{DatabaseError, Page, Read};
+use crate::deduplication;
 use crate::destination::Destination;
 use crate::row::Outcome;
 use crate::session::Session;
@@ -243,12 +244,8 @@ impl Lane<'_> {
         self.pass_found_rows &= page.cursor.is_some();
         self.progress.cursor = page.cursor;
         if Destination::parse(self.destination).is_fifo() {
-            let Session { shared, store, .. } = self.session;
             for row in &mut page.rows {
-                row.deduplication_id =
-                    shared
-                        .deduplication
-                        .id(&store.source, self.destination, row);
+                row.deduplication_id = deduplication::id(&self.session.store.identity, row);
             }
         }
         self.buffer.add(page.rows);

@@ -14,7 +14,6 @@ use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
 use crate::database::{DatabaseError, Lease, Lock, Store, Token};
-use crate::deduplication::Deduplication;
 use crate::dispatcher::{BACKOFF, dispatch};
 use crate::maintenance::maintain;
 use crate::metrics::Metrics;
@@ -58,7 +57,6 @@ pub async fn relay(
     let shared = Arc::new(Shared {
         sender: Sender::new(endpoint, settings.id_attribute.clone()),
         metrics: Metrics::new(Instant::now()),
-        deduplication: Deduplication::default(),
         unwritten: Unwritten::default(),
         settings,
     });

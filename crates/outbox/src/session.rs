@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::database::{Database, Lease, Store, TableName};
-use crate::deduplication::Deduplication;
 use crate::metrics::Metrics;
 use crate::sender::Sender;
 use crate::unwritten::Unwritten;
@@ -33,7 +32,6 @@ pub struct Settings {
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) sender: Sender,
-    pub(crate) deduplication: Deduplication,
     pub(crate) metrics: Metrics,
     pub(crate) unwritten: Unwritten,
 }

@@ -14,9 +14,6 @@ const COLUMN: &str = "\
            typcategory = 'D', \
            typsend::text IN ('textsend', 'varcharsend', 'uuid_send', 'int2send', 'int4send', 'int8send', 'enum_send') \
                AND collisdeterministic IS NOT FALSE, \
-           (stored.atttypid = 'uuid'::regtype AND (stored.atthasdef OR EXISTS ( \
-               SELECT FROM pg_index WHERE indrelid = stored.attrelid AND indisunique AND indnkeyatts = 1 \
-               AND indkey[0] = stored.attnum))) IS TRUE, \
            (SELECT seqrelid FROM pg_attribute AS root \
             JOIN pg_depend ON (refclassid, refobjid, refobjsubid) = ('pg_class'::regclass, root.attrelid, root.attnum) \
             JOIN pg_sequence ON classid = 'pg_class'::regclass AND objid = seqrelid \
@@ -157,8 +154,7 @@ async fn column(
         is_bytea: record.try_get(2)?,
         is_time: record.try_get(3)?,
         has_canonical_text: record.try_get(4)?,
-        is_unique_uuid: record.try_get(5)?,
-        sequence: record.try_get(6)?,
+        sequence: record.try_get(5)?,
         origin,
     })
 }

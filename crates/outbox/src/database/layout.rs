@@ -39,8 +39,6 @@ pub(super) struct Column {
     pub(super) is_time: bool,
     /// Whether equal values have equal texts, unlike those of `citext` or `numeric`.
     pub(super) has_canonical_text: bool,
-    /// Whether it is a stored `uuid` with a default or a unique index.
-    pub(super) is_unique_uuid: bool,
     pub(super) sequence: Option<u32>,
     pub(super) origin: Origin,
 }
@@ -118,7 +116,7 @@ impl Layout {
     }
 
     fn has_time_in_fingerprint(&self) -> bool {
-        !self.id.is_unique_uuid && self.created_at.is_time && self.created_at.origin.is_stable()
+        self.created_at.is_time && self.created_at.origin.is_stable()
     }
 
     /// An expression that tells a row from a later one with the same `seq`. It leaves out whatever a view computes anew
@@ -131,10 +129,7 @@ impl Layout {
         if self.has_time_in_fingerprint() {
             parts.push("extract(epoch FROM created_at)");
         }
-        if !self.id.is_unique_uuid
-            && self.body.origin.is_stable()
-            && !self.body.origin.contains("(")
-        {
+        if self.body.origin.is_stable() && !self.body.origin.contains("(") {
             parts.push("body");
         }
         let parts: Vec<_> = parts

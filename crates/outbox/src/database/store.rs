@@ -23,13 +23,13 @@ use super::statements::Statements;
 use super::table::TableName;
 use super::token::Token;
 use super::transaction::{Parameters, Transactions};
-use crate::deduplication::Source;
 
 /// The pause after a measurement of a bloated table, as a multiple of its duration, and at most.
 const MEASUREMENT_PAUSE: (u32, Duration) = (30, Duration::from_secs(15));
 
 pub(crate) struct Store {
-    pub(crate) source: Source,
+    /// Differs between tables, also on different servers.
+    pub(crate) identity: String,
     state: Mutex<State>,
     table: TableName,
     statements: Statements,
@@ -54,10 +54,7 @@ impl Store {
         let layout = catalog::layout(&database, table).await?;
         let identity = catalog::identity(&database, table).await?;
         Ok(Self {
-            source: Source {
-                identity,
-                has_unique_ids: layout.id.is_unique_uuid,
-            },
+            identity,
             state: Mutex::new(State {
                 database,
                 bloat: None,
