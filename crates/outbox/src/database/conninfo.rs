@@ -69,7 +69,11 @@ fn parse_url(text: &str) -> Result<Keywords, DatabaseUrlError> {
     };
     let mut keywords = Keywords::new();
     for (keyword, value) in pairs {
-        keywords.insert(decode(keyword)?, decode(value)?.into());
+        let keyword = decode(keyword)?;
+        if !is_name(&keyword) {
+            return Err(DatabaseUrlError::Form);
+        }
+        keywords.insert(keyword, decode(value)?.into());
     }
     Ok(keywords)
 }
@@ -126,7 +130,9 @@ pub(super) fn service(file: &str, name: &str) -> Option<Keywords> {
     lines.find(|line| line.starts_with(&heading))?;
     let mut keywords = Keywords::new();
     for line in lines.take_while(|line| !line.starts_with('[')) {
-        let (keyword, value) = line.split_once('=')?;
+        let (keyword, value) = line
+            .split_once('=')
+            .filter(|(keyword, _)| is_name(keyword))?;
         keywords
             .entry(keyword.to_owned())
             .or_insert_with(|| value.to_owned().into());
@@ -181,6 +187,7 @@ mod tests {
         let file = "[a]\nport=1\n[b]\n# comment\nhost=h\nhost=i\n\n[c]\nuser=u";
         assert_eq!(service(file, "b"), parse("host=h").ok());
         assert_eq!(service(file, "d"), None);
+        assert_eq!(service("[a]\nsslmode =require", "a"), None);
     }
 
     proptest! {
@@ -197,7 +204,7 @@ mod tests {
 
         #[test]
         fn no_text_causes_a_panic(text in r"(postgres://)?[aé1 \n:@/?&=%',*\[\]\\]{0,24}") {
-            let _ = (parse(&text), service(&text, "a"), password(&text, ["a"; 4]));
+            let _ = (parse(&text), service(&format!("[a]\n{text}"), "a"), password(&text, ["a"; 4]));
         }
     }
 }

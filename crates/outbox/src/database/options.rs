@@ -203,7 +203,6 @@ fn driver_config(keywords: &Keywords) -> Result<Config, DatabaseUrlError> {
     for (keyword, value) in keywords {
         pairs.push_str(match keyword.as_str() {
             "keepalives_count" => "keepalives_retries",
-            "" => return Err(DatabaseUrlError::Form),
             keyword => keyword,
         });
         pairs.push_str("='");
@@ -254,7 +253,24 @@ fn tls_options(
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::proptest;
+
     use super::{DatabaseUrlError, Options, Roots, SslMode, parse};
+
+    proptest! {
+        #[test]
+        fn no_option_changes_the_password_or_passes_a_host_to_the_driver(
+            query in r"( ?(host|hostaddr|port|user|options|connect_timeout|%3D)=[1aé ,:'=\\]{0,4}&){0,3}",
+        ) {
+            match parse(&format!("postgres://u:secret@h/d?{query}"), |_| None) {
+                Ok(Options { config, hosts, .. }) => {
+                    assert_eq!(config.get_password(), Some(&b"secret"[..]));
+                    assert!(config.get_hosts().is_empty() && !hosts.is_empty());
+                }
+                Err(error) => assert!(!error.to_string().contains("secret")),
+            }
+        }
+    }
 
     #[test]
     fn the_url_overrides_the_environment() {
@@ -288,6 +304,8 @@ mod tests {
         };
         for (rest, expected) in [
             ("[::1/d", Form),
+            ("h?%20sslmode=require", Form),
+            ("h?=a", Form),
             ("h?sslcrl=a", Unsupported("sslcrl")),
             ("h?gssencmode=require", Unsupported("gssencmode")),
             ("x@h/d", AtSign),
