@@ -114,7 +114,7 @@ class Outbox(Case):
         sql("""INSERT INTO locked (destination, group_id, body) VALUES
             ('locked', NULL, 'updated'), ('locked', 'b', 'deleted'), ('locked', 'c', ''), ('locked', 'c', 'behind')""")
         locks = """BEGIN; SELECT FROM locked WHERE seq IN (1, 28) FOR UPDATE; DELETE FROM locked WHERE seq = 27;
-            UPDATE locked SET created_at = now() WHERE seq = 26"""
+            UPDATE locked SET created_at = now() WHERE seq = 26; UPDATE locked SET error = NULL WHERE seq = 1"""
         # The transaction commits when the file exists.
         wait = r"\! touch locked; until [ -e unlock ]; do sleep 0.03; done"
         holder = Process(servers, ["psql", "-X", servers.url, "-c", locks, "-c", wait, "-c", "COMMIT"])
@@ -134,7 +134,8 @@ class Outbox(Case):
         self.wait_for_rows(2)
         self.wait_for_rows(1, "error IS NOT NULL")
         bodies = [it["Body"] for it in servers.drain(queue)]
-        self.assertCountEqual(bodies, [*numbers(25), *numbers(12), "updated", "deleted"])
+        # With another `created_at`, a row cannot be told from a new one that reuses its `seq` and `id`.
+        self.assertCountEqual(bodies, [*numbers(25), *numbers(12), "updated", "updated", "deleted"])
         self.assertNotIn("database error", relay.log())
 
     def test_a_standby_replaces_a_hung_relay(self) -> None:
