@@ -77,6 +77,7 @@ features! {
     11 RestoreHolds: "Retention and timers wait for the end of a restore, and so do the sources of a FIFO dead-letter queue.",
     11 TenantLineage: "A restored tenant records the clusters that it came from, and the keys and policies that it was given.",
     11 ConditionalChanges: "Tenants, keys, plans and tokens can be changed conditionally, and the metadata stores idempotency keys.",
+    12 LargeBatches: "A queue can accept batches of more than ten messages.",
 }
 
 impl FormatLevel {
@@ -106,6 +107,7 @@ impl FormatLevel {
             9 => Some("0.8.0"),
             10 => Some("0.9.0"),
             11 => Some("0.10.0"),
+            12 => Some("0.11.0"),
             _ => None,
         }
     }
