@@ -1,4 +1,4 @@
-# A cluster, the image in it and a release of the chart, for `run`, `trials` and `changes`. Sourced by them.
+# A cluster, the image in it and a release of the chart, for the suites that source this file.
 #
 # The tests delete and recreate a namespace, so they use the cluster of KUBECONFIG only with HIKYAKU_USE_KUBECONFIG=1.
 # LOAD_IMAGE is then the command that loads an image archive onto its hosts (`kind load image-archive`), and ENDPOINT is
@@ -33,7 +33,7 @@ load_flags=()
 kinds=all,pvc,secret,configmap,pdb,networkpolicy,serviceaccount,role,rolebinding
 forward=
 
-say() { printf '%4ds  %s\n' "$((SECONDS - began))" "$*"; }
+say() { printf '%4ds  %s\n' "$((SECONDS - began))" "${trial:+$trial: }$*"; }
 
 fail() {
     say "FAILED: $*" >&2
@@ -92,14 +92,14 @@ recreate_namespace() {
 }
 
 # The image as the chart names it, and under another tag: an upgrade to that replaces every pod.
-load_images() { # load_images BINARY
+load_images() { # load_images BINARY [TAG OTHER_TAG]
     local tag version
     version=$(sed -n 's/^appVersion: //p' "$root/helm/hikyaku/Chart.yaml")
-    for tag in "$version" next; do
+    for tag in "${2:-$version}" "${3:-next}"; do
         "$root/helm/image/make" "$1" "hikyaku:$tag" "$work/$tag.tar"
         $LOAD_IMAGE "$work/$tag.tar"
     done
-    say "the image is on every host ($(($(stat -c %s "$work/next.tar") >> 20)) MiB)"
+    say "the image is on every host ($(($(stat -c %s "$work/$tag.tar") >> 20)) MiB)"
 }
 
 # Installs or upgrades the release, which is then reached from here.
