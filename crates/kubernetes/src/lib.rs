@@ -6,6 +6,7 @@ mod api;
 pub mod controller;
 mod export;
 mod generate;
+mod lost_secrets;
 mod release;
 mod secret_plan;
 mod secrets;

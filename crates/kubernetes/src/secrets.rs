@@ -2,6 +2,7 @@
 
 use crate::api::ApiError;
 use crate::generate::{Content, Data};
+use crate::lost_secrets::{LostSecret, LostSecrets};
 use crate::release::Release;
 use crate::secret_plan::{IMPORTED, Writer, plan};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -21,6 +22,7 @@ pub struct SecretSync {
     /// The Secrets that this process has backed up.
     watched: BTreeSet<String>,
     missing: Vec<String>,
+    lost: Vec<LostSecret>,
 }
 
 /// A generated Secret, parsed from JSON such as `{"name": "queues-admin", "kind": "adminTokens"}`.
@@ -40,13 +42,9 @@ pub enum SecretError {
     /// A name is not valid in a certificate.
     #[error("cannot generate a certificate: {0}")]
     Certificate(#[from] rcgen::Error),
-    /// A new key would not decrypt the access keys and messages on existing volumes.
-    #[error(
-        "the Secret {0} has no sealing.key, but the release has volumes that may need it: restore the key, delete the \
-         volume claims, or store a new key (openssl rand -hex 64), which invalidates all created access keys and \
-         makes the messages that the old key protects unreadable"
-    )]
-    SealingKeyLost(String),
+    /// New values would lock clients out, or not decrypt existing volumes.
+    #[error("{0}")]
+    Lost(LostSecrets),
 }
 
 impl FromStr for SecretSpec {
@@ -59,26 +57,31 @@ impl FromStr for SecretSpec {
 
 impl SecretSync {
     /// `instance` labels the backup. With `delete_with_volumes` the StatefulSet owns it, as it owns the volume claims.
-    pub fn new(mut specs: Vec<SecretSpec>, instance: String, delete_with_volumes: bool) -> Self {
-        // If the sealing key is lost, nothing else is replaced either.
-        specs.sort_by_key(|spec| spec.content != Content::SealingKey);
+    pub fn new(specs: Vec<SecretSpec>, instance: String, delete_with_volumes: bool) -> Self {
         Self {
             specs,
             instance,
             delete_with_volumes,
             watched: BTreeSet::new(),
             missing: Vec::new(),
+            lost: Vec::new(),
         }
     }
 
     /// Checks each Secret once, and returns the names of those whose values it wrote.
     pub async fn run(&mut self, release: &Release) -> Result<Vec<String>, SecretError> {
         self.missing.clear();
+        self.lost.clear();
         let mut written = Vec::new();
         for spec in self.specs.clone() {
             if self.sync(release, &spec).await? {
                 written.push(spec.name);
             }
+        }
+        if !self.lost.is_empty() {
+            return Err(SecretError::Lost(LostSecrets(std::mem::take(
+                &mut self.lost,
+            ))));
         }
         Ok(written)
     }
@@ -105,10 +108,13 @@ impl SecretSync {
         let writer = self.writer(spec, &secret);
         let wanted = match plan(&spec.content, &live, &saved, writer) {
             Some(wanted) => wanted,
-            None if spec.content == Content::SealingKey && was_used(release, &secret).await? => {
-                return Err(SecretError::SealingKeyLost(spec.name.clone()));
-            }
-            None => spec.content.generate()?,
+            None => match LostSecret::of(&spec.name, &spec.content, &live) {
+                Some(lost) if was_used(release, &secret).await? => {
+                    self.lost.push(lost);
+                    return Ok(false);
+                }
+                Some(_) | None => spec.content.generate()?,
+            },
         };
         let changed = wanted
             .iter()
