@@ -94,6 +94,15 @@ impl Location {
                     created
                         .map_err(|it| BackupError::Store(format!("cannot create {self}: {it}")))?;
                 }
+                let exists = path
+                    .try_exists()
+                    .map_err(|error| BackupError::Store(format!("{self}: {error}")))?;
+                if !exists {
+                    return Err(BackupError::Store(format!(
+                        "{self} does not exist: check the path, and that the volume with the backups is mounted there \
+                         (on Kubernetes, a new claim gets an empty volume unless it names the retained one)"
+                    )));
+                }
                 if !path.is_dir() {
                     return Err(BackupError::Store(format!("{self} is not a directory")));
                 }
@@ -233,6 +242,13 @@ mod tests {
             let error = builder(variables).unwrap_err().to_string();
             assert!(error.contains("no S3 credentials"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_missing_directory_suggests_the_wrong_volume() {
+        let location = Location::Directory("/nonexistent/backups".into());
+        let error = location.open(false, |_| {}).unwrap_err().to_string();
+        assert!(error.contains("the volume with the backups"), "{error}");
     }
 
     #[test]
