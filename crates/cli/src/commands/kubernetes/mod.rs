@@ -1,5 +1,7 @@
 //! `hikyaku kubernetes`: the commands that the Helm chart runs in its pods. `docs/kubernetes.md` describes their effect.
 
+mod smoke_test;
+
 use super::block_on;
 use crate::connection::ConnectionArgs;
 use crate::connection::admin::Connection;
@@ -71,6 +73,8 @@ enum Command {
         #[arg(long, value_parser = value_parser!(u64).range(1..))]
         replicas: u64,
     },
+    /// Fail unless a message passes through a temporary queue.
+    Test(smoke_test::SmokeTest),
     /// Wait until the cluster has a metadata leader.
     Wait,
     /// Run another command with `cluster.zone` set to the zone of a Kubernetes node.
@@ -111,8 +115,9 @@ impl Kubernetes {
     }
 
     async fn execute(self) -> anyhow::Result<()> {
-        let release = Release::new(Api::in_cluster()?, self.namespace, self.name, note);
-        let admin = Admin::new(self.args.given(), release.name());
+        let admin = Admin::new(self.args.given(), &self.name);
+        let release =
+            Api::in_cluster().map(|api| Release::new(api, self.namespace, self.name, note));
         match self.command {
             Command::Controller {
                 secrets,
@@ -120,10 +125,10 @@ impl Kubernetes {
                 keep,
             } => {
                 let secrets = secrets.into_sync();
-                controller::run(&release, &admin, secrets, delete_when_scaled, &keep).await
+                controller::run(&release?, &admin, secrets, delete_when_scaled, &keep).await
             }
             Command::AdoptSecrets(secrets) => {
-                let mut secrets = secrets.into_sync();
+                let (release, mut secrets) = (release?, secrets.into_sync());
                 retry(RETRY_LIMIT, async || secrets.run(&release).await).await?;
                 Ok(())
             }
@@ -132,11 +137,12 @@ impl Kubernetes {
                     fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
                 Ok(check_export(&keys, &checksum)?)
             }
-            Command::PreStop { pod } => pre_stop::run(&release, &admin, &pod).await,
+            Command::PreStop { pod } => pre_stop::run(&release?, &admin, &pod).await,
             Command::ScaleIn { replicas } => {
                 let mut progress = Progress::new();
                 jobs::scale_in(&admin, replicas, |text| progress.show(text)).await
             }
+            Command::Test(test) => test.run(self.args).await,
             Command::Wait => jobs::wait_for_leader(&admin).await,
             Command::WithZone { host, command } => with_zone(&host, &command).await,
         }

@@ -7,6 +7,7 @@ mod proxy;
 mod receive;
 mod release;
 mod select;
+mod smoke_test;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod text;
