@@ -229,6 +229,22 @@ fn every_member_keeps_the_workspace_lints() {
 }
 
 #[test]
+fn only_the_binding_of_aws_lc_may_be_unsafe() {
+    let lint = concat!("unsafe", "_code");
+    let mut exempt = Vec::new();
+    walk(&root(), &mut |path| {
+        let is_rust = path.extension().is_some_and(|extension| extension == "rs");
+        if is_rust && fs::read_to_string(path).unwrap().contains(lint) {
+            exempt.push(path.to_owned());
+        }
+    });
+    assert_eq!(
+        exempt,
+        [root().join("crates/delivery/src/topics/signing_key/aws_lc.rs")]
+    );
+}
+
+#[test]
 fn there_is_one_clippy_configuration() {
     let mut found = Vec::new();
     walk(&root(), &mut |path| {

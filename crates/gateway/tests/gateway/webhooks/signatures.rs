@@ -2,8 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rsa::PublicKey;
-use rsa::pkcs8::DecodePublicKey;
+use ring::signature::{
+    RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY, RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey,
+};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
@@ -23,14 +24,15 @@ const SIGNED: [&str; 8] = [
     "Type",
 ];
 
-async fn public_key(fixture: &Fixture, url: &str) -> PublicKey {
+async fn public_key(fixture: &Fixture, url: &str) -> Vec<u8> {
     let pem = fixture.visit(url).await.body;
     assert!(!pem.contains('\r'));
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).expect(&pem);
     let certificate = ParsedCertificate::try_from(&der).unwrap();
     let name = ServerName::try_from("sns.amazonaws.com").unwrap();
     rustls::client::verify_server_name(&certificate, &name).unwrap();
-    PublicKey::from_public_key_der(&certificate.subject_public_key_info()).unwrap()
+    // With 2,048 bits, the `RSAPublicKey` follows 24 bytes of headers and algorithm.
+    certificate.subject_public_key_info()[24..].to_vec()
 }
 
 async fn verifies(fixture: &Fixture, envelope: &Value) -> bool {
@@ -40,11 +42,13 @@ async fn verifies(fixture: &Fixture, envelope: &Value) -> bool {
     let signature = STANDARD.decode(member("Signature").unwrap()).unwrap();
     assert_eq!(signature.len() * 8, 2_048);
     let key = public_key(fixture, member("SigningCertURL").unwrap()).await;
-    let verified = match member("SignatureVersion").unwrap() {
-        "1" => key.pkcs1v15_verify::<sha1::Sha1>(text.as_bytes(), &signature),
-        _ => key.pkcs1v15_verify::<sha2::Sha256>(text.as_bytes(), &signature),
+    let algorithm = match member("SignatureVersion").unwrap() {
+        "1" => &RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY,
+        _ => &RSA_PKCS1_2048_8192_SHA256,
     };
-    verified.is_ok()
+    UnparsedPublicKey::new(algorithm, key)
+        .verify(text.as_bytes(), &signature)
+        .is_ok()
 }
 
 #[tokio::test]
