@@ -351,6 +351,7 @@ impl Machine {
             founders,
             contacts: Vec::new(),
             founds_groups,
+            bootstrapped_at_latest_level: true,
             announces: Some(JoinNode {
                 node: self.number,
                 address: address(self.number),

@@ -265,7 +265,16 @@ async fn run_storage(
         }
     };
     set_members(raft.peers(), &found, &config);
-    let settings = node_settings(&config, id, found.cluster, founding.founds_groups());
+    if founding.founds_groups() {
+        let recorded = retry_while_full(|| membership.record_bootstrap_level()).await;
+        recorded.map_err(RunError::Membership)?;
+    }
+    let settings = NodeSettings {
+        bootstrapped_at_latest_level: membership
+            .bootstrapped_at_latest_level()
+            .map_err(RunError::Membership)?,
+        ..node_settings(&config, id, found.cluster, founding.founds_groups())
+    };
     let parts = NodeParts {
         peers: raft.peers().clone(),
         replicas: Some(Arc::new(raft)),
@@ -401,6 +410,7 @@ fn node_settings(
         founders: cluster.founders,
         contacts: contacts.collect(),
         founds_groups,
+        bootstrapped_at_latest_level: false,
         partitions: cluster.partitions,
         limits: PartitionLimits::default(),
         memory_bytes: config.limits.memory_bytes,

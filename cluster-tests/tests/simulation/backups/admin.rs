@@ -51,16 +51,11 @@ impl Admin {
             .expect("the operation succeeds");
     }
 
-    /// A restart during the bootstrap can leave a cluster neither finalized nor encrypted, as `docs/encryption.md` says.
+    /// Succeeds once the new cluster has reached the latest format level, which no fault during its bootstrap may prevent.
     pub async fn ensure_encryption(&mut self) {
         let mut retry = Retry::new("encryption");
         while let Err(error) = self.try_call("EnableEncryption", json!({})).await {
-            let finalized = self
-                .retry("finalize", async |mut client| {
-                    client.finalize(wire::FinalizeRequest::default()).await
-                })
-                .await;
-            retry.after(format!("{error}; {finalized:?}")).await;
+            retry.after(error.to_string()).await;
         }
     }
 

@@ -15,6 +15,7 @@ use crate::metadata::dissemination::Dissemination;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a cluster counts as new. A member that first responds later may have been upgraded meanwhile.
+/// A cluster that is to encrypt has no such limit, as it would stay unencrypted.
 const BOOTSTRAP_WINDOW: Duration = Duration::from_secs(60);
 
 /// Runs on every node with a replica of the metadata, and acts only on the leader.
@@ -23,7 +24,7 @@ pub struct LevelRaiser {
     pub dissemination: Arc<Dissemination>,
     /// Whether upgrades are finalized without an operator.
     pub auto_finalize: bool,
-    /// Whether this process bootstraps the cluster.
+    /// Whether this node bootstrapped the cluster with this release's level.
     pub bootstraps: bool,
 }
 
@@ -32,6 +33,7 @@ impl LevelRaiser {
     pub async fn run(mut self) {
         let view = Arc::clone(&self.dissemination.view);
         let started = Instant::now();
+        let encrypts = view.keys.wrapping.encrypts_new_cluster();
         loop {
             tokio::time::sleep(until_tick(INTERVAL)).await;
             let Some((current, common)) = self.levels() else {
@@ -40,7 +42,7 @@ impl LevelRaiser {
             // Once an older member was part of the cluster, replacing it is an upgrade.
             self.bootstraps &= current == FormatLevel::FIRST
                 && common == FormatLevel::LATEST
-                && started.elapsed() < BOOTSTRAP_WINDOW;
+                && (encrypts || started.elapsed() < BOOTSTRAP_WINDOW);
             let allowed = if self.auto_finalize || self.bootstraps {
                 FormatLevel::LATEST
             } else {
@@ -51,7 +53,7 @@ impl LevelRaiser {
             if target <= current {
                 continue;
             }
-            let raised = match self.bootstraps && view.keys.wrapping.encrypts_new_cluster() {
+            let raised = match self.bootstraps && encrypts {
                 true => raise_encrypted(&view).await,
                 false => raise(&view, target, false).await,
             };

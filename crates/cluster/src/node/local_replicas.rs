@@ -431,7 +431,7 @@ impl LocalReplicas {
         let raiser = LevelRaiser {
             dissemination: Arc::clone(&self.dissemination),
             auto_finalize: self.settings.auto_finalize,
-            bootstraps: self.settings.founds_groups,
+            bootstraps: self.settings.bootstrapped_at_latest_level,
         };
         open.run(raiser.run());
         Ok(())

@@ -31,6 +31,8 @@ pub struct NodeSettings {
     /// it, and gives groups their first members where it comes first, or where the nodes before it do not.
     /// May be repeated without harm.
     pub founds_groups: bool,
+    /// Whether this node bootstrapped the cluster with this release's format level, before or since its last restart.
+    pub bootstrapped_at_latest_level: bool,
     /// The address and the certificate that this node announces at each start; `None` for a node that others
     /// do not reach.
     pub announces: Option<JoinNode>,

@@ -49,6 +49,37 @@ async fn a_new_cluster_needs_no_finalization() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_cluster_needs_no_finalization_after_a_restart_during_its_bootstrap() {
+    let (wires, disks) = (Wires::default(), disks());
+    let start = Start {
+        announces: None,
+        founds_groups: true,
+    };
+    let first = start.node(&wires, 1, &disks[0]).await;
+    let start = Start {
+        announces: None,
+        founds_groups: true,
+    };
+    let second = start.node(&wires, 2, &disks[1]).await;
+    sleep(3 * SETTLE).await;
+    assert_eq!(first.catalogue().formats(), FormatLevel::FIRST);
+    first.stop().await;
+    second.stop().await;
+
+    let wires = Wires::default();
+    let mut nodes = Vec::new();
+    for (disk, node) in disks.iter().zip(1..) {
+        let start = Start {
+            announces: None,
+            founds_groups: node == 3,
+        };
+        nodes.push(start.node(&wires, node, &Arc::new(disk.image())).await);
+        sleep(SETTLE).await;
+    }
+    assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let (wires, disks) = (Wires::default(), disks());
     let start = |node: u64| {

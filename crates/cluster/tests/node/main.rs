@@ -85,6 +85,7 @@ fn settings(node: u64, founders: Vec<(u64, String)>) -> NodeSettings {
         founders,
         contacts: Vec::new(),
         founds_groups: true,
+        bootstrapped_at_latest_level: true,
         announces: None,
         replication: 3,
         placement: PlacementLimits::default(),

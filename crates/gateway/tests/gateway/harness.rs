@@ -122,6 +122,7 @@ impl TestServer {
             founders: vec![(7, String::new())],
             contacts: Vec::new(),
             founds_groups: true,
+            bootstrapped_at_latest_level: true,
             announces: None,
             replication: 3,
             placement: PlacementLimits::default(),

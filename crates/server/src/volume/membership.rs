@@ -9,6 +9,7 @@
 
 use crate::volume::small_file;
 use hikyaku_cluster::{Founded, FoundingStage, FoundingVolume};
+use hikyaku_metadata::FormatLevel;
 use hikyaku_storage::{Disk, is_full};
 use std::fmt::Write as _;
 use std::io;
@@ -20,6 +21,9 @@ const FILE: &str = "cluster";
 
 /// The file that marks a copy.
 const COPY_FILE: &str = "copy";
+
+/// The file with the highest format level of the release that bootstrapped the cluster.
+const BOOTSTRAP_FILE: &str = "bootstrap";
 
 /// First and last line.
 const FORM: &str = "hikyaku cluster 1";
@@ -43,6 +47,21 @@ impl Membership {
     /// The membership file of this volume.
     pub fn new(disk: Arc<dyn Disk>) -> Self {
         Self { disk }
+    }
+
+    /// Records that this release bootstraps the cluster, so that a restart is not mistaken for an upgrade.
+    pub fn record_bootstrap_level(&self) -> io::Result<()> {
+        small_file::replace(
+            &*self.disk,
+            BOOTSTRAP_FILE,
+            &format!("{}\n", FormatLevel::LATEST),
+        )
+    }
+
+    /// Whether a release with the same format level as this one bootstrapped the cluster.
+    pub fn bootstrapped_at_latest_level(&self) -> io::Result<bool> {
+        let recorded = small_file::read(&*self.disk, BOOTSTRAP_FILE)?;
+        Ok(recorded.is_some_and(|level| level.trim_end().parse() == Ok(FormatLevel::LATEST.0)))
     }
 
     /// Marks the volume as a copy of one that is in use.
@@ -305,6 +324,17 @@ mod tests {
         }
         let disk = Arc::new(disk.crash(CrashKind::PowerCut));
         assert_eq!(Membership::new(disk).load().unwrap(), copied(0x123));
+    }
+
+    #[test]
+    fn a_bootstrap_is_resumed_only_by_a_release_of_the_same_level() {
+        let disk = Arc::new(SimDisk::new(1));
+        let volume = Membership::new(Arc::clone(&disk) as _);
+        assert!(!volume.bootstrapped_at_latest_level().unwrap());
+        volume.record_bootstrap_level().unwrap();
+        assert!(volume.bootstrapped_at_latest_level().unwrap());
+        small_file::replace(&*disk, BOOTSTRAP_FILE, "11\n").unwrap();
+        assert!(!volume.bootstrapped_at_latest_level().unwrap());
     }
 
     #[test]
