@@ -17,6 +17,7 @@ const OPTIONS = {
     const { minSeconds, maxSeconds } = JSON.parse(value);
     return `backoff of ${duration(minSeconds)} to ${duration(maxSeconds)}`;
   },
+  "Hikyaku.MaximumBatchSize": (value) => `batches of up to ${value}`,
   "Hikyaku.HistorySeconds": (value) => `history of ${duration(Number(value))}`,
 };
 

@@ -2,28 +2,25 @@
 
 use crate::ports::Entropy;
 
-/// The largest number of ids that are drawn at once: a batch has ten entries.
-const MAX_DRAWN: usize = 10;
-
-/// Draws ids; as many as a batch has entries at most.
+/// Draws the ids of a batch.
 pub fn draw_uuids(entropy: &dyn Entropy, count: usize) -> impl Iterator<Item = [u8; 16]> {
-    assert!(count <= MAX_DRAWN, "a batch has at most ten entries");
-    let mut bytes = [0; 16 * MAX_DRAWN];
-    entropy.fill(&mut bytes[..16 * count]);
-    (0..count).map(move |position| {
-        let mut id = [0; 16];
-        id.copy_from_slice(&bytes[16 * position..][..16]);
-        // Version 4, variant 1 (RFC 9562).
-        id[6] = id[6] & 0x0f | 0x40;
-        id[8] = id[8] & 0x3f | 0x80;
-        id
-    })
+    let mut ids = vec![[0; 16]; count];
+    entropy.fill(ids.as_flattened_mut());
+    ids.into_iter().map(with_version)
 }
 
 /// Draws one id.
 pub fn draw_uuid(entropy: &dyn Entropy) -> [u8; 16] {
-    let mut drawn = draw_uuids(entropy, 1);
-    drawn.next().expect("one was asked for")
+    let mut id = [0; 16];
+    entropy.fill(&mut id);
+    with_version(id)
+}
+
+/// Version 4, variant 1 (RFC 9562).
+fn with_version(mut id: [u8; 16]) -> [u8; 16] {
+    id[6] = id[6] & 0x0f | 0x40;
+    id[8] = id[8] & 0x3f | 0x80;
+    id
 }
 
 #[cfg(test)]

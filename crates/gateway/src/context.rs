@@ -15,6 +15,7 @@ use crate::auth::authenticate::Access;
 use crate::auth::tenant::Tenant;
 use crate::config::GatewayLimits;
 use crate::http::client::RequestSource;
+use crate::limits::Limiter;
 use crate::limits::connections::CountedConnection;
 use crate::metering::Tally;
 use crate::metrics::Metrics;
@@ -49,6 +50,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) topics: &'a Topics,
     /// Limits of tenants.
     pub(crate) limits: &'a GatewayLimits,
+    /// The rates on this node; `None` for an operator, to whom no rate limit applies.
+    pub(crate) limiter: Option<&'a Limiter>,
     /// The base of resource URLs for this client.
     pub(crate) base_url: &'a str,
     /// The regions that ARNs in the request may have; `None` accepts any.
@@ -87,6 +90,7 @@ impl<'a> RequestContext<'a, (), ()> {
             policies: self.policies,
             topics: self.topics,
             limits: self.limits,
+            limiter: self.limiter,
             base_url: self.base_url,
             accepted_regions: self.accepted_regions,
             region: self.region,

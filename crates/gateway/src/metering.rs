@@ -19,6 +19,7 @@ pub(crate) struct Tally {
     queue: OnceLock<Arc<QueueRecord>>,
     quantities: Mutex<Quantities>,
     extra_cost: AtomicUsize,
+    extra_requests: AtomicUsize,
 }
 
 /// The charges for the responses of one connection that are not written yet.
@@ -65,6 +66,12 @@ impl Tally {
         self.extra_cost.fetch_add(cost, Ordering::Relaxed);
     }
 
+    /// Notes that a large batch counts as so many more requests, in its units and in its tenant's fair share.
+    pub(crate) fn add_requests(&self, requests: usize) {
+        self.extra_requests.fetch_add(requests, Ordering::Relaxed);
+        self.add_cost(requests);
+    }
+
     /// The sum of [`Self::add_cost`].
     pub(crate) fn extra_cost(&self) -> usize {
         self.extra_cost.load(Ordering::Relaxed)
@@ -78,6 +85,7 @@ impl Tally {
             tenant,
             queue,
             action,
+            extra_requests: self.extra_requests.load(Ordering::Relaxed) as u64,
             quantities: *lock(&self.quantities),
         })
     }

@@ -376,6 +376,7 @@ impl Pipeline<'_> {
             policies: &gateway.policies,
             topics: &gateway.topics,
             limits: &gateway.config.limits,
+            limiter: Some(&gateway.limiter),
             base_url: &self.base_url(),
             accepted_regions: Some(regions),
             region: signed_region.unwrap_or(regions.configured),

@@ -95,7 +95,7 @@ impl Queue {
         self.index
     }
 
-    fn receive(&mut self, now: u64, max: u8) -> Vec<(Name, ReceiptHandle)> {
+    fn receive(&mut self, now: u64, max: u16) -> Vec<(Name, ReceiptHandle)> {
         let receive = Operation::Receive {
             max,
             visibility_timeout_ms: None,

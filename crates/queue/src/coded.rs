@@ -101,6 +101,7 @@ macro_rules! values {
 
 values! {
     u8: |it, writer| writer.byte(*it), |reader, what| reader.byte(what);
+    u16: |it, writer| writer.number(u64::from(*it)), |reader, what| reader.small(what);
     u32: |it, writer| writer.number(u64::from(*it)), |reader, what| reader.small(what);
     u64: |it, writer| writer.number(*it), |reader, what| reader.number(what);
     bool: |it, writer| writer.flag(*it), |reader, what| reader.flag(what);

@@ -46,14 +46,14 @@ pub struct Command {
 pub enum Operation {
     /// Adds messages, in order.
     Send {
-        /// One to ten messages.
+        /// At least one message.
         messages: Vec<SendMessage>,
     },
     /// Hands out visible messages.
     Receive {
-        /// The most messages to hand out: 1 to 10. With 0 only a repeated receive attempt hands out
-        /// messages.
-        max: u8,
+        /// The most messages to hand out: 1 to the queue's batch size. With 0 only a repeated receive attempt
+        /// hands out messages. Releases before [`Feature::LargeBatches`] read one byte, which is the same up to 127.
+        max: u16,
         /// Overrides the queue's visibility timeout for these messages, in milliseconds.
         visibility_timeout_ms: Option<u64>,
         /// `ReceiveRequestAttemptId`; standard queues ignore it.
@@ -61,12 +61,12 @@ pub enum Operation {
     },
     /// Removes messages.
     Delete {
-        /// One to ten opened handles.
+        /// At least one opened handle.
         handles: Vec<ReceiptHandle>,
     },
     /// Sets new visibility timeouts, counted from now.
     ChangeVisibility {
-        /// One to ten changes.
+        /// At least one change.
         changes: Vec<VisibilityChange>,
     },
     /// Takes back messages that a receive handed out to a client that had disconnected: they are
@@ -185,7 +185,19 @@ impl Operation {
         }
     }
 
-    /// An upper bound for the encoded size of its lists, in bytes, if these are not limited to ten entries.
+    /// How many messages of a client's request it affects at most.
+    pub fn batch_size(&self) -> usize {
+        match self {
+            Self::Send { messages } => messages.len(),
+            Self::Receive { max, .. } => usize::from(*max),
+            Self::Delete { handles } => handles.len(),
+            Self::ChangeVisibility { changes } => changes.len(),
+            Self::ReturnUnread { deliveries, .. } => deliveries.len(),
+            _ => 0,
+        }
+    }
+
+    /// An upper bound for the encoded size of its lists, in bytes, except those that [`Self::batch_size`] counts.
     pub fn list_bytes(&self) -> usize {
         match self {
             Self::Publish(publish) => {

@@ -13,6 +13,7 @@
 
 mod applied;
 mod backup;
+mod batch;
 mod codec;
 mod coded;
 mod command;
@@ -35,6 +36,7 @@ mod slice;
 
 pub use applied::Applied;
 pub use backup::{ExportedMessage, MessageState, Restore, RestoredAs, RestoredMessage};
+pub use batch::{BATCH_SIZE_MAX, RECEIVE_BYTES, SQS_BATCH_SIZE, batch_weight};
 pub use codec::DecodeError;
 pub use command::{
     ChosenMessage, Command, LATEST_LOG_TIME, Operation, VisibilityChange, decode_head,

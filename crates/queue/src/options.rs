@@ -3,6 +3,7 @@
 //! A descriptor stores each option under its tag, as the text that the API returns. A value that cannot be read leaves
 //! the option off.
 
+use crate::batch::{BATCH_SIZE_MAX, SQS_BATCH_SIZE};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
 use crate::extensions::{ExtensionTag, Extensions};
@@ -25,6 +26,8 @@ pub struct QueueOptions {
     pub backoff: Option<Backoff>,
     /// How long sent messages are kept for a replay, in seconds.
     pub history_seconds: Option<u32>,
+    /// See [`Self::batch_size`].
+    pub maximum_batch_size: Option<u16>,
 }
 
 /// What happens to a message at the end of its time to live.
@@ -68,6 +71,7 @@ impl QueueOptions {
         maximum_delay_seconds: None,
         backoff: None,
         history_seconds: None,
+        maximum_batch_size: None,
     };
 
     /// `true`.
@@ -86,6 +90,8 @@ impl QueueOptions {
     pub const REPLAYS: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 7);
     /// A topic's `ArchivePolicy` as it was written.
     pub const ARCHIVE_POLICY: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 8);
+    /// A decimal number of messages.
+    pub const MAXIMUM_BATCH_SIZE: ExtensionTag = ExtensionTag::new(Feature::LargeBatches, 1);
 
     /// The options in a descriptor's extension block.
     pub fn of(extensions: &Extensions) -> Self {
@@ -100,7 +106,14 @@ impl QueueOptions {
             maximum_delay_seconds: text(Self::MAXIMUM_DELAY).and_then(|it| it.parse().ok()),
             backoff: text(Self::BACKOFF).and_then(Backoff::from_stored),
             history_seconds: text(Self::HISTORY).and_then(|it| it.parse().ok()),
+            maximum_batch_size: text(Self::MAXIMUM_BATCH_SIZE).and_then(|size| size.parse().ok()),
         }
+    }
+
+    /// The most messages of one request.
+    pub fn batch_size(&self) -> u16 {
+        self.maximum_batch_size
+            .map_or(SQS_BATCH_SIZE, |size| size.min(BATCH_SIZE_MAX))
     }
 }
 

@@ -17,13 +17,13 @@ macro_rules! sqs_actions {
         CancelMessageMoveTask(cancel_message_move_task::CancelMessageMoveTask): OwnerOnly,
         /// Sets the visibility timeout of one message in flight.
         ChangeMessageVisibility(change_message_visibility::ChangeMessageVisibility<'a>): Grantable,
-        /// Sets the visibility timeouts of up to ten messages in flight.
+        /// Sets the visibility timeouts of several messages in flight.
         ChangeMessageVisibilityBatch(change_message_visibility_batch::ChangeMessageVisibilityBatch<'a>): Grantable,
         /// Creates a queue, or returns the equal one that exists.
         CreateQueue(Box<create_queue::CreateQueue>): OwnerOnly,
         /// Deletes one received message.
         DeleteMessage(delete_message::DeleteMessage<'a>): Grantable,
-        /// Deletes up to ten received messages.
+        /// Deletes several received messages.
         DeleteMessageBatch(delete_message_batch::DeleteMessageBatch<'a>): Grantable,
         /// Deletes a queue and what is in it.
         DeleteQueue(delete_queue::DeleteQueue<'a>): OwnerOnly,
@@ -41,13 +41,13 @@ macro_rules! sqs_actions {
         ListQueues(list_queues::ListQueues): OwnerOnly,
         /// Deletes all messages of a queue.
         PurgeQueue(purge_queue::PurgeQueue<'a>): Grantable,
-        /// Receives up to ten messages.
+        /// Receives several messages.
         ReceiveMessage(receive_message::ReceiveMessage<'a>): Grantable,
         /// Removes a statement from the queue's policy.
         RemovePermission(remove_permission::RemovePermission<'a>): OwnerOnly,
         /// Sends one message.
         SendMessage(send_message::SendMessage<'a>): Grantable,
-        /// Sends up to ten messages.
+        /// Sends several messages.
         SendMessageBatch(send_message_batch::SendMessageBatch<'a>): Grantable,
         /// Changes attributes of a queue.
         SetQueueAttributes(set_queue_attributes::SetQueueAttributes<'a>): OwnerOnly,

@@ -4,14 +4,17 @@
 //! malformed or repeated. What is wrong with one entry fails that entry alone, and the answer is still
 //! a success.
 
+use std::collections::HashSet;
+
 use hikyaku_aws::error::Fault;
 use hikyaku_aws::protocol::members::Text;
+use hikyaku_queue::SQS_BATCH_SIZE;
 use serde::Serialize;
 
 use crate::error::{ErrorCode, SqsError};
 
-/// The most entries of a batch.
-pub const MAX_ENTRIES: usize = 10;
+/// The most entries of a batch, unless its queue allows more.
+pub const MAX_ENTRIES: usize = SQS_BATCH_SIZE as usize;
 
 /// The longest id of an entry, in characters.
 const MAX_ENTRY_ID: usize = 80;
@@ -51,6 +54,7 @@ pub struct BatchEntry<'a, T> {
 /// Checks the ids and the number of a batch's entries, in the order of AWS.
 pub(crate) fn check_ids<'a>(
     entry_type: &str,
+    batch_size: u16,
     ids: impl ExactSizeIterator<Item = Option<&'a Text<'a>>>,
 ) -> Result<Vec<BatchEntryId<'a>>, SqsError> {
     let sent = ids.len();
@@ -61,14 +65,13 @@ pub(crate) fn check_ids<'a>(
     let ids = ids
         .map(BatchEntryId::parse)
         .collect::<Result<Vec<_>, _>>()?;
-    let repeated = (1..ids.len()).find(|later| ids[..*later].contains(&ids[*later]));
-    if let Some(repeated) = repeated {
+    if let Some(repeated) = first_repeated(&ids) {
         let message = format!("Id {} repeated.", ids[repeated].as_str());
         return Err(SqsError::new(ErrorCode::BatchEntryIdsNotDistinct, message));
     }
-    if sent > MAX_ENTRIES {
+    if sent > usize::from(batch_size) {
         let message = format!(
-            "Maximum number of entries per request are {MAX_ENTRIES}. You have sent {sent}."
+            "Maximum number of entries per request are {batch_size}. You have sent {sent}."
         );
         return Err(SqsError::new(
             ErrorCode::TooManyEntriesInBatchRequest,
@@ -76,6 +79,15 @@ pub(crate) fn check_ids<'a>(
         ));
     }
     Ok(ids)
+}
+
+/// The position of the first id that an earlier entry has too. Few ids are faster to compare than to hash.
+fn first_repeated(ids: &[BatchEntryId<'_>]) -> Option<usize> {
+    if ids.len() <= MAX_ENTRIES {
+        return (1..ids.len()).find(|later| ids[..*later].contains(&ids[*later]));
+    }
+    let mut seen = HashSet::with_capacity(ids.len());
+    ids.iter().position(|id| !seen.insert(id.0))
 }
 
 /// Why one entry of a batch failed.
@@ -154,7 +166,7 @@ mod tests {
 
     fn refusal(ids: &[&str]) -> SqsError {
         let texts: Vec<_> = ids.iter().map(|id| Text((*id).into())).collect();
-        check_ids("SendMessageBatchRequestEntry", texts.iter().map(Some)).unwrap_err()
+        check_ids("SendMessageBatchRequestEntry", 10, texts.iter().map(Some)).unwrap_err()
     }
 
     #[test]
@@ -201,7 +213,7 @@ mod tests {
     #[test]
     fn empty_lists_are_left_out_of_the_answer() {
         let texts = [Text("a".into()), Text("b".into())];
-        let ids = check_ids("DeleteMessageBatchRequestEntry", texts.iter().map(Some)).unwrap();
+        let ids = check_ids("DeleteMessageBatchRequestEntry", 10, texts.iter().map(Some)).unwrap();
         let mut response = BatchResponse::default();
         response.push(ids[0], Ok(BatchSuccess { id: ids[0] }));
         assert_eq!(response.to_json(), br#"{"Successful":[{"Id":"a"}]}"#);
@@ -218,7 +230,12 @@ mod tests {
     #[test]
     fn our_own_failures_are_not_the_senders_fault() {
         let text = Text("a".into());
-        let ids = check_ids("DeleteMessageBatchRequestEntry", [Some(&text)].into_iter()).unwrap();
+        let ids = check_ids(
+            "DeleteMessageBatchRequestEntry",
+            10,
+            [Some(&text)].into_iter(),
+        )
+        .unwrap();
         let failure = super::BatchFailure::new(ids[0], SqsError::internal());
         assert_eq!(
             (failure.sender_fault, failure.code),

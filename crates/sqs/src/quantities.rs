@@ -10,8 +10,6 @@ pub const MAX_DELAY_SECONDS: u32 = 900;
 pub const MAX_VISIBILITY_TIMEOUT_SECONDS: u32 = 43_200;
 /// The longest long poll, in seconds.
 pub const MAX_WAIT_TIME_SECONDS: u32 = 20;
-/// The most messages that one receive returns.
-pub const MAX_NUMBER_OF_MESSAGES: u8 = 10;
 /// The most items on a page of a listing.
 pub const MAX_PAGE: u32 = 1_000;
 
@@ -27,9 +25,9 @@ pub struct VisibilityTimeout(u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WaitTimeSeconds(u32);
 
-/// How many messages a receive returns at most: 1 to 10.
+/// How many messages a receive returns at most: 1 to 10, or to its queue's own maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MaxNumberOfMessages(u8);
+pub struct MaxNumberOfMessages(u16);
 
 /// How many items a page of a listing has at most: 1 to 1000.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -112,19 +110,19 @@ impl Default for MaxNumberOfMessages {
 }
 
 impl MaxNumberOfMessages {
-    pub(crate) fn parse(Integer(number): Integer) -> Result<Self, SqsError> {
-        let valid = u8::try_from(number)
+    pub(crate) fn parse(Integer(number): Integer, batch_size: u16) -> Result<Self, SqsError> {
+        let valid = u16::try_from(number)
             .ok()
-            .filter(|n| (1..=MAX_NUMBER_OF_MESSAGES).contains(n));
+            .filter(|n| (1..=batch_size).contains(n));
         valid.map(Self).ok_or_else(|| {
-            let reason = "Must be between 1 and 10, if provided.";
-            SqsError::invalid_parameter("MaxNumberOfMessages", number, reason)
+            let reason = format!("Must be between 1 and {batch_size}, if provided.");
+            SqsError::invalid_parameter("MaxNumberOfMessages", number, &reason)
         })
     }
 
     /// The number of messages.
     #[must_use]
-    pub const fn get(self) -> u8 {
+    pub const fn get(self) -> u16 {
         self.0
     }
 }
@@ -161,8 +159,11 @@ mod tests {
             43_200
         );
         assert_eq!(WaitTimeSeconds::parse(Integer(20)).unwrap().seconds(), 20);
-        assert_eq!(MaxNumberOfMessages::parse(Integer(1)).unwrap().get(), 1);
-        assert_eq!(MaxNumberOfMessages::parse(Integer(10)).unwrap().get(), 10);
+        assert_eq!(MaxNumberOfMessages::parse(Integer(1), 10).unwrap().get(), 1);
+        assert_eq!(
+            MaxNumberOfMessages::parse(Integer(10), 10).unwrap().get(),
+            10
+        );
         assert_eq!(MaxResults::parse(Integer(1_000)).unwrap().get(), 1_000);
     }
 
@@ -190,11 +191,11 @@ mod tests {
                 "Value 21 for parameter WaitTimeSeconds is invalid. Reason: Must be >= 0 and <= 20, if provided.",
             ),
             (
-                MaxNumberOfMessages::parse(Integer(11)).unwrap_err(),
+                MaxNumberOfMessages::parse(Integer(11), 10).unwrap_err(),
                 "Value 11 for parameter MaxNumberOfMessages is invalid. Reason: Must be between 1 and 10, if provided.",
             ),
             (
-                MaxNumberOfMessages::parse(Integer(0)).unwrap_err(),
+                MaxNumberOfMessages::parse(Integer(0), 10).unwrap_err(),
                 "Value 0 for parameter MaxNumberOfMessages is invalid. Reason: Must be between 1 and 10, if provided.",
             ),
         ];

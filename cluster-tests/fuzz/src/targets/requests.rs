@@ -110,6 +110,7 @@ impl Place {
                 priorities: byte & 33 == 32,
                 on_expiry: (byte & 32 != 0).then_some(OnExpiry::Drop),
                 maximum_delay_seconds: (byte & 32 != 0).then_some(86_400),
+                maximum_batch_size: (byte & 32 != 0).then_some(1_000),
                 ..QueueOptions::NONE
             },
             retention_seconds: 345_600,
@@ -168,7 +169,7 @@ fn act(action: Action, request: &Request<'_>, facts: QueueFacts) -> Result<u32, 
             magnitude(policy.len())
         }
         Request::ChangeMessageVisibility(request) => request.check()?.timeout.seconds(),
-        Request::ChangeMessageVisibilityBatch(request) => batch(action, request.check()?),
+        Request::ChangeMessageVisibilityBatch(request) => batch(action, request.check(facts)?),
         Request::CreateQueue(request) => {
             let url = format!("http://h/000000000000/{}", request.name);
             answered(action, &CreateQueueResponse { queue_url: url });
@@ -177,7 +178,7 @@ fn act(action: Action, request: &Request<'_>, facts: QueueFacts) -> Result<u32, 
             magnitude(request.tags.as_map().len())
         }
         Request::DeleteMessage(request) => magnitude(request.check()?.len()),
-        Request::DeleteMessageBatch(request) => batch(action, request.check()?),
+        Request::DeleteMessageBatch(request) => batch(action, request.check(facts)?),
         Request::GetQueueAttributes(request) => u32::from(request.check()?.wants_counts()),
         Request::ListQueues(request) => {
             let after = request.after.as_ref();

@@ -180,7 +180,7 @@ impl Incarnation {
     }
 
     async fn delete(&self, request: &DeleteMessageBatch<'_>) -> Result<Vec<u8>, SqsError> {
-        let entries = request.check()?;
+        let entries = request.check(self.facts())?;
         let mut texts = Vec::new();
         for entry in &entries {
             texts.push(*entry.checked.as_ref().map_err(Clone::clone)?);

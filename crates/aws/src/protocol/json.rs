@@ -19,6 +19,12 @@ const MAX_JSON_DEPTH: usize = 32;
 /// have some two thousand; what they stand between takes more memory than it takes in the text.
 const MAX_MARKS: usize = 10_000;
 
+/// A longer body may have one for every so many bytes, which the densest batch does not reach.
+const BYTES_PER_MARK: usize = 7;
+
+/// The limit at any length: enough for a thousand messages with ten attributes each.
+const MAX_MARKS_OF_BATCH: usize = 150_000;
+
 /// Reads the JSON body of an operation.
 pub fn from_json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AwsError> {
     let body = if body.is_empty() {
@@ -31,7 +37,7 @@ pub fn from_json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AwsError> 
         let message = format!("the request body nests deeper than {MAX_JSON_DEPTH} levels");
         return Err(AwsError::new(CommonCode::Serialization, message));
     }
-    if extent.marks > MAX_MARKS {
+    if extent.marks > (body.len() / BYTES_PER_MARK).clamp(MAX_MARKS, MAX_MARKS_OF_BATCH) {
         let message = "the request body has too many members";
         return Err(AwsError::new(CommonCode::Serialization, message));
     }

@@ -12,7 +12,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
 use crate::error::AwsError;
 
-/// How many items a list or map of a request may have; the API's largest useful one has fifty.
+/// How many items a list or map of a request may have: the entries of the largest batch.
 pub(super) const MAX_ITEMS: usize = 1_000;
 
 /// A string of a request: borrowed from the body unless it held escapes.

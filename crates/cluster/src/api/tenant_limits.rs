@@ -42,6 +42,12 @@ impl Node {
         admitted.inspect_err(|it| self.limit_rejections().count(tenant, it.limit))
     }
 
+    /// Counts an admitted request as so many more. Later requests are rejected until the rate has paid for them.
+    pub fn charge_requests(&self, tenant: TenantId, class: RequestClass, requests: u64) {
+        let (limiter, limits) = (&self.demand().limiter, self.catalogue().limits_of(tenant));
+        limiter.charge_requests(tenant, &limits, class, requests, Instant::now());
+    }
+
     /// Checks a new connection, which is already counted, against its tenant's limit.
     pub fn admit_connection(&self, tenant: TenantId) -> Result<(), LimitExceeded> {
         let (limiter, limits) = (&self.demand().limiter, self.catalogue().limits_of(tenant));

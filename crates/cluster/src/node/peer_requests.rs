@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use hikyaku_metadata::{self as metadata, Envelope, TenantId};
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::submit_response::Result as SubmitResult;
-use hikyaku_queue::{Command, PartitionId, QueueId, Reply};
+use hikyaku_queue::{BATCH_SIZE_MAX, Command, Operation, PartitionId, QueueId, Reply};
 use hikyaku_raft::NodeCalls;
 use tokio::time::Instant;
 
@@ -64,15 +64,19 @@ impl PeerRequestHandler {
         let Some(handle) = self.view.router.partition(PartitionId(partition)) else {
             return retry(None, true);
         };
-        let body_bytes: usize = bodies.iter().map(Bytes::len).sum();
-        if bodies.len() > DELIVERED_MAX || body_bytes > BODY_BYTES_MAX {
-            return malformed("the command is too large for one log entry");
-        }
         let command = match Command::decode(command) {
             Ok(command) if command.message_count() == bodies.len() => command,
             Ok(_) => return malformed("the number of message bodies does not match the command"),
             Err(error) => return malformed(error),
         };
+        let bodies_max = match command.operation {
+            Operation::Send { .. } => usize::from(BATCH_SIZE_MAX),
+            _ => DELIVERED_MAX,
+        };
+        let body_bytes: usize = bodies.iter().map(Bytes::len).sum();
+        if bodies.len() > bodies_max || body_bytes > BODY_BYTES_MAX {
+            return malformed("the command is too large for one log entry");
+        }
         match router_supports_queue(&self.view, &handle, &command, known_formats).await {
             Ok(true) => {}
             Ok(false) => {

@@ -8,7 +8,7 @@ use hikyaku_queue::{
 use super::call::Call;
 use super::waiting_calls::WaitingCalls;
 
-/// Most commands in one entry, so that applying it stays short.
+/// Most commands in one entry, by [`Call::weight`], so that applying it stays short.
 pub const COMMANDS_MAX: usize = 256;
 
 /// Most outbox items in one command. An entry full of them has half as many messages as it can name.
@@ -83,7 +83,7 @@ pub fn next_batch(
     let commands_max = COMMANDS_MAX.min(batch_bytes / COMMAND_BYTES);
     let bytes_max = BODY_BYTES_MAX.min(batch_bytes);
     let mut calls = Vec::new();
-    let mut bytes = 0;
+    let (mut commands, mut bytes) = (0, 0);
     while let Some(next) = waiting.front().filter(|it| !it.forced) {
         // The long polls count their grants, so a granted call has to come back to them.
         if next.is_abandoned() && !next.granted {
@@ -91,10 +91,11 @@ pub fn next_batch(
             continue;
         }
         let more = next.bytes();
-        let closed = calls.len() >= commands_max || bytes + more > bytes_max;
+        let closed = commands + next.weight > commands_max || bytes + more > bytes_max;
         if closed && !calls.is_empty() {
             break;
         }
+        commands += next.weight;
         bytes += more;
         calls.extend(waiting.pop_front());
     }
@@ -153,6 +154,7 @@ mod tests {
             consumer: None,
             forced: false,
             granted: false,
+            weight: 1,
             answer: Some(answer),
         };
         (call, waiting)

@@ -23,6 +23,8 @@ pub struct Call {
     pub forced: bool,
     /// Whether this is a long poll whose receive is being tried.
     pub granted: bool,
+    /// How many commands it counts as, in an entry and in its tenant's share. Set when it starts to wait for its turn.
+    pub weight: usize,
     /// Where the answer goes; `None` for a command of the leader itself.
     pub answer: Option<oneshot::Sender<Result<Answered, SubmitError>>>,
 }
@@ -104,6 +106,7 @@ pub fn own_call(command: Command) -> Call {
         consumer: None,
         forced: false,
         granted: false,
+        weight: 1,
         answer: None,
     }
 }

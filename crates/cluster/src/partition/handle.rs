@@ -111,6 +111,7 @@ impl PartitionHandle {
             consumer,
             forced,
             granted: false,
+            weight: 1,
             answer: Some(answer),
         };
         match self.calls.try_send(call) {

@@ -322,6 +322,7 @@ mod tests {
                 consumer: None,
                 forced: false,
                 granted: false,
+                weight: 1,
                 answer: Some(answer),
             },
             waiting,

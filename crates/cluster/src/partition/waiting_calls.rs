@@ -140,7 +140,7 @@ impl WaitingCalls {
 }
 
 fn cost(call: &Call) -> usize {
-    COMMAND_COST + call.bytes()
+    COMMAND_COST * call.weight + call.bytes()
 }
 
 #[cfg(test)]

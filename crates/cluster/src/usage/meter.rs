@@ -25,6 +25,8 @@ pub struct Charge {
     pub queue: Option<Arc<QueueRecord>>,
     /// The name of the action.
     pub action: &'static str,
+    /// How many more requests its messages would take in SQS.
+    pub extra_requests: u64,
     /// Its messages and their bytes. The meter derives the units.
     pub quantities: Quantities,
 }
@@ -57,7 +59,7 @@ impl Meter {
     pub fn record(&self, charge: &Charge) {
         let mut quantities = charge.quantities;
         let payload = quantities.bytes_in + quantities.bytes_out;
-        let units = payload.div_ceil(UNIT_BYTES).max(1);
+        let units = payload.div_ceil(UNIT_BYTES).max(1 + charge.extra_requests);
         match &charge.queue {
             Some(queue) if queue.is_fifo() => quantities.fifo_units = units,
             Some(_) | None => quantities.standard_units = units,
@@ -152,6 +154,7 @@ mod tests {
             tenant: TenantId::DEFAULT,
             queue: None,
             action: "SendMessage",
+            extra_requests: 0,
             quantities: Quantities {
                 bytes_in,
                 ..Quantities::default()

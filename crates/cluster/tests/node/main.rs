@@ -221,7 +221,7 @@ fn ordered(group: &str, number: u8) -> Outgoing {
     }
 }
 
-fn up_to(max: u8) -> ReceiveRequest {
+fn up_to(max: u16) -> ReceiveRequest {
     ReceiveRequest {
         max,
         visibility_timeout_ms: None,

@@ -74,6 +74,7 @@ impl Gateway {
             access_key: Some("operator"),
             policies: &self.policies,
             limits: &self.config.limits,
+            limiter: source.map(|_| &self.limiter),
             base_url: self.config.public_url.as_deref().unwrap_or(&local),
             // There is no signature, and an exported queue may have ARNs of any client's region.
             accepted_regions: None,

@@ -85,6 +85,11 @@ impl Limiter {
         }
     }
 
+    /// Counts an admitted request as so many more.
+    pub(crate) fn charge_requests(&self, tenant: TenantId, requests: u64) {
+        self.request_rates.charge(tenant, requests, Instant::now());
+    }
+
     /// Counts a request towards its tenant's rate limit.
     pub(crate) fn admit_request(&self, tenant: TenantId) -> Result<(), AwsError> {
         let counted = self.request_rates.count(tenant, Instant::now());

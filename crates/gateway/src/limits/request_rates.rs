@@ -53,6 +53,15 @@ impl RequestRates {
         *in_time = next;
         Ok(())
     }
+
+    /// Counts an admitted request as so many more, even beyond the burst.
+    pub(crate) fn charge(&self, tenant: TenantId, requests: u64, now: Instant) {
+        if let Some(per_second) = self.per_second {
+            let mut all = self.in_time.lock().unwrap_or_else(PoisonError::into_inner);
+            let in_time = all.entry(tenant).or_insert(now);
+            *in_time = (*in_time).max(now) + Duration::from_secs(requests) / per_second.get();
+        }
+    }
 }
 
 #[cfg(test)]

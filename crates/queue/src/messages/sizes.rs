@@ -81,6 +81,12 @@ impl Sizes {
         self.windows.insert(start, longer);
     }
 
+    /// The bytes that a message counts.
+    pub fn estimate(&self, name: PackedName) -> u32 {
+        let window = self.windows.last_until(name);
+        window.map_or(0, |(_, window)| window.bytes / window.messages)
+    }
+
     /// Removes a message and returns the bytes that it counted.
     pub fn take(&mut self, name: PackedName) -> u32 {
         match self.windows.last_until(name) {

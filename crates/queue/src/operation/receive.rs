@@ -2,6 +2,7 @@
 //! received too often become dead letters instead.
 
 use super::context::Context;
+use crate::batch::ReceiveBudget;
 use crate::format::Feature;
 use crate::handle::ReceiptHandle;
 use crate::ids::{PackedName, RequestId};
@@ -11,14 +12,11 @@ use crate::slice::dead_lettering::DeadLettering;
 use crate::slice::fifo::Fifo;
 use crate::slice::{Messages, Slice};
 
-/// AWS's limit for one receive.
-const MAX_MESSAGES: u8 = 10;
-
 pub(super) fn apply(
     slice: &mut Slice,
     dead_lettering: &mut DeadLettering,
     context: &Context,
-    max: u8,
+    max: u16,
     visibility_timeout_ms: Option<u64>,
     attempt_id: Option<&str>,
 ) -> Reply {
@@ -30,11 +28,12 @@ pub(super) fn apply(
     let visible_at = now.saturating_add(timeout_ms);
     let limit = u64::from(slice.descriptor.in_flight_limit);
     let room = limit.saturating_sub(slice.in_flight(now));
-    let max = usize::from(max.min(MAX_MESSAGES)).min(usize::try_from(room).unwrap_or(usize::MAX));
+    let max = usize::from(max.min(slice.options().batch_size()));
+    let budget = &mut ReceiveBudget::new(max.min(usize::try_from(room).unwrap_or(usize::MAX)));
     let taken = match &mut slice.messages {
         // AWS refuses on a standard queue and answers nothing on a FIFO queue.
         Messages::Standard(_) if room == 0 => return Reply::OverInFlightLimit,
-        Messages::Standard(_) => by_priority(slice, context, max, visible_at, dead_lettering),
+        Messages::Standard(_) => by_priority(slice, context, budget, visible_at, dead_lettering),
         Messages::Fifo(fifo) => {
             if let Some(id) = attempt_id {
                 if repeat(fifo, id, now, visible_at) {
@@ -49,7 +48,7 @@ pub(super) fn apply(
                     return Reply::AttemptSpent;
                 }
             }
-            fifo.receive(max, now, visible_at, dead_lettering)
+            fifo.receive(budget, now, visible_at, dead_lettering)
         }
     };
     let deliveries: Vec<Delivery> = taken
@@ -75,7 +74,7 @@ pub(super) fn apply(
 fn by_priority(
     slice: &mut Slice,
     context: &Context,
-    max: usize,
+    budget: &mut ReceiveBudget,
     visible_at: u64,
     dead_lettering: &mut DeadLettering,
 ) -> Vec<(PackedName, TrackedMessage)> {
@@ -83,7 +82,7 @@ fn by_priority(
     let mut taken = Vec::new();
     for messages in slice.by_priority_mut() {
         if let Messages::Standard(standard) = messages {
-            let more = standard.receive(level, max - taken.len(), now, visible_at, dead_lettering);
+            let more = standard.receive(level, budget, now, visible_at, dead_lettering);
             match taken.is_empty() {
                 true => taken = more,
                 false => taken.extend(more),

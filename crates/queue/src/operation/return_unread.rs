@@ -13,6 +13,8 @@
 //! second return finds no answer and changes nothing. The receive attempt is kept, but its messages
 //! are no longer in flight, so it is never repeated.
 
+use std::collections::BTreeSet;
+
 use super::context::Context;
 use crate::ids::{Name, PackedName, RequestId};
 use crate::messages::tracked::TrackedMessage;
@@ -29,6 +31,7 @@ pub(super) fn apply(
 ) -> Reply {
     let now = context.applied.now;
     let given = requests.given_once(receive, now).unwrap_or_default();
+    let deliveries: BTreeSet<(Name, u32)> = deliveries.iter().copied().collect();
     let unread: Vec<Delivery> = given
         .into_iter()
         .filter(|given| context.name(&given.receipt).is_some())

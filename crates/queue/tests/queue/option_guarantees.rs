@@ -23,7 +23,7 @@ enum Step {
         group: u8,
     },
     Receive {
-        max: u8,
+        max: u16,
         timeout_ms: u64,
     },
     Delete(Index),
@@ -131,7 +131,7 @@ impl Clients {
         self.now = until;
     }
 
-    fn receive(&mut self, max: u8, timeout_ms: u64) {
+    fn receive(&mut self, max: u16, timeout_ms: u64) {
         let now = self.now;
         let deliveries = self.queue.receive_with(now, max, Some(timeout_ms), None);
         let is_full = deliveries.len() == usize::from(max);
@@ -234,7 +234,7 @@ fn step() -> impl Strategy<Value = Step> {
     ];
     prop_oneof![
         6 => (0..=3_u8, ttl_seconds, delay_ms, 0..3_u8).prop_map(|(priority, ttl_seconds, delay_ms, group)| Step::Send { priority, ttl_seconds, delay_ms, group }),
-        6 => (1..4_u8, select(vec![0, SECOND, 30 * SECOND])).prop_map(|(max, timeout_ms)| Step::Receive { max, timeout_ms }),
+        6 => (1..4_u16, select(vec![0, SECOND, 30 * SECOND])).prop_map(|(max, timeout_ms)| Step::Receive { max, timeout_ms }),
         1 => any::<Index>().prop_map(Step::Delete),
         1 => any::<Index>().prop_map(Step::Release),
         5 => select(waits).prop_map(Step::Wait),

@@ -9,7 +9,7 @@ use crate::script::{Act, Entry, QUEUES, Sending, Setting, Step, sending, setting
 use crate::support::{HOUR, MINUTE, SECOND};
 
 /// Each option with two values.
-const OPTIONS: [(ExtensionTag, [&str; 2]); 5] = [
+const OPTIONS: [(ExtensionTag, [&str; 2]); 6] = [
     (QueueOptions::PRIORITIES, ["true", "true"]),
     (QueueOptions::ON_EXPIRY, ["Drop", "DeadLetter"]),
     (QueueOptions::MAXIMUM_DELAY, ["3600", "31622400"]),
@@ -21,6 +21,7 @@ const OPTIONS: [(ExtensionTag, [&str; 2]); 5] = [
         ],
     ),
     (QueueOptions::HISTORY, ["60", "3600"]),
+    (QueueOptions::MAXIMUM_BATCH_SIZE, ["12", "1000"]),
 ];
 
 /// The options that each queue starts with.
@@ -66,7 +67,8 @@ fn step_with_options() -> impl Strategy<Value = Step> {
     let option = (select(&OPTIONS[..]), prop::option::of(0..2_usize));
     prop_oneof![
         14 => vec(sending_with_options(), 1..7).prop_map(Step::Send),
-        14 => (1..=10_u8, timeout, attempt).prop_map(|(max, timeout, attempt)| Step::Receive { max, timeout, attempt }),
+        14 => (prop_oneof![3 => 1..=10_u16, 1 => 11..=1_000_u16], timeout, attempt).prop_map(|(max, timeout, attempt)| Step::Receive { max, timeout, attempt }),
+        1 => vec(sending_with_options(), 11..30).prop_map(Step::Send),
         10 => Just(Step::RunTimers),
         2 => vec(change, 1..3).prop_map(Step::Change),
         3 => option.prop_map(|((tag, values), choice)| Step::Configure(Setting::QueueOption(tag, choice.map(|at| values[at])))),

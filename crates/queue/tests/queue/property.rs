@@ -75,7 +75,7 @@ impl Run {
         let head = match self.dated && self.index > 5 {
             _ if self.has_options => {
                 self.model.obey_later_rules();
-                let level = Feature::QueueOptions.level();
+                let level = Feature::LargeBatches.level();
                 encode_head_with_level(self.now, self.model.day_offset_ms, level, commands)
             }
             true => {

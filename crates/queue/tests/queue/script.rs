@@ -27,7 +27,7 @@ pub enum Step {
     /// Many messages of one group.
     Flood(u8),
     Receive {
-        max: u8,
+        max: u16,
         timeout: Option<u64>,
         attempt: Option<u8>,
     },
@@ -138,7 +138,7 @@ pub fn step() -> impl Strategy<Value = Step> {
     let change = select(vec![0, 0, SECOND, MINUTE, 12 * HOUR]);
     prop_oneof![
         8 => vec(sending(), 1..5).prop_map(Step::Send),
-        8 => (0u8..=10, timeout, prop::option::weighted(0.6, 0u8..2))
+        8 => (0u16..=10, timeout, prop::option::weighted(0.6, 0u8..2))
             .prop_map(|(max, timeout, attempt)| Step::Receive { max, timeout, attempt }),
         4 => vec(any::<Index>(), 1..4).prop_map(Step::Delete),
         4 => vec((any::<Index>(), change), 1..4).prop_map(Step::Change),
@@ -192,7 +192,7 @@ fn fair_entry() -> impl Strategy<Value = Entry> {
     let step = prop_oneof![
         2 => (0u8..3).prop_map(Step::Flood),
         4 => vec(sending(), 1..5).prop_map(Step::Send),
-        9 => (7u8..=10, timeout).prop_map(|(max, timeout)| Step::Receive { max, timeout, attempt: None }),
+        9 => (7u16..=10, timeout).prop_map(|(max, timeout)| Step::Receive { max, timeout, attempt: None }),
         1 => step(),
     ];
     let queue = select(vec![QUEUES[0], QUEUES[0], QUEUES[0], QUEUES[3]]);

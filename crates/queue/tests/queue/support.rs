@@ -249,7 +249,7 @@ impl Queue {
     pub fn receive_with(
         &mut self,
         now: u64,
-        max: u8,
+        max: u16,
         timeout: Option<u64>,
         attempt: Option<&str>,
     ) -> Vec<Delivery> {
@@ -265,11 +265,11 @@ impl Queue {
         }
     }
 
-    pub fn receive(&mut self, now: u64, max: u8) -> Vec<Delivery> {
+    pub fn receive(&mut self, now: u64, max: u16) -> Vec<Delivery> {
         self.receive_with(now, max, None, None)
     }
 
-    pub fn receive_texts(&mut self, now: u64, max: u8) -> Vec<String> {
+    pub fn receive_texts(&mut self, now: u64, max: u16) -> Vec<String> {
         let deliveries = self.receive(now, max);
         self.texts(&deliveries)
     }

@@ -1,4 +1,4 @@
-//! `ChangeMessageVisibilityBatch`: sets the visibility timeouts of up to ten messages in flight.
+//! `ChangeMessageVisibilityBatch`: sets the visibility timeouts of several messages in flight.
 
 use hikyaku_aws::protocol::members::{Items, Text};
 use serde::Deserialize;
@@ -6,6 +6,7 @@ use serde::Deserialize;
 use super::change_message_visibility::{VisibilityChange, WireChange};
 use crate::batch::{BatchEntry, BatchResponse, BatchSuccess, check_ids};
 use crate::error::SqsError;
+use crate::message::QueueFacts;
 use crate::target::{OnQueue, has_queue_url};
 
 /// The members of the request.
@@ -25,10 +26,17 @@ pub type ChangeMessageVisibilityBatch<'a> = OnQueue<'a, WireChangeMessageVisibil
 
 impl ChangeMessageVisibilityBatch<'_> {
     /// The changes asked for.
-    pub fn check(&self) -> Result<Vec<BatchEntry<'_, VisibilityChange<'_>>>, SqsError> {
+    pub fn check(
+        &self,
+        facts: QueueFacts,
+    ) -> Result<Vec<BatchEntry<'_, VisibilityChange<'_>>>, SqsError> {
         let entries = &self.members.entries.0;
         let ids = entries.iter().map(|entry| entry.id.as_ref());
-        let ids = check_ids("ChangeMessageVisibilityBatchRequestEntry", ids)?;
+        let ids = check_ids(
+            "ChangeMessageVisibilityBatchRequestEntry",
+            facts.options.batch_size(),
+            ids,
+        )?;
         let checked = entries.iter().map(WireChange::check);
         Ok(ids
             .into_iter()

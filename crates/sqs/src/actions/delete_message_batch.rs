@@ -1,10 +1,11 @@
-//! `DeleteMessageBatch`: deletes up to ten received messages.
+//! `DeleteMessageBatch`: deletes several received messages.
 
 use hikyaku_aws::protocol::members::{Items, Text, required};
 use serde::Deserialize;
 
 use crate::batch::{BatchEntry, BatchResponse, BatchSuccess, check_ids};
 use crate::error::SqsError;
+use crate::message::QueueFacts;
 use crate::target::{OnQueue, has_queue_url};
 
 /// The members of the request.
@@ -33,10 +34,14 @@ pub type DeleteMessageBatch<'a> = OnQueue<'a, WireDeleteMessageBatch<'a>>;
 
 impl DeleteMessageBatch<'_> {
     /// The entries with their receipt handles, not yet opened.
-    pub fn check(&self) -> Result<Vec<BatchEntry<'_, &str>>, SqsError> {
+    pub fn check(&self, facts: QueueFacts) -> Result<Vec<BatchEntry<'_, &str>>, SqsError> {
         let entries = &self.members.entries.0;
         let ids = entries.iter().map(|entry| entry.id.as_ref());
-        let ids = check_ids("DeleteMessageBatchRequestEntry", ids)?;
+        let ids = check_ids(
+            "DeleteMessageBatchRequestEntry",
+            facts.options.batch_size(),
+            ids,
+        )?;
         let checked = entries
             .iter()
             .map(|entry| required("ReceiptHandle", entry.receipt_handle.as_ref()));

@@ -1,4 +1,4 @@
-//! `ReceiveMessage`: receives up to ten messages.
+//! `ReceiveMessage`: receives messages.
 //!
 //! Besides ids, handle and body a receive returns only what it asked for: system attributes by name,
 //! and the client's attributes by pattern. Unknown names are ignored.
@@ -70,7 +70,7 @@ impl ReceiveMessage<'_> {
             .chain(&wire.message_system_attribute_names.0);
         let number = wire
             .max_number_of_messages
-            .map(MaxNumberOfMessages::parse)
+            .map(|number| MaxNumberOfMessages::parse(number, facts.options.batch_size()))
             .transpose()?;
         Ok(CheckedReceive {
             max_number_of_messages: number.unwrap_or_default(),

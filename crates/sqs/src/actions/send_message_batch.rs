@@ -1,4 +1,4 @@
-//! `SendMessageBatch`: sends up to ten messages, in their order on FIFO queues.
+//! `SendMessageBatch`: sends several messages, in their order on FIFO queues.
 
 use hikyaku_aws::protocol::members::{Items, Text};
 use serde::ser::SerializeStruct;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::send_message::SendMessageResponse;
 use crate::action::Action;
-use crate::batch::{BatchEntry, BatchEntryId, BatchResponse, check_ids};
+use crate::batch::{BatchEntry, BatchEntryId, BatchResponse, MAX_ENTRIES, check_ids};
 use crate::error::{ErrorCode, SqsError};
 use crate::message::stored::MessageId;
 use crate::message::wire::WireMessage;
@@ -40,8 +40,13 @@ impl SendMessageBatch<'_> {
     ) -> Result<Vec<BatchEntry<'_, CheckedMessage<'_>>>, SqsError> {
         let entries = &self.members.entries.0;
         let ids = entries.iter().map(|entry| entry.id.as_ref());
-        let ids = check_ids("SendMessageBatchRequestEntry", ids)?;
+        let ids = check_ids(
+            "SendMessageBatchRequestEntry",
+            facts.options.batch_size(),
+            ids,
+        )?;
         self.check_total_size()?;
+        self.check_trace_header()?;
         for entry in entries {
             entry.refuse_lists(Action::SendMessageBatch)?;
             check_queue_needs(entry, facts).map_err(of_fifo_batch)?;
@@ -77,6 +82,19 @@ impl SendMessageBatch<'_> {
         let message = format!(
             "Batch requests cannot be longer than {MAX_MESSAGE_BYTES} bytes. You have sent {total} \
              bytes."
+        );
+        Err(SqsError::new(ErrorCode::BatchRequestTooLong, message))
+    }
+
+    /// Each message stores a copy of the request's trace header, so a long one could exceed the size of a log entry.
+    fn check_trace_header(&self) -> Result<(), SqsError> {
+        let entries = self.members.entries.0.len();
+        let longest = MAX_MESSAGE_BYTES as usize / entries;
+        if entries <= MAX_ENTRIES || self.trace_header.map_or(0, str::len) <= longest {
+            return Ok(());
+        }
+        let message = format!(
+            "The X-Amzn-Trace-Id header of {entries} entries cannot be longer than {longest} bytes."
         );
         Err(SqsError::new(ErrorCode::BatchRequestTooLong, message))
     }

@@ -1,7 +1,7 @@
 //! The table of queue attributes. Validation, defaults, responses, storage of new attributes, and the CLI follow
 //! from it.
 
-use hikyaku_queue::{ExtensionTag, QueueOptions};
+use hikyaku_queue::{BATCH_SIZE_MAX, ExtensionTag, QueueOptions, SQS_BATCH_SIZE};
 
 use super::definition::{Definition, ValueType};
 
@@ -89,6 +89,7 @@ attributes! {
     MaximumDelaySeconds as "Hikyaku.MaximumDelaySeconds": Definition::integer(1, YEAR_SECONDS).stored_as(QueueOptions::MAXIMUM_DELAY),
     Backoff as "Hikyaku.Backoff": Definition::of(ValueType::Backoff).stored_as(QueueOptions::BACKOFF),
     HistorySeconds as "Hikyaku.HistorySeconds": Definition::integer(1, YEAR_SECONDS).stored_as(QueueOptions::HISTORY),
+    MaximumBatchSize as "Hikyaku.MaximumBatchSize": Definition::integer(SQS_BATCH_SIZE as u32, BATCH_SIZE_MAX as u32).stored_as(QueueOptions::MAXIMUM_BATCH_SIZE),
     QueueArn: Definition::READ_ONLY,
     CreatedTimestamp: Definition::READ_ONLY,
     LastModifiedTimestamp: Definition::READ_ONLY,

@@ -230,7 +230,7 @@ fn a_batch_of_deletes_fails_entry_by_entry() {
         let Request::DeleteMessageBatch(request) = request else {
             panic!("{request:?}")
         };
-        let entries = request.check()?;
+        let entries = request.check(STANDARD)?;
         Ok(entries
             .into_iter()
             .map(|entry| entry.checked.map(str::to_owned))
@@ -268,7 +268,7 @@ fn a_batch_of_changes_is_refused_as_a_whole_by_its_ids() {
             let Request::ChangeMessageVisibilityBatch(request) = request else {
                 panic!("{request:?}")
             };
-            request.check().map(|entries| entries.len())
+            request.check(STANDARD).map(|entries| entries.len())
         })
     };
     let error = code("[]").unwrap_err();

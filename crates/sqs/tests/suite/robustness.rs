@@ -43,10 +43,10 @@ fn answer(action: Action, body: &[u8], facts: QueueFacts) -> Result<(), SqsError
             permission.add_to(policy, &arn).map(drop)
         }
         Request::ChangeMessageVisibility(request) => request.check().map(drop),
-        Request::ChangeMessageVisibilityBatch(request) => request.check().map(drop),
+        Request::ChangeMessageVisibilityBatch(request) => request.check(facts).map(drop),
         Request::CreateQueue(request) => request.check_existing(&attributes, request.tags.as_map()),
         Request::DeleteMessage(request) => request.check().map(drop),
-        Request::DeleteMessageBatch(request) => request.check().map(drop),
+        Request::DeleteMessageBatch(request) => request.check(facts).map(drop),
         Request::GetQueueAttributes(request) => request.check().map(drop),
         Request::ReceiveMessage(request) => request.check(facts).map(drop),
         Request::RemovePermission(request) => request.check().map(drop),

@@ -8,6 +8,12 @@ use crate::error::{AwsError, CommonCode};
 /// The most parameters of a request; ten messages with ten attributes each have some four hundred.
 const MAX_PARAMETERS: usize = 2_048;
 
+/// A longer request may have one for every so many bytes; the names in a batch are longer than that.
+const BYTES_PER_PARAMETER: usize = 32;
+
+/// The limit at any length: enough for a thousand messages with ten attributes each.
+const MAX_PARAMETERS_OF_BATCH: usize = 40_000;
+
 /// The parameters of a request, sorted by name, each name once.
 ///
 /// Sorted so that what belongs to one list entry stands together: all names that begin with
@@ -25,12 +31,14 @@ pub(super) struct Parameter<'a> {
 impl<'a> Form<'a> {
     /// Reads the parameters of a URL's query and of a body; a name given twice has one value.
     pub fn parse(query: &'a str, body: &'a [u8]) -> Result<Self, AwsError> {
+        let by_length = (query.len() + body.len()) / BYTES_PER_PARAMETER;
+        let limit = by_length.clamp(MAX_PARAMETERS, MAX_PARAMETERS_OF_BATCH);
         let mut parameters = Vec::new();
         let pairs = [query.as_bytes(), body].into_iter();
         let pairs = pairs.flat_map(|form| form.split(|byte| *byte == b'&'));
         for pair in pairs.filter(|pair| !pair.is_empty()) {
-            if parameters.len() == MAX_PARAMETERS {
-                let message = format!("The request has more than {MAX_PARAMETERS} parameters.");
+            if parameters.len() == limit {
+                let message = format!("The request has more than {limit} parameters.");
                 return Err(AwsError::new(CommonCode::InvalidParameterValue, message));
             }
             parameters.push(parse_pair(pair)?);

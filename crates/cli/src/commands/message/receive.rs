@@ -41,7 +41,7 @@ pub struct Receive {
     /// The name of the queue.
     queue: String,
 
-    /// The maximum number of messages per request, 1 to 10.
+    /// The maximum number of messages per request, 1 to 10 or to the queue's Hikyaku.MaximumBatchSize.
     #[arg(long, default_value_t = 1)]
     max: u32,
 

@@ -53,8 +53,8 @@ pub enum SendFailure {
 /// The parameters of a receive.
 #[derive(Clone, Debug)]
 pub struct ReceiveRequest {
-    /// One to ten messages.
-    pub max: u8,
+    /// The most messages: one to the queue's batch size.
+    pub max: u16,
     /// Overrides the queue's visibility timeout, in milliseconds.
     pub visibility_timeout_ms: Option<u64>,
     /// `ReceiveRequestAttemptId`.

@@ -50,6 +50,12 @@ impl<'a> PendingReceive<'a> {
         self.batches.iter().map(|batch| batch.delivered.len()).sum()
     }
 
+    /// The size of their stored bodies.
+    pub fn bytes(&self) -> usize {
+        let messages = self.batches.iter().flat_map(|batch| &batch.delivered);
+        messages.map(|message| message.body.len()).sum()
+    }
+
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.batches.is_empty()

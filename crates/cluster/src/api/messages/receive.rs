@@ -16,7 +16,9 @@ use futures_util::StreamExt;
 use futures_util::future::{join_all, select_all};
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueKind, Reply};
+use hikyaku_queue::{
+    Descriptor, Operation, PartitionId, QueueKind, RECEIVE_BYTES, Reply, SQS_BATCH_SIZE,
+};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::pending_receive::{Batch, PartitionAnswer, PendingReceive};
@@ -51,6 +53,9 @@ const MEMORY_PAUSE: Duration = Duration::from_millis(200);
 /// How much longer than requested a receive waits for partitions that have not answered.
 const GRACE: Duration = Duration::from_secs(1);
 
+/// The most bytes of a large batch from one partition, which chooses its messages by estimated sizes.
+const LARGE_BATCH_BYTES_MAX: usize = 16 << 20;
+
 impl Node {
     /// Receives messages of a queue, and waits for one if requested.
     pub async fn receive(
@@ -58,7 +63,11 @@ impl Node {
         queue: &QueueRecord,
         request: ReceiveRequest,
     ) -> Result<Vec<Received>, ReceiveError> {
-        self.receive_at_most(queue, request, usize::MAX).await
+        let bytes_max = match request.max > SQS_BATCH_SIZE {
+            true => LARGE_BATCH_BYTES_MAX,
+            false => usize::MAX,
+        };
+        self.receive_at_most(queue, request, bytes_max).await
     }
 
     /// Waits until a queue is likely to have a visible message, and receives nothing. `false` when the time is over.
@@ -227,7 +236,13 @@ impl Receive<'_> {
             .into_iter();
         while self.missing(pending) > 0 && partitions_left.len() > 0 {
             let missing = self.missing(pending);
-            let chosen: Vec<PartitionId> = partitions_left.by_ref().take(missing).collect();
+            // Each partition could fill the bytes of a large batch by itself.
+            let at_once = if missing > usize::from(SQS_BATCH_SIZE) {
+                1
+            } else {
+                missing
+            };
+            let chosen: Vec<PartitionId> = partitions_left.by_ref().take(at_once).collect();
             let requests = chosen.iter().zip(shares(missing, chosen.len()));
             let mut requests: FuturesUnordered<_> = requests
                 .map(|(partition, share)| self.receive_now(*partition, share, None))
@@ -313,7 +328,7 @@ impl Receive<'_> {
     pub(super) async fn receive_now(
         &self,
         partition: PartitionId,
-        max: u8,
+        max: u16,
         attempt: Option<&str>,
     ) -> Result<PartitionAnswer, CallError> {
         let asked = self.receive_with_memory(partition, max, Duration::ZERO, attempt);
@@ -328,7 +343,7 @@ impl Receive<'_> {
     async fn receive_with_memory(
         &self,
         partition: PartitionId,
-        max: u8,
+        max: u16,
         wait: Duration,
         attempt: Option<&str>,
     ) -> Result<PartitionAnswer, CallError> {
@@ -361,7 +376,7 @@ impl Receive<'_> {
     async fn receive_once(
         &self,
         partition: PartitionId,
-        max: u8,
+        max: u16,
         wait: Duration,
         attempt: Option<&str>,
         room_bytes: usize,
@@ -443,7 +458,11 @@ impl Receive<'_> {
     }
 
     fn missing(&self, pending: &PendingReceive<'_>) -> usize {
-        usize::from(self.request.max).saturating_sub(pending.len())
+        let max = match self.request.max {
+            max if max > SQS_BATCH_SIZE && pending.bytes() >= RECEIVE_BYTES => SQS_BATCH_SIZE,
+            max => max,
+        };
+        usize::from(max).saturating_sub(pending.len())
     }
 
     fn left(&self) -> Duration {
@@ -456,10 +475,10 @@ impl Receive<'_> {
 }
 
 /// Divides `whole` into parts that differ by one at most.
-fn shares(whole: usize, parts: usize) -> impl Iterator<Item = u8> {
+fn shares(whole: usize, parts: usize) -> impl Iterator<Item = u16> {
     let (each, more) = (whole / parts, whole % parts);
     let share = move |part| each + usize::from(part < more);
-    (0..parts).map(move |part| u8::try_from(share(part)).expect("a receive is of ten messages"))
+    (0..parts).map(move |part| u16::try_from(share(part)).expect("a share is at most a batch"))
 }
 
 #[cfg(test)]
@@ -470,7 +489,7 @@ mod tests {
     fn shares_make_up_the_whole() {
         for whole in 1..=10 {
             for parts in 1..=whole {
-                let shares: Vec<u8> = shares(whole, parts).collect();
+                let shares: Vec<u16> = shares(whole, parts).collect();
                 let sum: usize = shares.iter().map(|share| usize::from(*share)).sum();
                 assert_eq!((shares.len(), sum), (parts, whole));
                 assert!(shares.iter().all(|share| *share > 0));

@@ -81,6 +81,22 @@ impl TenantLimiter {
         })
     }
 
+    /// Counts an admitted request as so many more, which may leave its bucket in debt.
+    pub fn charge_requests(
+        &self,
+        tenant: TenantId,
+        limits: &Limits,
+        class: RequestClass,
+        requests: u64,
+        now: Instant,
+    ) {
+        self.with_entry(tenant, limits, now, |entry| {
+            let bucket = &mut entry.buckets[class as usize];
+            bucket.charge(requests, now);
+            ((), bucket.needs_early_report())
+        });
+    }
+
     /// Admits a new connection, with which the tenant has `open_here` on this node.
     pub fn admit_connection(
         &self,

@@ -74,6 +74,13 @@ impl LocalBucket {
         self.tokens -= cost as f64;
     }
 
+    /// Adds to the cost of a request that was admitted earlier.
+    pub fn charge(&mut self, cost: u64, now: Instant) {
+        self.refill(now);
+        self.offered += cost;
+        self.take(cost);
+    }
+
     fn change_limit(&mut self, limit: Option<RateLimit>, now: Instant) {
         if let Some(limit) = limit {
             // A tenant that is already far above the new limit would use a burst on every node, and then be in debt.

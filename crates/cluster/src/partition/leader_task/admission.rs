@@ -1,7 +1,7 @@
 //! Decides about each call that arrives: refused, proposed, parked or answered at once.
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Counts, FormatLevel, Operation, QueueId, QueueKind, Reply};
+use hikyaku_queue::{Counts, FormatLevel, Operation, QueueId, QueueKind, Reply, batch_weight};
 use tokio::time::Instant;
 
 use super::LeaderTask;
@@ -86,7 +86,8 @@ impl LeaderTask {
     }
 
     /// The same, in order with the calls of `queue`.
-    pub(super) fn enqueue_with(&mut self, queue: QueueId, call: Call) {
+    pub(super) fn enqueue_with(&mut self, queue: QueueId, mut call: Call) {
+        call.weight = self.weight_of(&call);
         // The command proves the level, which its entry may have to log.
         let level = call.command.operation.required_level();
         if level > FormatLevel::FIRST {
@@ -95,6 +96,17 @@ impl LeaderTask {
         let owner = self.owner_of(queue);
         let weight = || self.catalogue.limits_of(owner).weight();
         self.waiting.push(call, queue, owner, weight);
+    }
+
+    /// A large receive counts by the messages that it is likely to find: most ask for far more.
+    fn weight_of(&self, call: &Call) -> usize {
+        let (queue, operation) = (call.command.queue, &call.command.operation);
+        let weight = batch_weight(operation.batch_size());
+        if weight == 1 || !matches!(operation, Operation::Receive { .. }) {
+            return weight;
+        }
+        let visible = self.candidates(queue, self.now_ms()).unwrap_or(0);
+        weight.min(batch_weight(usize::try_from(visible).unwrap_or(usize::MAX)))
     }
 
     /// A queue without a slice has no history, so its replays are over. An older slice gets its descriptor through the log.

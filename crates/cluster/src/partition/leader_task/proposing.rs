@@ -115,5 +115,7 @@ impl LeaderTask {
 /// Whether the waiting calls would make a small entry.
 fn is_small(waiting: &WaitingCalls) -> bool {
     let bodies = waiting.iter().flat_map(|call| &call.bodies);
-    waiting.len() < SMALL_COMMANDS && bodies.map(Bytes::len).sum::<usize>() < SMALL_BYTES
+    waiting.len() < SMALL_COMMANDS
+        && waiting.iter().map(|call| call.weight).sum::<usize>() < COMMANDS_MAX
+        && bodies.map(Bytes::len).sum::<usize>() < SMALL_BYTES
 }

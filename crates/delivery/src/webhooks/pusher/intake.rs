@@ -106,7 +106,7 @@ impl Pusher {
             return Ok(Vec::new());
         }
         let request = ReceiveRequest {
-            max: count as u8,
+            max: count as u16,
             visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
             attempt_id: None,
             wait: Duration::ZERO,

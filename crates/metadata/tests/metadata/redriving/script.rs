@@ -24,7 +24,7 @@ pub enum Step {
     Receive {
         queue: usize,
         partition: usize,
-        max: u8,
+        max: u16,
         timeout_s: u64,
     },
     Delete(usize),
@@ -89,7 +89,7 @@ fn step() -> impl Strategy<Value = Step> {
     let timeout = || select(vec![0, 0, 0, 20, 600]);
     prop_oneof![
         8 => (queue(), 1_u8..5).prop_map(|(queue, count)| Step::Send { queue, count }),
-        16 => (queue(), place(), 1_u8..=10, timeout()).prop_map(
+        16 => (queue(), place(), 1_u16..=10, timeout()).prop_map(
             |(queue, partition, max, timeout_s)| Step::Receive { queue, partition, max, timeout_s }
         ),
         3 => place().prop_map(Step::Delete),

@@ -2,8 +2,8 @@
 //!
 //! A message group delivers its oldest messages up to the first one that is not visible. So a group
 //! is *ready* exactly when its oldest message is visible. Ready groups take turns: a group that was
-//! received from, or became ready again, goes to the end. At most ten messages of a group are
-//! received at a time, and they are its oldest, because nothing after an invisible message is
+//! received from, or became ready again, goes to the end. At most one batch of a group is
+//! received at a time, and it has the oldest messages, because nothing after an invisible message is
 //! delivered.
 //!
 //! The queue's delay applies to all untouched messages, also to those sent before it was changed. It
@@ -204,7 +204,7 @@ impl Fifo {
             .tracked
             .remove(name)
             .expect("a received message is tracked");
-        self.group_mut(slot).received.retain(|other| *other != name);
+        self.group_mut(slot).remove_received(name);
         self.forget(slot, name, tracked)
     }
 
@@ -249,9 +249,7 @@ impl Fifo {
             self.transferred.remove(name);
             self.sizes.take(name);
             self.expiries.remove(name);
-            self.group_mut(tracked.group)
-                .received
-                .retain(|other| *other != name);
+            self.group_mut(tracked.group).remove_received(name);
             self.reindex(tracked.group, now, false);
         }
     }

@@ -1,6 +1,7 @@
 //! Chooses and takes the messages of a receive.
 
 use super::Fifo;
+use crate::batch::ReceiveBudget;
 use crate::ids::PackedName;
 use crate::messages::tracked::TrackedMessage;
 use crate::slice::dead_lettering::DeadLettering;
@@ -15,24 +16,22 @@ struct Pick {
 }
 
 impl Fifo {
-    /// Hands out up to `max` messages until `visible_at`: as many as possible from one message
+    /// Hands out messages until `visible_at`: as many as possible from one message
     /// group, then from the next. Messages that have expired or were received too often are removed.
     pub fn receive(
         &mut self,
-        max: usize,
+        budget: &mut ReceiveBudget,
         now: u64,
         visible_at: u64,
         dead_lettering: &mut DeadLettering,
     ) -> Vec<(PackedName, TrackedMessage)> {
-        let mut left = max;
         let mut picks = Vec::new();
         let mut removed = 0;
         for (_, slot) in self.turns.iter() {
-            if left == 0 || !dead_lettering.has_room(removed) {
+            if !budget.has_room() || !dead_lettering.has_room(removed) {
                 break;
             }
-            let pick = self.pick(slot, left, now, dead_lettering, removed);
-            left -= pick.received.len() + pick.untouched;
+            let pick = self.pick(slot, budget, now, dead_lettering, removed);
             removed += pick.removed.len();
             picks.push(pick);
         }
@@ -60,7 +59,7 @@ impl Fifo {
     fn pick(
         &self,
         slot: u32,
-        max: usize,
+        budget: &mut ReceiveBudget,
         now: u64,
         dead_lettering: &DeadLettering,
         picked: usize,
@@ -80,20 +79,24 @@ impl Fifo {
             let leaves = self.expiries.has_expired(*name, now)
                 || dead_lettering.takes(self.receives_here(*name, tracked));
             let room = dead_lettering.has_room(picked + pick.removed.len());
-            if tracked.visible_at > now || pick.received.len() == max || (leaves && !room) {
+            if tracked.visible_at > now || !budget.has_room() || (leaves && !room) {
                 return pick;
             }
             match leaves {
                 true => pick.removed.push(*name),
-                false => pick.received.push(*name),
+                false => {
+                    budget.take(|| self.sizes.estimate(*name));
+                    pick.received.push(*name);
+                }
             }
         }
         let due = |sent_at: u64| sent_at.saturating_add(self.delay_ms) <= now;
         for (name, _) in group.untouched.names().take_while(|(_, at)| due(*at)) {
-            if pick.received.len() + pick.untouched == max {
+            if !budget.has_room() {
                 break;
             }
             if !self.expiries.has_expired(name, now) {
+                budget.take(|| self.sizes.estimate(name));
                 pick.untouched += 1;
             } else if dead_lettering.has_room(picked + pick.removed.len()) {
                 pick.removed.push(name);

@@ -19,6 +19,7 @@ mod waiting;
 
 use std::sync::Arc;
 
+use crate::batch::ReceiveBudget;
 use crate::format::{Feature, FormatLevel};
 use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
@@ -201,12 +202,12 @@ impl Standard {
         self.finish_removal(name, tracked)
     }
 
-    /// Hands out up to `max` messages until `visible_at`; those that were received too often are
+    /// Hands out messages until `visible_at`; those that were received too often are
     /// removed.
     pub fn receive(
         &mut self,
         level: FormatLevel,
-        max: usize,
+        budget: &mut ReceiveBudget,
         now: u64,
         visible_at: u64,
         dead_lettering: &mut DeadLettering,
@@ -217,7 +218,7 @@ impl Standard {
         {
             fair.unmark_quiet(now);
         }
-        while taken.len() < max && dead_lettering.has_room(0) {
+        while budget.has_room() && dead_lettering.has_room(0) {
             let Some((name, tracked)) = self.take_next(level, now) else {
                 break;
             };
@@ -231,6 +232,7 @@ impl Standard {
                 if let Some(fair) = &mut self.fair {
                     fair.hand_out(tracked, visible_at > now, now);
                 }
+                budget.take(|| self.sizes.estimate(name));
                 taken.push((name, tracked));
             }
         }

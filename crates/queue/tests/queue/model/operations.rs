@@ -39,7 +39,8 @@ impl Queue {
             } => {
                 let timeout =
                     visibility_timeout_ms.unwrap_or(self.descriptor.visibility_timeout_ms);
-                self.receive(now, usize::from(*max), now + timeout, attempt_id.as_deref())
+                let max = self.options().maximum_batch_size.unwrap_or(10).min(*max);
+                self.receive(now, usize::from(max), now + timeout, attempt_id.as_deref())
             }
             Operation::Delete { handles } => Reply::Deleted(
                 handles

@@ -1,6 +1,6 @@
-//! `ChangeMessageVisibilityBatch`: changes the visibility timeouts of up to ten messages in flight.
+//! `ChangeMessageVisibilityBatch`: changes the visibility timeouts of several messages in flight.
 
-use hikyaku_cluster::HandleError;
+use hikyaku_cluster::{HandleError, RequestClass};
 use hikyaku_sqs::actions::change_message_visibility_batch::{
     ChangeMessageVisibilityBatch, ChangeMessageVisibilityBatchResponse,
 };
@@ -8,18 +8,18 @@ use hikyaku_sqs::batch::BatchSuccess;
 use hikyaku_sqs::error::SqsError;
 
 use super::change_message_visibility::refusal;
-use crate::services::sqs::actions::attributes::to_ms;
+use crate::services::sqs::actions::attributes::{facts_of, to_ms};
+use crate::services::sqs::actions::batch_weight::count_batch;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
-use crate::trace;
 
 pub(super) async fn run(
     request: ChangeMessageVisibilityBatch<'_>,
     call: &Call<'_>,
 ) -> Result<Vec<u8>, SqsError> {
     let queue = call.find_queue(&request.queue).await?;
-    let entries = request.check()?;
-    trace::count_messages(entries.len());
+    let entries = request.check(facts_of(&queue))?;
+    count_batch(call, &queue, RequestClass::Settle, entries.len());
     let valid = entries
         .iter()
         .filter_map(|entry| entry.checked.as_ref().ok());

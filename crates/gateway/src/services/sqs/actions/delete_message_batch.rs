@@ -1,22 +1,23 @@
-//! `DeleteMessageBatch`: deletes up to ten received messages.
+//! `DeleteMessageBatch`: deletes several received messages.
 
-use hikyaku_cluster::HandleError;
+use hikyaku_cluster::{HandleError, RequestClass};
 use hikyaku_sqs::actions::delete_message_batch::{DeleteMessageBatch, DeleteMessageBatchResponse};
 use hikyaku_sqs::batch::BatchSuccess;
 use hikyaku_sqs::error::SqsError;
 
 use super::delete_message::refusal;
+use crate::services::sqs::actions::attributes::facts_of;
+use crate::services::sqs::actions::batch_weight::count_batch;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
-use crate::trace;
 
 pub(super) async fn run(
     request: DeleteMessageBatch<'_>,
     call: &Call<'_>,
 ) -> Result<Vec<u8>, SqsError> {
     let queue = call.find_queue(&request.queue).await?;
-    let entries = request.check()?;
-    trace::count_messages(entries.len());
+    let entries = request.check(facts_of(&queue))?;
+    count_batch(call, &queue, RequestClass::Settle, entries.len());
     let valid = entries
         .iter()
         .filter_map(|entry| entry.checked.as_ref().ok());

@@ -9,6 +9,7 @@ mod queue_policy;
 mod storage_quota;
 
 mod add_permission;
+mod batch_weight;
 mod cancel_message_move_task;
 mod change_message_visibility;
 mod change_message_visibility_batch;

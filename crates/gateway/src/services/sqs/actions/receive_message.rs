@@ -1,4 +1,4 @@
-//! `ReceiveMessage`: receives up to ten messages, and may wait for the first.
+//! `ReceiveMessage`: receives messages, and may wait for the first.
 //!
 //! When the server stops or the connection is evicted, a waiting poll returns at once without messages.
 //! Messages that the cluster hands to such a poll at that moment return to their queue without a higher receive count,
@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use hikyaku_cluster::{Consumer, ReceiveError, ReceiveRequest, Received};
+use hikyaku_cluster::{Consumer, ReceiveError, ReceiveRequest, Received, RequestClass};
 use hikyaku_delivery::cpu_bound;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::actions::receive_message::{
@@ -19,16 +19,16 @@ use hikyaku_sqs::queue_name::QueueName;
 
 use crate::limits::tenant_limits::admit_long_poll;
 use crate::services::sqs::actions::attributes::{facts_of, to_ms};
+use crate::services::sqs::actions::batch_weight::count_batch;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
-use crate::trace;
 
 pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
     let queue = call.find_queue(&request.queue).await?;
     let receive = request.check(facts_of(&queue))?;
     let mut received = take(&queue, &receive, call).await?;
     call.metrics.messages.received(&queue, received.len());
-    trace::count_messages(received.len());
+    count_batch(call, &queue, RequestClass::Receive, received.len());
     call.keep(received.iter().map(|message| message.permit.clone()));
     let sources: Vec<Option<QueueArn>> = received
         .iter()

@@ -1,6 +1,6 @@
-//! `SendMessageBatch`: sends up to ten messages to a queue, those of one message group in their order.
+//! `SendMessageBatch`: sends several messages to a queue, those of one message group in their order.
 
-use hikyaku_cluster::{SendFailure, draw_uuids};
+use hikyaku_cluster::{RequestClass, SendFailure, draw_uuids};
 use hikyaku_sqs::actions::send_message_batch::{
     SendMessageBatch, SendMessageBatchResponse, SendMessageBatchSuccess,
 };
@@ -12,10 +12,10 @@ use hikyaku_sqs::message::stored::MessageId;
 use super::send_message::{outgoing, refusal};
 use crate::limits::quotas::QuotaExceeded;
 use crate::services::sqs::actions::attributes::facts_of;
+use crate::services::sqs::actions::batch_weight::count_batch;
 use crate::services::sqs::actions::storage_quota::{self, size_bytes};
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
-use crate::trace;
 
 pub(super) async fn run(
     request: SendMessageBatch<'_>,
@@ -23,7 +23,7 @@ pub(super) async fn run(
 ) -> Result<Vec<u8>, SqsError> {
     let queue = call.find_queue(&request.queue).await?;
     let mut entries = request.check(facts_of(&queue))?;
-    trace::count_messages(entries.len());
+    count_batch(call, &queue, RequestClass::Send, entries.len());
     let room = storage_quota::admit(call, &queue, &valid(&entries)).await;
     refuse(&mut entries, room);
     let valid = valid(&entries).into_iter();
