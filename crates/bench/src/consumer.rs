@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_client::{Action, CallError, SqsClient};
+use hikyaku_client::{Action, CallError, SQS_BATCH_SIZE, SqsClient};
 use tokio::time::sleep;
 
 use crate::check::MessageKey;
@@ -12,7 +12,7 @@ use crate::meter::{Call, Deed};
 use crate::pace::{Depth, Stop};
 use crate::producer::PAUSE;
 use crate::shared::Shared;
-use crate::wire::{BATCH_LIMIT, Entries, EntryOutcome, Message, batch_outcomes, messages};
+use crate::wire::{Entries, EntryOutcome, Message, batch_outcomes, messages};
 
 /// Between two rounds through several queues that were all empty: they are asked without waiting.
 const EMPTY_ROUND_PAUSE: Duration = Duration::from_millis(20);
@@ -71,8 +71,10 @@ impl Consumer {
         if let Some(depth) = &self.depth {
             depth.reserve(batch).await;
         }
-        let answer = self.receive(queue).await;
-        let found = answer.as_deref().and_then(messages).unwrap_or_default();
+        let mut response = Bytes::new();
+        let found = self.receive(queue, &mut response).await;
+        let has_failed = found.is_none();
+        let found = found.unwrap_or_default();
         let deleted = match self.judge(queue, &found) {
             Some((action, body)) => self.delete(action, body).await,
             None => 0,
@@ -81,14 +83,18 @@ impl Consumer {
             depth.deleted(deleted);
             depth.give_back(batch.saturating_sub(deleted));
         }
-        if answer.is_none() {
+        if has_failed {
             sleep(PAUSE).await;
         }
         !found.is_empty()
     }
 
-    /// Receives once: an answer that can be read.
-    async fn receive(&mut self, queue: u32) -> Option<Bytes> {
+    /// Receives once. The messages borrow from `response`; `None` after an error.
+    async fn receive<'a>(
+        &mut self,
+        queue: u32,
+        response: &'a mut Bytes,
+    ) -> Option<Vec<Message<'a>>> {
         let shared = &self.shared;
         let texts = &shared.queues[queue as usize];
         let request = match self.queues.len() {
@@ -105,17 +111,20 @@ impl Consumer {
             ended,
             messages: 0,
         };
-        let understood = answer.and_then(|answer| match messages(&answer) {
-            Some(found) if found.len() <= BATCH_LIMIT => {
-                call.messages = found.len();
-                Ok(answer)
-            }
-            _ => Err(CallError::NotUnderstood(String::new())),
-        });
-        match understood {
+        let most = SQS_BATCH_SIZE.max(shared.options.batch as usize);
+        let understood = match answer {
             Ok(answer) => {
+                *response = answer;
+                let found = messages(response).filter(|found| found.len() <= most);
+                found.ok_or_else(|| CallError::NotUnderstood(String::new()))
+            }
+            Err(error) => Err(error),
+        };
+        match understood {
+            Ok(found) => {
+                call.messages = found.len();
                 shared.meter.answered(call);
-                Some(answer)
+                Some(found)
             }
             Err(error) => {
                 shared.meter.failed(call, &error);

@@ -60,7 +60,7 @@ pub struct Options {
     /// Use high-throughput FIFO queues: deduplication and throughput limits apply per message group.
     #[arg(long)]
     pub(crate) high_throughput: bool,
-    /// Messages per request, 1 to 10. With 1, the non-batch actions are used.
+    /// Messages per request, 1 to 10, or to 1000 on Hikyaku queues. With 1, the non-batch actions are used.
     #[arg(long, default_value_t = 10)]
     pub(crate) batch: u32,
     /// The size of each message body, in bytes.

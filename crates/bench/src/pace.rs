@@ -141,7 +141,7 @@ impl Depth {
 }
 
 fn permits(messages: usize) -> u32 {
-    u32::try_from(messages).expect("ten messages at most")
+    u32::try_from(messages).expect("a batch at most")
 }
 
 /// Whether permits were got, and used, before the stage was over.

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use hikyaku_client::{CredentialError, Credentials, SqsConnector};
+use hikyaku_client::{BATCH_SIZE_MAX, CredentialError, Credentials, SQS_BATCH_SIZE, SqsConnector};
 use hikyaku_net::EndpointError;
 use zeroize::Zeroizing;
 
 use crate::options::{Options, Phase};
 use crate::stamp::{RUN_LIMIT, STAMP_BYTES, STREAM_LIMIT};
-use crate::wire::BATCH_LIMIT;
 
 /// Message groups of a FIFO queue, if nothing else is said.
 const DEFAULT_GROUPS: u32 = 100;
@@ -164,7 +163,7 @@ impl Plan {
     /// How many messages the preload sends a call: as many as go.
     pub(crate) fn preload_batch(&self) -> usize {
         let fit = (call_bytes_limit(&self.options) / self.options.body_bytes) as usize;
-        fit.clamp(1, BATCH_LIMIT)
+        fit.clamp(1, SQS_BATCH_SIZE.max(self.options.batch as usize))
     }
 }
 
@@ -176,7 +175,10 @@ fn call_bytes_limit(options: &Options) -> u32 {
 }
 
 fn check_ranges(options: &Options) -> Result<(), PlanError> {
-    let batch_limit = BATCH_LIMIT as u64;
+    let batch_limit = match options.topic {
+        Some(_) => SQS_BATCH_SIZE as u64,
+        None => BATCH_SIZE_MAX as u64,
+    };
     let groups = options.groups.map_or(1, u64::from);
     let ranges = [
         ("queues", options.queues.into(), 1, 10_000),

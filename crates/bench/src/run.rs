@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use hikyaku_client::{Action, CallError, SqsClient};
+use hikyaku_client::{Action, BATCH_SIZE_ATTRIBUTE, CallError, SQS_BATCH_SIZE, SqsClient};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
@@ -192,10 +192,14 @@ async fn create_queue(
     options: &Options,
 ) -> Result<String, BenchError> {
     let visibility_timeout = options.visibility_timeout.to_string();
+    let batch_size = options.batch.to_string();
     let mut attributes = vec![("VisibilityTimeout", visibility_timeout.as_str())];
     attributes.extend(policy.map(|policy| ("Policy", policy)));
     if options.fifo {
         attributes.push(("FifoQueue", "true"));
+    }
+    if options.batch as usize > SQS_BATCH_SIZE {
+        attributes.push((BATCH_SIZE_ATTRIBUTE, &batch_size));
     }
     if options.high_throughput {
         attributes.push(("DeduplicationScope", "messageGroup"));

@@ -6,9 +6,6 @@ use hikyaku_client::BatchResult;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// The most messages of one call.
-pub(crate) const BATCH_LIMIT: usize = 10;
-
 /// The body of `CreateQueue`.
 pub(crate) fn create_queue(name: &str, attributes: &[(&str, &str)]) -> String {
     let attributes = attributes.iter();
@@ -43,7 +40,7 @@ pub(crate) fn receive(queue_url: &str, max: u32, wait_seconds: u32) -> String {
 pub(crate) struct Entries {
     out: Vec<u8>,
     is_batch: bool,
-    count: u8,
+    count: u16,
 }
 
 impl Entries {
@@ -68,12 +65,11 @@ impl Entries {
             self.is_batch || self.count == 0,
             "one message without a batch"
         );
-        assert!(usize::from(self.count) < BATCH_LIMIT, "ten messages a call");
         if self.is_batch {
             let comma = if self.count == 0 { "" } else { "}," };
             self.out.extend_from_slice(comma.as_bytes());
             self.out.extend_from_slice(b"{\"Id\":\"");
-            self.out.push(b'0' + self.count);
+            serde_json::to_writer(&mut self.out, &self.count).expect("a vector takes everything");
             self.out.push(b'"');
         }
         self.count += 1;

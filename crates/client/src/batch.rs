@@ -5,6 +5,15 @@ use serde::Deserialize;
 use crate::error::CallError;
 use crate::query::{elements, unescape};
 
+/// The most messages of a request in SQS and SNS.
+pub const SQS_BATCH_SIZE: usize = 10;
+
+/// The queue attribute with which Hikyaku accepts more.
+pub const BATCH_SIZE_ATTRIBUTE: &str = "Hikyaku.MaximumBatchSize";
+
+/// The highest value of that attribute.
+pub const BATCH_SIZE_MAX: usize = 1_000;
+
 /// The entries as the response lists them. A faulty server may omit or repeat one.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -27,12 +27,19 @@ fn refusal(flags: &str) -> String {
 #[test]
 fn refuses_each_flag_out_of_its_range_by_name() {
     for (flags, words) in [
-        ("--batch 11", "--batch must be between 1 and 10, got 11"),
+        (
+            "--batch 1001",
+            "--batch must be between 1 and 1000, got 1001",
+        ),
+        (
+            "--topic raw --batch 11",
+            "--batch must be between 1 and 10, got 11",
+        ),
         (
             "--topic raw --body-bytes 30000",
             "--batch 10 × --body-bytes 30000 exceeds the limit of 262144 bytes per request",
         ),
-        ("--batch 0", "--batch must be between 1 and 10, got 0"),
+        ("--batch 0", "--batch must be between 1 and 1000, got 0"),
         ("--queues 0", "--queues must be between 1 and 10000, got 0"),
         (
             "--fifo --groups 0",
