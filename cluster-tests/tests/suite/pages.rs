@@ -5,12 +5,14 @@
 //! - `run=dev`: run here against `hikyaku dev`.
 //! - `run=cluster`: run here against a cluster of several nodes.
 //! - `run=tenants`, `run=tenants-eventually`: run by `walkthrough`, which also checks the output.
+//! - `run=replacement`: run by `replacement`, against a cluster of three nodes.
 //! - `run=awscli`: run by `cluster-tests/clients/awscli_suite.sh`, which has AWS's command line.
 //! - `skip="REASON"`: not run, or not from the page.
 
 mod commands;
 mod links;
 mod messages;
+mod replacement;
 mod tables;
 mod vocabulary;
 mod walkthrough;

@@ -38,7 +38,9 @@ fn mark(page: &Page, block: &Block<'_>) -> Option<Mark> {
     let mark = match block.info.split_once(' ').unwrap_or((block.info, "")) {
         ("sh", "run=dev") => Mark::Dev,
         ("sh", "run=cluster") => Mark::Cluster,
-        ("sh", "run=awscli" | "run=tenants" | "run=tenants-eventually") => Mark::Elsewhere,
+        ("sh", "run=awscli" | "run=replacement" | "run=tenants" | "run=tenants-eventually") => {
+            Mark::Elsewhere
+        }
         ("sh", why) if why.starts_with("skip=\"") && why.len() > 8 => Mark::Elsewhere,
         ("sh", mark) => panic!("{}: a block is marked {mark:?}", page.path.display()),
         _ => return None,

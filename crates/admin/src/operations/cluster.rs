@@ -172,9 +172,10 @@ fn state_refused(error: &SetNodeStateError) -> Status {
     let text = error.to_string();
     match error {
         SetNodeStateError::NoSuchNode(_) => Status::not_found(text),
-        SetNodeStateError::Decommissioned(_) | SetNodeStateError::TooFewNodes { .. } => {
-            Status::failed_precondition(text)
-        }
+        SetNodeStateError::Decommissioned(_) => Status::failed_precondition(text),
+        SetNodeStateError::TooFewNodes { .. } => Status::failed_precondition(format!(
+            "{text}: first start a replacement with an empty volume, and wait until `hikyaku node list` shows it as active"
+        )),
     }
 }
 

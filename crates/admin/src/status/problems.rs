@@ -23,7 +23,7 @@ pub fn problems(survey: &wire::Survey) -> Vec<String> {
     }
     let members = survey.nodes.iter().filter(|node| is_member(node));
     if lost.is_empty() {
-        problems.extend(members.clone().filter_map(silence));
+        problems.extend(members.clone().filter_map(|node| silence(survey, node)));
     }
     problems.extend(causes(survey).map(|it| conditions::describe(survey, it)));
     problems.extend(members.filter_map(fullness));
@@ -144,17 +144,26 @@ fn quorum(group: &wire::Group) -> usize {
     group.replicas.iter().filter(is_counted).count() / 2 + 1
 }
 
-fn silence(node: &wire::Node) -> Option<String> {
+fn silence(survey: &wire::Survey, node: &wire::Node) -> Option<String> {
+    if node.answers {
+        return None;
+    }
     let (id, address) = (names::id(node.node), &node.address);
-    let advice = match node.replicas {
-        0 => "it holds no replicas",
-        _ => "start it (if it lost its volume, it rejoins as a new node)",
+    let others = survey.nodes.iter().filter(|other| other.node != node.node);
+    let mut others = others.filter(|other| keeps_replicas(other));
+    let has_room = others.clone().count() >= wanted_replicas(survey);
+    let advice = if others.any(|other| other.answers && other.address == *address) {
+        "a new node has its address; to complete the replacement now,"
+    } else if node.replicas == 0 {
+        "it holds no replicas; if it is permanently lost,"
+    } else if has_room {
+        "start it (if it lost its volume, it rejoins as a new node); if it is permanently lost,"
+    } else {
+        "start it; if it is permanently lost, first start a replacement with an empty volume, then"
     };
-    let text = format!(
-        "node {id} at {address} is unreachable: {advice}; if it is permanently lost, run `hikyaku node decommission \
-         {id}`"
-    );
-    (!node.answers).then_some(text)
+    Some(format!(
+        "node {id} at {address} is unreachable: {advice} run `hikyaku node decommission {id}`"
+    ))
 }
 
 fn fullness(node: &wire::Node) -> Option<String> {
@@ -190,11 +199,12 @@ fn stores(survey: &wire::Survey, group: &wire::Group, node: u64) -> bool {
 
 /// The configured number of replicas, limited by the number of nodes that take replicas.
 fn wanted_replicas(survey: &wire::Survey) -> usize {
-    let keeps = |node: &&wire::Node| {
-        node.storage && matches!(node.state(), NodeState::Active | NodeState::Cordoned)
-    };
-    let nodes = survey.nodes.iter().filter(keeps).count();
-    nodes.min(survey.replication as usize)
+    let nodes = survey.nodes.iter().filter(|node| keeps_replicas(node));
+    nodes.count().min(survey.replication as usize)
+}
+
+fn keeps_replicas(node: &wire::Node) -> bool {
+    node.storage && matches!(node.state(), NodeState::Active | NodeState::Cordoned)
 }
 
 fn votes(replica: &wire::Replica) -> bool {
@@ -262,6 +272,18 @@ mod tests {
         gone.answers = false;
         survey.nodes.push(gone);
         assert_eq!(problems(&survey), Vec::<String>::new());
+    }
+
+    #[test]
+    fn advises_a_replacement_first_while_replicas_have_nowhere_to_go() {
+        let advice = |survey: &wire::Survey| problems(survey).concat();
+        let mut survey = healthy();
+        survey.nodes[2].answers = false;
+        assert!(advice(&survey).contains("first start a replacement"));
+        survey.nodes.push(node(4, NodeState::Active));
+        assert!(advice(&survey).contains("permanently lost, run `hikyaku node decommission"));
+        survey.nodes[3].address = "node-3:1".to_owned();
+        assert!(advice(&survey).contains("a new node has its address"));
     }
 
     #[test]
