@@ -70,3 +70,14 @@ has_backlog() {
 }
 
 check_backlog() { wait_for 30 has_backlog || fail "stored messages are lost"; }
+
+# Whether the cluster is healthy with so many nodes, and tolerates so many failures: has_nodes NODES FAILURES
+has_nodes() {
+    local status
+    status=$(in_node 0 cluster status --output json) &&
+        [[ $status == *"\"nodes\": $1,"* && $status == *"\"may_fail\": $2,"* && $status == *'"moving": 0,'* ]]
+}
+
+node_address() { echo "$release-$1.$release-nodes.$namespace.svc:9325"; } # node_address ORDINAL
+node_pods() { kubectl get pods --selector app.kubernetes.io/component=node -o "jsonpath={.items[*].$1}"; } # node_pods FIELD
+json_field() { "${PYTHON:-python3}" -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"; }

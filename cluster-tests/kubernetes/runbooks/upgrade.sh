@@ -1,0 +1,37 @@
+# shellcheck shell=bash
+# The trial of an upgrade. It starts from the release in PREVIOUS_BINARY and PREVIOUS_CHART (absolute paths), or else from this
+# one under another tag, which leaves nothing to finalize.
+: "${root:?}" "${work:?}" "${binary:?}" "${image_tag:?}"
+
+use_chart() { # use_chart DIRECTORY IMAGE_TAG
+    rm -r helm/hikyaku
+    cp -r "$1" helm/hikyaku
+    sed -i "s/^appVersion: .*/appVersion: $2/" helm/hikyaku/Chart.yaml
+}
+
+check_image() { # check_image TAG
+    rolled_out
+    [[ $(node_pods 'spec.containers[0].image') == "hikyaku:$1 hikyaku:$1 hikyaku:$1" ]] || fail "not all nodes run $1"
+    check_backlog
+}
+
+trial_upgrade() {
+    "$root/helm/image/make" "${PREVIOUS_BINARY:-$binary}" "hikyaku:$image_tag-previous" previous.tar
+    $LOAD_IMAGE "$work/previous.tar"
+    use_chart "${PREVIOUS_CHART:-$root/helm/hikyaku}" "$image_tag-previous"
+    install_release 'image: {tag: ""}'
+    store_backlog
+    begin_load
+    use_chart "$root/helm/hikyaku" "$image_tag"
+    runbook kubernetes.md#upgrades 'helm upgrade'
+    check_image "$image_tag"
+    runbook kubernetes.md#upgrades 'helm rollback'
+    check_image "$image_tag-previous"
+    runbook kubernetes.md#upgrades 'helm upgrade'
+    check_image "$image_tag"
+    [[ -z ${PREVIOUS_BINARY:-} ]] || prints finalize in_node 0 cluster status || fail "finalization is not pending"
+    runbook kubernetes.md#upgrades 'cluster finalize'
+    ! prints finalize in_node 0 cluster status || fail "finalization is still pending"
+    end_load "upgraded, rolled back, upgraded and finalized"
+    check_backlog
+}
