@@ -41,6 +41,7 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
         | Kind::DivergedReplica
         | Kind::OrphanedMessages
         | Kind::PolicyMistake
+        | Kind::CertificateMismatch
         | Kind::KeyMissing
         | Kind::KeyServiceUnreachable
         | Kind::MemoryExhausted => false,

@@ -29,11 +29,13 @@ pub enum ConditionKind {
     KeyServiceUnreachable,
     /// A policy file of a configured user has a name that matches nothing.
     PolicyMistake,
+    /// This process rejects the certificate of a node, or the reverse.
+    CertificateMismatch,
 }
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
@@ -47,6 +49,7 @@ impl ConditionKind {
         Self::KeyMissing,
         Self::KeyServiceUnreachable,
         Self::PolicyMistake,
+        Self::CertificateMismatch,
     ];
 
     /// The stable name in logs, metrics, JSON and messages between nodes.
@@ -65,6 +68,7 @@ impl ConditionKind {
             Self::KeyMissing => "key_missing",
             Self::KeyServiceUnreachable => "key_service_unreachable",
             Self::PolicyMistake => "policy_mistake",
+            Self::CertificateMismatch => "certificate_mismatch",
         }
     }
 
@@ -111,6 +115,9 @@ impl ConditionKind {
             Self::PolicyMistake => {
                 "correct the policy file and send SIGHUP; until then, it may allow more than intended"
             }
+            Self::CertificateMismatch => {
+                "give both a valid certificate, and the CAs of both in `cluster.tls.ca_file`; no node needs to be replaced"
+            }
         }
     }
 
@@ -128,6 +135,7 @@ impl ConditionKind {
             | Self::SnapshotFailing
             | Self::JoinStalled
             | Self::PolicyMistake
+            | Self::CertificateMismatch
             | Self::KeyMissing
             | Self::KeyServiceUnreachable => false,
         }

@@ -1,4 +1,4 @@
-//! Routes around broken links, and raises a condition for as long as that is necessary.
+//! Routes around broken links, and raises a condition for as long as that is necessary or certificates do not match.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,13 @@ async fn report(view: &ClusterView) {
     let (mut times_relayed, mut times_reversed) = (0, 0);
     loop {
         tokio::time::sleep(until_tick(INTERVAL)).await;
+        let mismatches = view.peers.certificate_mismatches();
+        if mismatches.is_empty() {
+            view.conditions.clear(ConditionKind::CertificateMismatch);
+        } else {
+            view.conditions
+                .raise(ConditionKind::CertificateMismatch, mismatches.join("; "));
+        }
         let relayed = list(&view.peers.relayed_nodes())
             .map(|nodes| format!("cannot connect to {nodes}; another node relays the traffic"));
         let reversed = list(&view.peers.reverse_connected_nodes()).map(|nodes| {

@@ -41,3 +41,4 @@ pub mod stream_server;
 #[cfg(test)]
 pub mod tests;
 pub mod tls;
+mod trust;

@@ -18,6 +18,7 @@ use tonic::transport::server::Connected;
 
 use super::certificate::PeerCertificate;
 use super::progress::Progress;
+use super::trust::Trust;
 
 /// How long a connection attempt to a peer may take.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,6 +55,11 @@ pub trait Net: Send + Sync + 'static {
     fn secure_inbound(&self, stream: BoxedStream) -> BoxFuture<'static, io::Result<BoxedStream>> {
         Box::pin(async { Ok(stream) })
     }
+
+    /// Describes each peer to which a connection has just failed because of a certificate.
+    fn certificate_mismatches(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -67,6 +73,7 @@ pub struct BoxedStream {
     /// Where progress is recorded, and the bytes read since it last was.
     progress: Option<(Progress, usize)>,
     certificate: Option<PeerCertificate>,
+    trust: Option<Box<Trust>>,
     /// Reads fail once this has completed.
     route_replaced: Option<MaybeDone<BoxFuture<'static, ()>>>,
 }
@@ -84,17 +91,20 @@ impl BoxedStream {
             put_back: Bytes::new(),
             progress: None,
             certificate: None,
+            trust: None,
             route_replaced: None,
         }
     }
 
     /// Wraps a stream whose far end has proved to hold the key of a certificate.
-    pub(crate) fn proven(
+    pub(super) fn proven(
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         certificate: PeerCertificate,
+        trust: Trust,
     ) -> Self {
         Self {
             certificate: Some(certificate),
+            trust: Some(Box::new(trust)),
             ..Self::new(stream)
         }
     }
@@ -135,6 +145,9 @@ impl AsyncRead for BoxedStream {
         {
             return Poll::Ready(Err(rerouted()));
         }
+        if let Some(trust) = &mut self.trust {
+            trust.check(cx)?;
+        }
         if !self.put_back.is_empty() {
             let length = buf.remaining().min(self.put_back.len());
             buf.put_slice(&self.put_back.split_to(length));
@@ -142,6 +155,9 @@ impl AsyncRead for BoxedStream {
         }
         let before = buf.filled().len();
         let read = Pin::new(&mut self.bytes).poll_read(cx, buf);
+        if let (Poll::Ready(Err(error)), Some(trust)) = (&read, &self.trust) {
+            trust.read_failed(error);
+        }
         if let Some((progress, bytes)) = &mut self.progress {
             *bytes += buf.filled().len() - before;
             if *bytes >= PROGRESS_BYTES {

@@ -5,7 +5,7 @@
 //! was dialled one that carries the name it was dialled by. That a node uses only node ids whose certificate
 //! name is its own is checked with the head of each request ([`Peers::pin`]).
 //!
-//! TLS 1.3 alone, and nothing is resumed: a node that was shut out is out at its next connection.
+//! TLS 1.3 alone, and nothing is resumed. When a CA is no longer trusted, the connections that relied on it are closed.
 //!
 //! [`Peers::pin`]: super::peers::Peers::pin
 
@@ -16,9 +16,11 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt};
-use rustls::client::Resumption;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, DnsName, ServerName};
+use rustls::pki_types::{CertificateDer, DnsName, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -27,6 +29,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::certificate::{PeerCertificate, certificate_name};
 use super::net::{BoxedStream, Net};
+use super::trust::{Mismatches, Trust};
 
 /// What is spoken inside, as TLS names it.
 const HTTP_2: &[u8] = b"h2";
@@ -54,6 +57,8 @@ pub enum CredentialsError {
 pub struct Credentials {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+    client_verifier: Arc<dyn ClientCertVerifier>,
+    server_verifier: Arc<WebPkiServerVerifier>,
     shown: Option<PeerCertificate>,
 }
 
@@ -76,28 +81,54 @@ impl Credentials {
 
         let trusted = Arc::clone(&authorities);
         let verifier = WebPkiClientVerifier::builder_with_provider(trusted, Arc::clone(&provider));
-        let verifier = verifier.build().map_err(|error| unusable(&error))?;
+        let client_verifier = verifier.build().map_err(|error| unusable(&error))?;
         let server = ServerConfig::builder_with_provider(Arc::clone(&provider));
         let server = server.with_protocol_versions(versions);
         let server = server.map_err(|error| unusable(&error))?;
-        let server = server.with_client_cert_verifier(verifier);
+        let server = server.with_client_cert_verifier(Arc::clone(&client_verifier));
         let mut server = server.with_cert_resolver(Arc::clone(&own) as _);
         server.alpn_protocols = vec![HTTP_2.to_vec()];
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
 
+        let verifier =
+            WebPkiServerVerifier::builder_with_provider(authorities, Arc::clone(&provider));
+        let server_verifier = verifier.build().map_err(|error| unusable(&error))?;
         let client = ClientConfig::builder_with_provider(provider);
         let client = client.with_protocol_versions(versions);
         let client = client.map_err(|error| unusable(&error))?;
-        let client = client.with_root_certificates(authorities);
+        let client = client.with_webpki_verifier(Arc::clone(&server_verifier));
         let mut client = client.with_client_cert_resolver(own);
         client.alpn_protocols = vec![HTTP_2.to_vec()];
         client.resumption = Resumption::disabled();
         Ok(Self {
             server: Arc::new(server),
             client: Arc::new(client),
+            client_verifier,
+            server_verifier,
             shown,
         })
+    }
+
+    /// Whether a handshake at this time would accept `chain`: from the server of this name, or else from a client.
+    fn accept(
+        &self,
+        chain: &[CertificateDer<'_>],
+        server: Option<&ServerName<'_>>,
+        time: UnixTime,
+    ) -> bool {
+        chain
+            .split_first()
+            .is_some_and(|(leaf, rest)| match server {
+                Some(name) => self
+                    .server_verifier
+                    .verify_server_cert(leaf, rest, name, &[], time)
+                    .is_ok(),
+                None => self
+                    .client_verifier
+                    .verify_client_cert(leaf, rest, time)
+                    .is_ok(),
+            })
     }
 
     /// Whether the certificate that is shown names `name` (a DNS name or an IP address).
@@ -119,10 +150,11 @@ pub struct SecureNet {
 struct Handshakes {
     cluster_name: Arc<str>,
     credentials: watch::Receiver<Credentials>,
+    mismatches: Mismatches,
 }
 
 impl SecureNet {
-    /// Secures `inner`. Each new connection uses the newest credentials; those that stand go on.
+    /// Secures `inner`. Each new connection uses the newest credentials; an open one lasts while they trust its peer.
     ///
     /// # Errors
     /// When no certificate can carry `cluster_name`.
@@ -136,31 +168,41 @@ impl SecureNet {
         let handshakes = Handshakes {
             cluster_name: cluster_name.into(),
             credentials,
+            mismatches: Mismatches::default(),
         };
         Ok(Self { inner, handshakes })
     }
 }
 
 impl Handshakes {
-    async fn connect(self, stream: BoxedStream, address: String) -> io::Result<BoxedStream> {
+    async fn connect(mut self, stream: BoxedStream, address: String) -> io::Result<BoxedStream> {
         let host = certificate_name(&address).ok_or_else(|| {
             let text = format!("{address:?} has no port");
             io::Error::new(io::ErrorKind::InvalidInput, text)
         })?;
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let client = Arc::clone(&self.credentials.borrow().client);
-        let stream = limited(TlsConnector::from(client).connect(name, stream)).await?;
+        let client = Arc::clone(&self.credentials.borrow_and_update().client);
+        let stream = limited(TlsConnector::from(client).connect(name.clone(), stream)).await;
+        let stream = stream.inspect_err(|error| self.mismatches.record(&address, error))?;
         let shown = stream.get_ref().1.peer_certificates();
         let certificate = self.check(shown)?;
-        Ok(BoxedStream::proven(stream, certificate))
+        let revoked = revocation(
+            self.credentials,
+            shown.unwrap_or_default().to_vec(),
+            Some(name),
+        );
+        let trust = Trust::new(revoked, Some((self.mismatches, address)));
+        Ok(BoxedStream::proven(stream, certificate, trust))
     }
 
-    async fn accept(self, stream: BoxedStream) -> io::Result<BoxedStream> {
-        let server = Arc::clone(&self.credentials.borrow().server);
+    async fn accept(mut self, stream: BoxedStream) -> io::Result<BoxedStream> {
+        let server = Arc::clone(&self.credentials.borrow_and_update().server);
         let stream = limited(TlsAcceptor::from(server).accept(stream)).await?;
         let shown = stream.get_ref().1.peer_certificates();
         let certificate = self.check(shown)?;
-        Ok(BoxedStream::proven(stream, certificate))
+        let revoked = revocation(self.credentials, shown.unwrap_or_default().to_vec(), None);
+        let trust = Trust::new(revoked, None);
+        Ok(BoxedStream::proven(stream, certificate, trust))
     }
 
     /// The far end's certificate is one of the authority's; here it must be one of the cluster's.
@@ -178,6 +220,26 @@ impl Handshakes {
             )))
         }
     }
+}
+
+/// Completes when new credentials no longer accept a chain that was just verified. Its expiry alone does not count.
+fn revocation(
+    mut credentials: watch::Receiver<Credentials>,
+    chain: Vec<CertificateDer<'static>>,
+    server: Option<ServerName<'static>>,
+) -> BoxFuture<'static, ()> {
+    let verified_at = UnixTime::now();
+    Box::pin(async move {
+        while credentials.changed().await.is_ok() {
+            if !credentials
+                .borrow()
+                .accept(&chain, server.as_ref(), verified_at)
+            {
+                return;
+            }
+        }
+        std::future::pending().await
+    })
 }
 
 async fn limited<T>(handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {
@@ -207,6 +269,10 @@ impl Net for SecureNet {
 
     fn secure_inbound(&self, stream: BoxedStream) -> BoxFuture<'static, io::Result<BoxedStream>> {
         Box::pin(self.handshakes.clone().accept(stream))
+    }
+
+    fn certificate_mismatches(&self) -> Vec<String> {
+        self.handshakes.mismatches.describe()
     }
 
     fn listen(

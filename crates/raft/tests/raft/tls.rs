@@ -13,6 +13,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair,
 use rustls::RootCertStore;
 use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
+use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 
 use crate::support::{Member, Setup, add, disks, leader_of, until};
@@ -330,4 +331,90 @@ async fn idle_connections_do_not_block_the_handshake_of_a_peer() {
         .await
         .expect("the handshake succeeds");
     assert!(matches!(accepted.await, Ok(Some(Ok(_)))));
+}
+
+/// Node 1 listens and node 2 connects.
+struct Link {
+    credentials: [watch::Sender<Credentials>; 2],
+    nets: [SecureNet; 2],
+    accepted: tokio::task::JoinHandle<BoxedStream>,
+}
+
+impl Link {
+    async fn new(credentials: [Credentials; 2]) -> Self {
+        let wires = crate::wires::Wires::default();
+        let credentials = credentials.map(watch::Sender::new);
+        let nets = [0_usize, 1].map(|end| {
+            SecureNet::new(
+                wires.plug(end as u64 + 1),
+                CLUSTER,
+                credentials[end].subscribe(),
+            )
+            .expect("a good name")
+        });
+        let mut incoming = nets[0]
+            .listen(crate::wires::address(1))
+            .await
+            .expect("listens");
+        let accepted =
+            tokio::spawn(async move { incoming.next().await.expect("open").expect("accepted") });
+        Self {
+            credentials,
+            nets,
+            accepted,
+        }
+    }
+
+    async fn connect(&self) -> io::Result<BoxedStream> {
+        self.nets[1].connect(crate::wires::address(1)).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_open_connection_ends_when_the_ca_of_its_peer_is_removed() {
+    let (old, new) = (Authority::new(), Authority::new());
+    for end in 0..2_usize {
+        let link = Link::new([1, 2].map(|node| credentials(&[&old], old.node(node)))).await;
+        let outbound = link.connect().await.expect("connects");
+        let mut streams = vec![link.accepted.await.expect("accepted"), outbound];
+        let mut stream = streams.remove(end);
+        let reading = tokio::spawn(async move { stream.read_u8().await });
+        let own = new.node(end as u64 + 1);
+
+        link.credentials[end].send_replace(credentials(&[&old, &new], Arc::clone(&own)));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert!(!reading.is_finished(), "the old CA is still trusted");
+
+        link.credentials[end].send_replace(credentials(&[&new], own));
+        until("the read ends", || reading.is_finished()).await;
+        let error = reading.await.expect("no panic").expect_err("closed");
+        assert_eq!(error.to_string(), "the peer's CA is no longer trusted");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_connecting_node_reports_which_end_lacks_a_ca() {
+    let (old, new) = (Authority::new(), Authority::new());
+    for (trusted, cause) in [
+        (&new, "has a certificate from an untrusted CA"),
+        (&old, "does not trust the CA of this process"),
+    ] {
+        let link = Link::new([
+            credentials(&[&old], old.node(1)),
+            credentials(&[trusted], new.node(2)),
+        ])
+        .await;
+        let read = async { link.connect().await?.read_u8().await };
+        read.await.expect_err("rejected");
+        let address = crate::wires::address(1);
+        assert_eq!(
+            link.nets[1].certificate_mismatches(),
+            [format!("{address} {cause}")]
+        );
+        assert!(link.nets[0].certificate_mismatches().is_empty());
+        until("the report expires", || {
+            link.nets[1].certificate_mismatches().is_empty()
+        })
+        .await;
+    }
 }

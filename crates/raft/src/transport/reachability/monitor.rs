@@ -69,6 +69,11 @@ impl Peers {
         })
     }
 
+    /// Describes each peer to which a connection has just failed because of a certificate.
+    pub fn certificate_mismatches(&self) -> Vec<String> {
+        self.net().certificate_mismatches()
+    }
+
     pub(super) fn nodes_where(&self, matches: impl Fn(&PeerRoute) -> bool) -> Vec<u64> {
         let mut nodes = self.nodes();
         nodes.retain(|node| self.route(*node).is_ok_and(|peer| matches(&peer)));
