@@ -13,7 +13,7 @@ use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_text::{read_pem, read_text};
 use std::error::Error;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -48,6 +48,8 @@ pub struct AdminEndpoint {
     pub address: String,
     uses_tls: bool,
     endpoint: Endpoint,
+    /// The CA file, if it can be read again: a long command may outlast a rotation of the CA.
+    ca_file: Option<PathBuf>,
     token: Bearer,
 }
 
@@ -67,7 +69,7 @@ impl Interceptor for Bearer {
 }
 
 impl AdminEndpoint {
-    /// Parses the addresses. Reads the token and the CA file once, because they may be pipes.
+    /// Parses the addresses. Reads the token and the CA file once for all of them, because they may be pipes.
     pub fn all(chosen: &Chosen, addresses: &[String]) -> anyhow::Result<Vec<Self>> {
         let token = Bearer(chosen.token_file.as_deref().map(token).transpose()?);
         let tls = chosen.ca_file.as_deref().map(tls).transpose()?;
@@ -81,6 +83,10 @@ impl AdminEndpoint {
                 address: address.authority,
                 uses_tls: address.uses_tls,
                 endpoint,
+                ca_file: chosen
+                    .ca_file
+                    .clone()
+                    .filter(|path| address.uses_tls && path.is_file()),
                 token: token.clone(),
             })
         });
@@ -91,11 +97,22 @@ impl AdminEndpoint {
         self.token.0.is_some()
     }
 
+    /// Falls back to the first contents of the CA file if it has become unusable.
+    fn with_current_ca(&self) -> Endpoint {
+        let current = self.ca_file.as_deref().and_then(|path| tls(path).ok());
+        current
+            .and_then(|tls| self.endpoint.clone().tls_config(tls).ok())
+            .unwrap_or_else(|| self.endpoint.clone())
+    }
+
     async fn connect(&self) -> anyhow::Result<Client> {
         let address = &self.address;
         let connecting = async {
             let connector = GrpcConnector(CONNECT_LIMIT);
-            let channel = self.endpoint.connect_with_connector(connector).await;
+            let channel = self
+                .with_current_ca()
+                .connect_with_connector(connector)
+                .await;
             let channel = channel.map_err(|error| {
                 anyhow!(
                     "cannot reach {address}: {}",
