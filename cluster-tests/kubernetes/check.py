@@ -221,12 +221,15 @@ class Check:
         return "Transit configured"
 
     def secrets(self) -> str:
-        """No render has secret values, and no Role reaches a Secret that the chart does not generate."""
+        """No render has secret values, and of the operator's Secrets a Role can only read the peer certificate."""
+        rotation = [(["peers"], ["get"]), (["queues-peers-active"], ["get", "patch"])]
         for name, thing in self.objects():
             if thing["kind"] == "Secret" and thing.keys() & {"data", "stringData"}:
                 message = f"{name}: the manifest has the values of {thing['metadata']['name']}"
                 raise BrokenError(message)
             for rule in thing["rules"] if thing["kind"] == "Role" else []:
+                if (rule.get("resourceNames"), rule["verbs"]) in rotation:
+                    continue
                 if "secrets" in rule["resources"] and (name == "existing-secrets" or not rule.get("resourceNames")):
                     message = f"{name}: too much access: {rule}"
                     raise BrokenError(message)

@@ -11,7 +11,7 @@ use std::time::{Duration, UNIX_EPOCH};
 const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(3650 * 24);
 
 /// Certificates are backdated for hosts whose clocks are behind.
-const CLOCK_SKEW: Duration = Duration::from_hours(1);
+pub const CLOCK_SKEW: Duration = Duration::from_hours(1);
 
 pub const SEALING_KEY: &str = "sealing.key";
 pub const ACCESS_KEY_ID: &str = "AWS_ACCESS_KEY_ID";
@@ -65,7 +65,8 @@ fn random_hex(bytes: usize) -> String {
 
 /// A CA certificate, a certificate for the names, and its key. The CA's key is discarded.
 fn certificate(names: &[String]) -> Result<Vec<String>, rcgen::Error> {
-    let mut authority = parameters("hikyaku CA", &[])?;
+    // Some TLS libraries try only the first of several trusted CAs with the same name.
+    let mut authority = parameters(&format!("hikyaku CA {}", random_hex(4)), &[])?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;

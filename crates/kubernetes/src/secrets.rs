@@ -86,6 +86,15 @@ impl SecretSync {
         Ok(written)
     }
 
+    /// The generated certificates, with the names of their Secrets.
+    pub(crate) fn certificates(&self) -> Vec<(String, Content)> {
+        self.specs
+            .iter()
+            .filter(|spec| matches!(spec.content, Content::Certificate { .. }))
+            .map(|spec| (spec.name.clone(), spec.content.clone()))
+            .collect()
+    }
+
     /// The Secrets that did not exist during the last run.
     pub fn missing(&self) -> &[String] {
         &self.missing
@@ -215,7 +224,7 @@ fn update(name: &str, current: &Value, data: Map<String, Value>) -> Value {
     json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data })
 }
 
-fn decode(secret: &Value, prefix: &str) -> Data {
+pub(crate) fn decode(secret: &Value, prefix: &str) -> Data {
     let entry = |(key, value): (&String, &Value)| {
         let value = BASE64_STANDARD.decode(value.as_str()?).ok()?;
         Some((key.strip_prefix(prefix)?.to_owned(), value))
@@ -228,7 +237,7 @@ fn decode(secret: &Value, prefix: &str) -> Data {
         .collect()
 }
 
-fn encode(data: &Data, prefix: &str) -> Map<String, Value> {
+pub(crate) fn encode(data: &Data, prefix: &str) -> Map<String, Value> {
     let entry = |(key, value)| {
         (
             format!("{prefix}{key}"),

@@ -5,7 +5,9 @@ mod endpoint;
 mod grpc;
 pub mod tcp;
 pub mod tls;
+mod validity;
 
 pub use connection::{HttpConnection, SendError, Stream};
 pub use endpoint::{Endpoint, EndpointError};
 pub use grpc::GrpcConnector;
+pub use validity::{Moment, Validity};

@@ -137,7 +137,7 @@ volumes:
             name: {{ include "hikyaku.adminSecret" $root }}
             items: [{key: token, path: admin.token}, {key: metrics-token, path: metrics.token}]
         - secret:
-            name: {{ include "hikyaku.peersSecret" $root }}
+            name: {{ include "hikyaku.activePeersSecret" $root }}
             items: [{key: tls.crt, path: peers.crt}, {key: tls.key, path: peers.key}, {key: ca.crt, path: ca.crt}]
         {{- if $values.tls.clients.enabled }}
         - secret:

@@ -65,13 +65,14 @@ volumeMounts:
   {{- include "hikyaku.operator" . | nindent 2 }}
 {{- end }}
 
-{{/* The volumes of such containers; given root, and whether the Secrets are `optional` at startup. */}}
+{{/* The volumes of such containers; given root, whether the Secrets are `optional` at startup, and whether the pod runs `beforeUpgrade`. */}}
 {{- define "hikyaku.operatorVolumes" -}}
 {{- $optional := .optional | default false -}}
+{{- $peers := and .beforeUpgrade (include "hikyaku.installedPeersSecret" .root) | default (include "hikyaku.activePeersSecret" .root) -}}
 - name: operator
   projected:
     defaultMode: 0440
     sources:
       - secret: {name: {{ include "hikyaku.adminSecret" .root }}, optional: {{ $optional }}, items: [{key: token, path: admin.token}]}
-      - secret: {name: {{ include "hikyaku.peersSecret" .root }}, optional: {{ $optional }}, items: [{key: ca.crt, path: ca.crt}]}
+      - secret: {name: {{ $peers }}, optional: {{ $optional }}, items: [{key: ca.crt, path: ca.crt}]}
 {{- end }}

@@ -28,6 +28,9 @@ spec:
             {{- include "hikyaku.kubernetesArgs" . | nindent 12 }}
             - controller
             {{- include "hikyaku.secretArgs" . | nindent 12 }}
+            {{- if include "hikyaku.rotatesPeers" . }}
+            - {{ include "hikyaku.peersArg" . }}
+            {{- end }}
             {{- if eq .Values.nodes.storage.whenScaled "Delete" }}
             - --delete-when-scaled
             {{- end }}

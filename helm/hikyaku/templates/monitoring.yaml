@@ -43,7 +43,7 @@ spec:
       authorization:
         credentials: {name: {{ include "hikyaku.adminSecret" $ }}, key: metrics-token}
       tlsConfig:
-        ca: {secret: {name: {{ include "hikyaku.peersSecret" $ }}, key: ca.crt}}
+        ca: {secret: {name: {{ include "hikyaku.activePeersSecret" $ }}, key: ca.crt}}
         serverName: {{ include "hikyaku.cluster" $ }}
       relabelings: {{- include "hikyaku.relabelings" $ | nindent 8 }}
         {{- if ne . "/metrics" }}

@@ -37,6 +37,11 @@ subjects:
 {{- range untilStep 1 16 1 }}{{ $pods = append $pods (printf "%s-%d" $name .) }}{{ end }}
 {{- $accounts := printf "[%s-node, %s-controller]" $name $name }}
 {{- include "hikyaku.secretRules" . }}
+{{- if include "hikyaku.rotatesPeers" . }}
+- {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [{{ include "hikyaku.peersSecret" . }}]}
+- {apiGroups: [""], resources: [secrets], verbs: [get, patch], resourceNames: [{{ include "hikyaku.activePeersSecret" . }}]}
+- {apiGroups: [""], resources: [pods], verbs: [list]}
+{{- end }}
 - {apiGroups: [apps], resources: [statefulsets/scale], verbs: [patch], resourceNames: [{{ $name }}]}
 - {apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: [{{ join ", " $pods }}]}
 - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [patch, delete], resourceNames: [data-{{ join ", data-" $pods }}]}

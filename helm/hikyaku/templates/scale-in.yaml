@@ -6,7 +6,7 @@ relies on the nodes' preStop hook.
 {{- $wanted := int .Values.nodes.replicas }}
 {{- $there := int (dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
 {{- if and .Release.IsUpgrade (gt $there $wanted) }}
-{{- $pod := dict "root" . "component" "operator" }}
+{{- $pod := dict "root" . "component" "operator" "beforeUpgrade" true }}
 apiVersion: batch/v1
 kind: Job
 metadata:

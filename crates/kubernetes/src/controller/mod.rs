@@ -1,5 +1,5 @@
-//! The controller of a release: it maintains the generated Secrets, decommissions removed nodes that are down, and deletes
-//! the volume claims of decommissioned ones. Requests never depend on it.
+//! The controller of a release: it maintains the generated Secrets and the certificates, decommissions removed nodes that
+//! are down, and deletes the volume claims of decommissioned ones. Requests never depend on it.
 
 mod admin;
 pub mod jobs;
@@ -7,7 +7,9 @@ mod membership;
 pub mod pre_stop;
 mod warnings;
 
-use crate::{Claim, Release, SecretSync};
+use crate::certificates::renew;
+use crate::generate::Content;
+use crate::{Claim, PeerRotation, Release, SecretSync};
 pub use admin::{Admin, AdminClient};
 use anyhow::ensure;
 use membership::ClaimAction;
@@ -18,6 +20,9 @@ use warnings::{SCALE_IN_BLOCKED, Warnings};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Added to the interval of the certificate checks that nothing waits for.
+const CERTIFICATE_CHECK_PAUSE: Duration = Duration::from_secs(10);
+
 /// Consecutive checks that must find a lost quorum before a scale-in is reverted, so that slow nodes do not count as down.
 const CHECKS_BEFORE_REVERT: u32 = 3;
 
@@ -26,15 +31,19 @@ pub async fn run(
     release: &Release,
     admin: &Admin<impl AdminClient>,
     mut secrets: SecretSync,
+    peers: Option<PeerRotation>,
     delete_when_scaled: bool,
     kept_paths: &[String],
 ) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut failed_checks = 0;
+    let certificates = secrets.certificates();
     // Separate loops, so that nodes that wait for their Secrets cannot delay them.
     tokio::select! {
         () = repeat(release, "SecretsIncomplete", async || require_secrets(release, &mut secrets).await) => {}
         () = repeat(release, SCALE_IN_BLOCKED, async || sync_nodes(release, admin, delete_when_scaled, &mut failed_checks).await) => {}
+        () = renew_certificates(release, &certificates) => {}
+        () = rotate_peers(release, peers) => {}
         () = keep(release, kept_paths) => {}
         _ = terminate.recv() => {}
     }
@@ -53,6 +62,35 @@ async fn repeat(
         warnings.check(task().await).await;
         sleep(POLL_INTERVAL).await;
     }
+}
+
+async fn renew_certificates(release: &Release, certificates: &[(String, Content)]) {
+    let renew_all = async || {
+        sleep(CERTIFICATE_CHECK_PAUSE).await;
+        let mut result = Ok(());
+        for (name, content) in certificates {
+            result = result.and(renew(release, name, content).await);
+        }
+        result
+    };
+    repeat(release, "CertificateRenewalFailed", renew_all).await;
+}
+
+async fn rotate_peers(release: &Release, peers: Option<PeerRotation>) {
+    // Charts before 0.11.0 have no active Secret.
+    let Some(peers) = peers else {
+        return std::future::pending().await;
+    };
+    let mut rotation = peers.clone();
+    let advance = async || rotation.advance(release).await;
+    let check = async || {
+        sleep(CERTIFICATE_CHECK_PAUSE).await;
+        peers.check_pods(release).await
+    };
+    tokio::join!(
+        repeat(release, "CertificateRotationBlocked", advance),
+        repeat(release, "CertificateMismatch", check),
+    );
 }
 
 async fn keep(release: &Release, mut paths: &[String]) {

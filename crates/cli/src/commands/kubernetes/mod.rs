@@ -12,7 +12,7 @@ use anyhow::Context;
 use clap::{Args, Subcommand, value_parser};
 use hikyaku_kubernetes::controller::jobs::{self, RETRY_LIMIT, retry};
 use hikyaku_kubernetes::controller::{self, Admin, AdminClient, pre_stop};
-use hikyaku_kubernetes::{Api, Release, SecretSpec, SecretSync, check_export};
+use hikyaku_kubernetes::{Api, PeerRotation, Release, SecretSpec, SecretSync, check_export};
 use hikyaku_proto::admin::{NodeState, Survey};
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -43,6 +43,9 @@ enum Command {
     Controller {
         #[command(flatten)]
         secrets: SecretArgs,
+        /// The source of the peer certificate, and the Secret from which pods read it.
+        #[arg(long, value_name = "JSON")]
+        peers: Option<PeerRotation>,
         /// Delete the volume claim of a removed node once it is decommissioned.
         #[arg(long)]
         delete_when_scaled: bool,
@@ -121,11 +124,12 @@ impl Kubernetes {
         match self.command {
             Command::Controller {
                 secrets,
+                peers,
                 delete_when_scaled,
                 keep,
             } => {
                 let secrets = secrets.into_sync();
-                controller::run(&release?, &admin, secrets, delete_when_scaled, &keep).await
+                controller::run(&release?, &admin, secrets, peers, delete_when_scaled, &keep).await
             }
             Command::AdoptSecrets(secrets) => {
                 let (release, mut secrets) = (release?, secrets.into_sync());

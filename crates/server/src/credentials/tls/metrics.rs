@@ -1,8 +1,10 @@
 //! Metrics of a certificate that follows changes of its files.
 
-use super::validity::Validity;
+use hikyaku_net::Validity;
+use hikyaku_net::tls::CREDENTIALS_METRIC;
 use hikyaku_prometheus::write_family;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 
 /// The metrics of one certificate.
 #[derive(Debug)]
@@ -15,6 +17,8 @@ pub(crate) struct CertificateMetrics {
     renewals: AtomicU64,
     /// The end of the validity of the certificate in use, in seconds since 1970; 0 if unknown.
     ends_at: AtomicU64,
+    /// The digest of the peer credentials in use; `None` for other certificates.
+    digest: Mutex<Option<String>>,
 }
 
 impl CertificateMetrics {
@@ -26,6 +30,7 @@ impl CertificateMetrics {
             refusals: AtomicU64::new(0),
             renewals: AtomicU64::new(0),
             ends_at: AtomicU64::new(0),
+            digest: Mutex::default(),
         };
         metrics.in_use(validity);
         metrics
@@ -36,6 +41,17 @@ impl CertificateMetrics {
         self.refused.store(false, Ordering::Relaxed);
         let ends_at = validity.map_or(0, |it| it.until.unix_seconds());
         self.ends_at.store(ends_at, Ordering::Relaxed);
+    }
+
+    /// The peer credentials with this digest are in use.
+    pub(crate) fn set_digest(&self, digest: String) {
+        *self.digest() = Some(digest);
+    }
+
+    fn digest(&self) -> MutexGuard<'_, Option<String>> {
+        self.digest
+            .lock()
+            .expect("no panic happens under this lock")
     }
 
     /// A new certificate is in use.
@@ -82,6 +98,15 @@ impl CertificateMetrics {
         ] {
             let name = format!("{}_{name}", self.prefix);
             write_family(page, (kind, &name, help), [("", value)]);
+        }
+        if let Some(digest) = &*self.digest() {
+            let help = "Identifies the peer certificate and the trusted CAs in use.";
+            let labels = format!("sha256=\"{digest}\"");
+            write_family(
+                page,
+                ("gauge", CREDENTIALS_METRIC, help),
+                [(labels.as_str(), 1_u64)],
+            );
         }
     }
 }

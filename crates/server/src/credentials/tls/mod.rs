@@ -10,7 +10,6 @@
 
 mod metrics;
 mod peers;
-mod validity;
 
 pub(crate) use metrics::CertificateMetrics;
 pub(crate) use peers::PeerCredentials;
@@ -18,6 +17,7 @@ pub use peers::PeerFiles;
 
 use crate::credentials::reload::Reload;
 use hikyaku_cluster::Clock;
+use hikyaku_net::{Moment, Validity};
 use hikyaku_raft::CredentialsError;
 use hikyaku_text::read_pem;
 use rustls::InconsistentKeys;
@@ -31,7 +31,6 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
-use validity::{Moment, Validity};
 use zeroize::Zeroizing;
 
 /// ALPN names of the protocols that clients and operators use.

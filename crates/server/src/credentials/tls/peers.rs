@@ -8,6 +8,7 @@ use super::{CertificateMetrics, PairContents, PairFiles, TlsError, certificates,
 use super::{Validity, check_replacement, validity};
 use crate::credentials::reload::Reload;
 use hikyaku_cluster::Clock;
+use hikyaku_net::tls::credentials_digest;
 use hikyaku_raft::Credentials;
 use rustls::RootCertStore;
 use std::path::PathBuf;
@@ -54,6 +55,7 @@ impl PeerCredentials {
         let contents = PeerContents::read(&files)?;
         let (credentials, validity) = contents.credentials(&files, &names)?;
         let metrics = CertificateMetrics::new("hikyaku_peer_certificate", validity);
+        metrics.set_digest(contents.digest(&files)?);
         Ok(Self {
             files,
             names,
@@ -88,13 +90,14 @@ impl PeerCredentials {
         let checked = parsed.and_then(|(credentials, new)| {
             let now_ms = self.clock.wall_ms();
             check_replacement(new, self.validity, now_ms, &self.files.pair.cert)?;
-            Ok((credentials, new))
+            Ok((credentials, new, contents.digest(&self.files)?))
         });
         match checked {
-            Ok((credentials, validity)) => {
+            Ok((credentials, validity, digest)) => {
                 self.newest.send_replace(credentials);
                 self.validity = validity;
                 self.metrics.in_use(validity);
+                self.metrics.set_digest(digest);
                 self.metrics.renewed();
                 let cert_file = self.files.pair.cert.display();
                 tracing::info!(%cert_file, "reloaded the peer TLS credentials");
@@ -148,6 +151,14 @@ impl PeerContents {
                 name: name.clone(),
             }),
         }
+    }
+
+    fn digest(&self, files: &PeerFiles) -> Result<String, TlsError> {
+        let chain = certificates(&self.pair.cert, &files.pair.cert)?;
+        Ok(credentials_digest(
+            &chain,
+            &certificates(&self.ca, &files.ca)?,
+        ))
     }
 
     fn authorities(&self, files: &PeerFiles) -> Result<RootCertStore, TlsError> {

@@ -19,9 +19,11 @@ pub struct Moment(DateTime<Utc>);
 
 /// The first and the last second in which a certificate is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Validity {
-    pub(crate) from: Moment,
-    pub(crate) until: Moment,
+pub struct Validity {
+    /// The first second.
+    pub from: Moment,
+    /// The last second.
+    pub until: Moment,
 }
 
 impl fmt::Display for Moment {
@@ -32,7 +34,7 @@ impl fmt::Display for Moment {
 
 impl Moment {
     /// Seconds since 1970; 0 for an earlier time.
-    pub(crate) fn unix_seconds(self) -> u64 {
+    pub fn unix_seconds(self) -> u64 {
         self.0.timestamp().try_into().unwrap_or(0)
     }
 
@@ -53,7 +55,7 @@ impl Moment {
 
 impl Validity {
     /// The validity of a certificate in DER.
-    pub(crate) fn of(certificate: &[u8]) -> Option<Self> {
+    pub fn of(certificate: &[u8]) -> Option<Self> {
         let mut outer = Reader(certificate);
         let mut certificate = Reader(outer.value(SEQUENCE)?);
         let mut signed = Reader(certificate.value(SEQUENCE)?);

@@ -1,0 +1,220 @@
+//! Copies the peer certificate from its source to the active Secret, which the pods mount.
+//!
+//! Pods see a change at different times, so it is made in steps: add the new CA, switch the certificate, remove the old CA.
+//! Pods that are one step apart accept each other. The next step depends only on the two Secrets, so the source may change
+//! again, or change back, at any time.
+
+use super::bundle::{Bundle, patch_secret, read_secret};
+use super::pods::{Pod, Probe};
+use crate::Release;
+use crate::controller::jobs::retry;
+use crate::secrets::decode;
+use anyhow::{Context, ensure};
+use rustls::pki_types::UnixTime;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+use std::{fs, slice};
+use tokio::time::Instant;
+
+/// The annotation of the active Secret that names the last step.
+const PHASE: &str = "hikyaku/rotation";
+const COMPLETE: &str = "complete";
+
+/// The shortest time between steps, for those that cannot confirm one: Jobs, Prometheus and starting pods. By default a
+/// kubelet updates a volume within 90 s, and a server reloads it within 10 s.
+const PROPAGATION: Duration = Duration::from_secs(100);
+
+/// Pods that have not confirmed a step after this time are reported.
+const STALLED_AFTER: Duration = Duration::from_secs(180);
+
+/// How long a check waits for the source. Pods of a new release cannot start until it is copied.
+const SOURCE_WAIT: Duration = Duration::from_secs(5);
+
+/// The peer certificate of a release, parsed from JSON.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PeerRotation {
+    /// The Secret that the controller, the operator or cert-manager fills.
+    source: String,
+    /// The Secret that the pods mount.
+    active: String,
+    /// The name of the Helm release.
+    instance: String,
+    cluster_name: String,
+    /// What follows the name of a node's pod in its address.
+    domain: String,
+    token_file: PathBuf,
+    /// The digest of the active Secret, and when this process first saw it.
+    #[serde(skip)]
+    observed: Option<(String, Instant)>,
+}
+
+/// The next contents of the active Secret.
+pub struct Step {
+    pub phase: &'static str,
+    pub bundle: Bundle,
+    /// Whether all pods must have the present contents first.
+    pub waits: bool,
+}
+
+impl FromStr for PeerRotation {
+    type Err = serde_json::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        serde_json::from_str(text)
+    }
+}
+
+impl PeerRotation {
+    /// Takes the next step if it is safe. Fails if the source is unusable or pods delay the rotation.
+    pub(crate) async fn advance(&mut self, release: &Release) -> anyhow::Result<()> {
+        let source = retry(SOURCE_WAIT, async || self.read_source(release).await).await?;
+        let secret = read_secret(release, &self.active).await?;
+        let Ok(active) = Bundle::parse(&decode(&secret, "")) else {
+            return self.write(release, &secret, &source, COMPLETE).await;
+        };
+        let age = self.age(&active);
+        let Some(step) = next_step(&active, &source) else {
+            if secret["metadata"]["annotations"][PHASE] != COMPLETE
+                && self.is_loaded(release, &active, age).await?
+            {
+                self.write(release, &secret, &active, COMPLETE).await?;
+            }
+            return Ok(());
+        };
+        let names = self.required_names(release).await?;
+        source
+            .verify(&names, UnixTime::now())
+            .with_context(|| self.unusable_source())?;
+        // With an expired or invalid certificate no pod can connect, so an overlap would only prolong the outage.
+        if active
+            .verify(slice::from_ref(&self.cluster_name), UnixTime::now())
+            .is_err()
+        {
+            let bundle = active.trusting(&source).presenting(&source);
+            return self
+                .write(release, &secret, &bundle, "switching-certificate")
+                .await;
+        }
+        if !step.waits || (age >= PROPAGATION && self.is_loaded(release, &active, age).await?) {
+            self.write(release, &secret, &step.bundle, step.phase)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a pod presents a certificate that pods with the active Secret reject.
+    pub(crate) async fn check_pods(&self, release: &Release) -> anyhow::Result<()> {
+        // `advance` reports a missing Secret and an unreachable API.
+        let secret = read_secret(release, &self.active).await.unwrap_or_default();
+        let Ok(active) = Bundle::parse(&decode(&secret, "")) else {
+            return Ok(());
+        };
+        let probe = Probe::new(&active, &self.cluster_name)?;
+        let mut rejected = Vec::new();
+        for pod in Pod::list(release, &self.instance).await? {
+            if let Some(cause) = probe.certificate_error(&pod).await {
+                rejected.push(format!("{} ({cause})", pod.name));
+            }
+        }
+        ensure!(
+            rejected.is_empty(),
+            "ca.crt of the Secret {} does not verify the certificates of these pods: {}; if this lasts for more than \
+             two minutes, delete the pods, but not their volume claims",
+            self.active,
+            rejected.join(", ")
+        );
+        Ok(())
+    }
+
+    async fn read_source(&self, release: &Release) -> anyhow::Result<Bundle> {
+        let secret = read_secret(release, &self.source).await?;
+        Bundle::parse(&decode(&secret, "")).with_context(|| self.unusable_source())
+    }
+
+    fn unusable_source(&self) -> String {
+        format!("the Secret {} is not passed on to the pods", self.source)
+    }
+
+    /// The names without which a node rejects its own certificate.
+    async fn required_names(&self, release: &Release) -> anyhow::Result<Vec<String>> {
+        let hosts = (0..release.replicas().await?)
+            .map(|ordinal| format!("{}-{ordinal}.{}", release.name, self.domain));
+        Ok(hosts.chain([self.cluster_name.clone()]).collect())
+    }
+
+    fn age(&mut self, active: &Bundle) -> Duration {
+        let digest = active.digest();
+        self.observed.take_if(|(observed, _)| *observed != digest);
+        let (_, since) = self.observed.get_or_insert((digest, Instant::now()));
+        since.elapsed()
+    }
+
+    /// Whether all pods use `active`. Fails if that is overdue.
+    async fn is_loaded(
+        &self,
+        release: &Release,
+        active: &Bundle,
+        age: Duration,
+    ) -> anyhow::Result<bool> {
+        let token = fs::read_to_string(&self.token_file).context("cannot read the admin token")?;
+        let token = token.trim_start_matches('\u{feff}').trim();
+        let (probe, digest) = (Probe::new(active, &self.cluster_name)?, active.digest());
+        let mut pods = Pod::list(release, &self.instance).await?;
+        // Pods of charts before 0.11.0 mount the source.
+        pods.retain(|pod| pod.secrets.contains(&self.active));
+        let mut behind = Vec::new();
+        for pod in pods {
+            match probe.has_loaded(&pod, token, &digest).await {
+                Ok(false) => behind.push(pod.name),
+                Err(error) if pod.is_ready => behind.push(format!("{} ({error:#})", pod.name)),
+                // A pod that is down gets the current Secret when it starts, and must not keep a leaked key trusted.
+                Ok(true) | Err(_) => {}
+            }
+        }
+        ensure!(
+            behind.is_empty() || age < STALLED_AFTER,
+            "these pods have not loaded the Secret {}: {}; check their logs, or restart them one at a time",
+            self.active,
+            behind.join(", ")
+        );
+        Ok(behind.is_empty())
+    }
+
+    async fn write(
+        &self,
+        release: &Release,
+        secret: &Value,
+        bundle: &Bundle,
+        phase: &str,
+    ) -> anyhow::Result<()> {
+        let patch =
+            json!({ "metadata": { "annotations": { PHASE: phase } }, "data": bundle.encode("") });
+        patch_secret(release, secret, patch).await?;
+        release.log(&format!(
+            "rotation to the peer certificate in {}: {phase}",
+            self.source
+        ));
+        Ok(())
+    }
+}
+
+/// The step from `active` towards `source`; `None` if they are equal.
+pub fn next_step(active: &Bundle, source: &Bundle) -> Option<Step> {
+    let switched = active.presenting(source);
+    let (phase, bundle, waits) = if !active.has_authorities_of(source) {
+        ("adding-ca", active.trusting(source), false)
+    } else if switched != *active {
+        ("switching-certificate", switched, true)
+    } else {
+        ("removing-ca", source.clone(), true)
+    };
+    (active != source).then_some(Step {
+        phase,
+        bundle,
+        waits,
+    })
+}

@@ -1,0 +1,29 @@
+{{/* Not empty if the image's controller can rotate the peer certificate. */}}
+{{- define "hikyaku.rotatesPeers" -}}
+{{ if not (regexMatch "^v?0\\.([0-9]|10)\\.[0-9]" (.Values.image.tag | default "")) }}true{{ end }}
+{{- end }}
+
+{{/* The Secret with the peer certificate in use and all trusted CAs. The controller fills it from hikyaku.peersSecret. */}}
+{{- define "hikyaku.activePeersSecret" -}}
+{{ if include "hikyaku.rotatesPeers" . }}{{ include "hikyaku.name" . }}-peers-active{{ else }}{{ include "hikyaku.peersSecret" . }}{{ end }}
+{{- end }}
+
+{{/* The Secret from which the installed nodes read their certificate; empty where `lookup` finds none. */}}
+{{- define "hikyaku.installedPeersSecret" -}}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace (include "hikyaku.name" .) | dig "spec" "template" "spec" "volumes" list }}
+{{- if eq .name "config" }}
+{{- range $source := dig "projected" "sources" list . }}
+{{- range dig "secret" "items" list $source }}
+{{- if eq .path "peers.crt" }}{{ $source.secret.name }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The controller's flag for the rotation. */}}
+{{- define "hikyaku.peersArg" -}}
+{{ dict "source" (include "hikyaku.peersSecret" .) "active" (include "hikyaku.activePeersSecret" .) "instance" .Release.Name
+  "clusterName" (dig "cluster.tls.name" (include "hikyaku.cluster" .) .Values.config) "domain" (include "hikyaku.domain" .)
+  "tokenFile" "/etc/hikyaku/admin.token" | toJson | print "--peers=" | toYaml }}
+{{- end }}
