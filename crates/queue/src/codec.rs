@@ -53,15 +53,6 @@ impl Writer {
         self.bytes.reserve(bytes);
     }
 
-    pub fn written(&self) -> usize {
-        self.bytes.len()
-    }
-
-    /// Appends the output of another writer.
-    pub fn encoded(&mut self, bytes: &[u8]) {
-        self.bytes.extend_from_slice(bytes);
-    }
-
     pub fn byte(&mut self, value: u8) {
         self.bytes.push(value);
     }

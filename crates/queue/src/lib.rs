@@ -9,7 +9,7 @@
 //! Start with [`Partition::apply_entry`]. `partition/` has the state machine, `operation/` one file
 //! per operation, `slice/` the state of one queue with its two kinds `standard.rs` and `fifo/`, and
 //! `messages/` the compact tables of messages that both kinds use. `outbox/` carries the messages of
-//! topics and replays to other partitions.
+//! topics and replays to other partitions. `shared/` has the copy-on-write collections that hold it all.
 
 mod applied;
 mod backup;
@@ -32,6 +32,7 @@ mod replay;
 mod reply;
 mod requests;
 mod send_message;
+mod shared;
 mod slice;
 
 pub use applied::Applied;

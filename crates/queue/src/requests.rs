@@ -9,15 +9,14 @@
 //! An answer that was given twice is marked. It is unknown which of the two copies the client read,
 //! so the messages in it are not taken back.
 
-use std::collections::BTreeMap;
-
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::command::{Command, Operation};
 use crate::ids::RequestId;
 use crate::reply::{Delivery, Reply, Sent};
 use crate::send_message::SendMessage;
+use crate::shared::SharedMap;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Answered {
     not_after: u64,
     /// Whether the answer, or the messages in it, were also given to another request.
@@ -38,17 +37,17 @@ impl Answered {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Requests {
-    by_id: BTreeMap<RequestId, Answered>,
-    /// Requests by their `not_after`; those of one time are in no order.
-    by_end: BTreeMap<u64, Vec<RequestId>>,
+    by_id: SharedMap<RequestId, Answered>,
+    /// Requests by their `not_after`.
+    by_end: SharedMap<(u64, RequestId), ()>,
     reply_bytes: usize,
 }
 
-/// Memory of one request besides its reply: 48 and 16 bytes in the two maps, two thirds full, and 16
+/// Memory of one request besides its reply: 48 bytes in a map that is two thirds full, 32 in the order, and 16
 /// for the allocation of the reply.
-const REQUEST_BYTES: usize = (48 + 16) * 3 / 2 + 16;
+const REQUEST_BYTES: usize = 48 * 3 / 2 + 32 + 16;
 
 /// What a standard queue answers to a send: each message under its own id. Empty for other commands.
 fn sent_as_asked(command: &Command) -> impl Iterator<Item = Sent> {
@@ -126,7 +125,7 @@ impl Requests {
 
     fn insert(&mut self, id: RequestId, answered: Answered) {
         self.reply_bytes += answered.reply.len();
-        self.by_end.entry(answered.not_after).or_default().push(id);
+        self.by_end.insert((answered.not_after, id), ());
         let before = self.by_id.insert(id, answered);
         assert!(before.is_none(), "a request is answered once");
     }
@@ -137,39 +136,23 @@ impl Requests {
             return;
         };
         self.reply_bytes -= answered.reply.len();
-        if let Some(ids) = self.by_end.get_mut(&answered.not_after) {
-            ids.retain(|other| *other != id);
-            if ids.is_empty() {
-                self.by_end.remove(&answered.not_after);
-            }
-        }
+        self.by_end.remove(&(answered.not_after, id));
     }
 
     /// Forgets requests whose `not_after` has passed, at most `budget`.
     pub fn forget_expired(&mut self, now: u64, budget: &mut usize) {
         while *budget > 0
-            && let Some(mut ended) = self.by_end.first_entry()
-            && *ended.key() < now
+            && let Some(&((not_after, id), ())) = self.by_end.first()
+            && not_after < now
         {
-            // Every replica must forget the same ones when the budget ends.
-            let ids = ended.get_mut();
-            ids.sort_unstable_by(|one, other| other.cmp(one));
-            let kept = ids.len().saturating_sub(*budget);
-            for id in ids.drain(kept..) {
-                if let Some(answered) = self.by_id.remove(&id) {
-                    self.reply_bytes -= answered.reply.len();
-                }
-                *budget -= 1;
-            }
-            if ids.is_empty() {
-                ended.remove();
-            }
+            self.forget(id);
+            *budget -= 1;
         }
     }
 
     /// Log time from which the oldest request can be forgotten.
     pub fn next_end(&self) -> Option<u64> {
-        let (first, _) = self.by_end.first_key_value()?;
+        let ((first, _), ()) = self.by_end.first()?;
         Some(first.saturating_add(1))
     }
 
@@ -178,23 +161,18 @@ impl Requests {
     }
 
     pub fn check(&self) -> Result<(), &'static str> {
-        let mut ends: Vec<(RequestId, u64)> = self
-            .by_end
-            .iter()
-            .flat_map(|(end, ids)| ids.iter().map(|id| (*id, *end)))
-            .collect();
-        ends.sort_unstable();
-        let answers = self
+        let mut ends = self
             .by_id
             .iter()
-            .map(|(id, answer)| (*id, answer.not_after));
-        let both = answers.eq(ends) && self.by_end.values().all(|ids| !ids.is_empty());
+            .map(|(id, answer)| (answer.not_after, *id));
+        let both =
+            self.by_id.len() == self.by_end.len() && ends.all(|end| self.by_end.contains_key(&end));
         both.then_some(()).ok_or("every request is in both orders")
     }
 
     pub fn write(&self, writer: &mut Writer) {
         writer.length(self.by_id.len());
-        for (id, answered) in &self.by_id {
+        for (id, answered) in self.by_id.iter() {
             writer.request_id(*id);
             writer.number(answered.not_after);
             writer.flag(answered.given_again);

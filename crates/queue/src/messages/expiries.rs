@@ -24,7 +24,7 @@ struct Expiry {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Expiries {
     by_name: ChunkedMap<PackedName, Expiry>,
     by_check: ChunkedMap<(u64, PackedName), ()>,

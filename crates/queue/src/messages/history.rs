@@ -15,7 +15,7 @@ use crate::messages::untouched::{NAME_RANGE_BYTES, UntouchedMessages};
 const MARGIN_MS: u64 = 2 * STAMP_MS;
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct History {
     names: UntouchedMessages,
     sizes: Sizes,

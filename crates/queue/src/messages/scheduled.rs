@@ -3,7 +3,6 @@
 //!
 //! Invariants: every message is in the order of its clock; only messages here have a group here.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
@@ -12,11 +11,12 @@ use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::options::Priority;
+use crate::shared::SharedMap;
 
 /// Memory of one message: 32 bytes by name, and 16 by time in a map that is two thirds full.
 const SCHEDULED_BYTES: usize = 32 + 16 * 3 / 2;
-/// Memory of a message's group besides its text: 24 bytes in a map that is half full, and its allocation.
-const GROUP_BYTES: usize = 24 * 2 + 24;
+/// Memory of a message's group besides its text: 24 bytes in a map that is nearly full, and its allocation.
+const GROUP_BYTES: usize = 24 * 8 / 7 + 16;
 
 /// The clock that ends a delay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,12 +46,12 @@ pub(crate) struct Scheduled {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct ScheduledMessages {
     by_name: ChunkedMap<PackedName, Scheduled>,
     /// One order for each clock.
     by_due: [ChunkedMap<(u64, PackedName), ()>; 2],
-    groups: BTreeMap<PackedName, Box<str>>,
+    groups: SharedMap<PackedName, Box<str>>,
     group_bytes: usize,
     stored_bytes: u64,
 }
@@ -97,7 +97,7 @@ impl ScheduledMessages {
 
     /// Cancels every time to live. It visits every message.
     pub fn cancel_ttls(&mut self) {
-        self.by_name.values_mut().for_each(|it| it.ttl_seconds = 0);
+        self.by_name.update_all(|it| it.ttl_seconds = 0);
     }
 
     pub fn group(&self, name: PackedName) -> Option<&str> {
@@ -143,7 +143,7 @@ impl ScheduledMessages {
         let mut groups = self.groups.iter().peekable();
         for (name, message) in self.by_name.iter() {
             (name, message).write(writer);
-            let group = groups.next_if(|(other, _)| **other == name);
+            let group = groups.next_if(|(other, _)| *other == name);
             writer.flag(group.is_some());
             if let Some((_, group)) = group {
                 writer.text(group);

@@ -38,7 +38,7 @@ struct Window {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Sizes {
     /// By the name of the first message that was in it.
     windows: ChunkedMap<PackedName, Window>,

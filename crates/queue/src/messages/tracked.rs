@@ -228,7 +228,7 @@ pub(crate) const TRACKED_BYTES: usize = (40 + 16) * 8 / 7;
 type Due = (u64, u64);
 
 /// All tracked messages of a slice.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct TrackedMessages {
     by_name: ChunkedMap<PackedName, TrackedMessage>,
     by_time: ChunkedMap<Due, ()>,

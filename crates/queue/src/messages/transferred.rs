@@ -49,14 +49,14 @@ const EXPIRED: u64 = 1 << 58;
 pub(crate) const TRANSFERRED_BYTES: usize = (8 + size_of::<Transferred>()) * 8 / 7;
 
 /// The name of a source, and how many messages refer to it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Source {
     text: Arc<str>,
     messages: usize,
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct TransferredMessages {
     by_name: ChunkedMap<PackedName, Transferred>,
     sources: Vec<Option<Source>>,

@@ -7,10 +7,9 @@
 //!
 //! Invariants: names rise strictly through the ranges, and stamps never fall.
 
-use std::collections::VecDeque;
-
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::ids::PackedName;
+use crate::shared::SharedDeque;
 
 const STAMP_BITS: u32 = 44;
 const ENTRIES_LIMIT: u64 = 1 << 8;
@@ -19,9 +18,6 @@ const COUNT_LIMIT: u64 = 1 << 12;
 /// Memory of one range. A deque doubles when it is full and halves at a quarter; this assumes three
 /// quarters.
 pub(crate) const NAME_RANGE_BYTES: usize = 16 * 4 / 3;
-
-/// Up to this many ranges (1 KiB) no memory is given back.
-const SHRINK_ABOVE: usize = 64;
 
 /// Consecutive entries with `count` messages each, from the same ordinal on, and one stamp.
 ///
@@ -189,9 +185,9 @@ impl NameRange {
 }
 
 /// Messages that were never received, ordered by name.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct UntouchedMessages {
-    ranges: VecDeque<NameRange>,
+    ranges: SharedDeque<NameRange>,
     messages: u64,
 }
 
@@ -245,13 +241,16 @@ impl UntouchedMessages {
 
     /// Removes the oldest message and returns it with its stamp.
     pub fn pop(&mut self) -> Option<(PackedName, u64)> {
-        let range = self.ranges.pop_front()?;
-        let (rest_of_entry, later_entries) = range.without_first();
-        for rest in [later_entries, rest_of_entry].into_iter().flatten() {
-            self.ranges.push_front(rest);
+        let range = self.front()?;
+        match range.without_first() {
+            (None, None) => _ = self.ranges.pop_front(),
+            (Some(rest), None) | (None, Some(rest)) => self.ranges[0] = rest,
+            (Some(rest_of_entry), Some(later_entries)) => {
+                self.ranges[0] = later_entries;
+                self.ranges.push_front(rest_of_entry);
+            }
         }
         self.messages -= 1;
-        self.give_memory_back();
         Some((range.first, range.sent_at()))
     }
 
@@ -265,7 +264,6 @@ impl UntouchedMessages {
             self.ranges.insert(place, part);
         }
         self.messages -= 1;
-        self.give_memory_back();
         Some(range.sent_at())
     }
 
@@ -273,16 +271,6 @@ impl UntouchedMessages {
     pub fn drop_front(&mut self) {
         if let Some(range) = self.ranges.pop_front() {
             self.messages -= range.messages();
-            self.give_memory_back();
-        }
-    }
-
-    /// Gives back memory after a backlog was received. Halving at a quarter keeps the cost per
-    /// message constant.
-    fn give_memory_back(&mut self) {
-        let capacity = self.ranges.capacity();
-        if capacity > SHRINK_ABOVE && self.ranges.len() < capacity / 4 {
-            self.ranges.shrink_to(capacity / 2);
         }
     }
 
@@ -311,7 +299,7 @@ impl UntouchedMessages {
     /// The messages after a name, without a visit to those before it.
     pub fn names_after(&self, name: PackedName) -> impl Iterator<Item = (PackedName, u64)> {
         let at = self.ranges.partition_point(|range| range.last() <= name);
-        let ranges = self.ranges.range(at..).copied();
+        let ranges = self.ranges.iter_from(at).copied();
         let names = ranges.flat_map(|range| range.names().map(move |it| (it, range.sent_at())));
         names.skip_while(move |(it, _)| *it <= name)
     }
@@ -335,7 +323,7 @@ impl UntouchedMessages {
     }
 
     pub fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let ranges: VecDeque<NameRange> = reader.list("ranges", NameRange::read)?.into();
+        let ranges = SharedDeque::from_iter(reader.list("ranges", NameRange::read)?);
         let messages = ranges.iter().map(|it| it.messages()).sum();
         Ok(Self { ranges, messages })
     }

@@ -69,7 +69,12 @@ fn deduplicate(
         return Err(SendError::DelayOnFifo);
     }
     let key = deduplication::key(fifo.scope, message_group, id);
-    if let Some(first) = fifo.deduplication.first(&key) {
+    let sent = First {
+        sent_at: context.applied.now,
+        id: message.id,
+        name,
+    };
+    if let Some(first) = fifo.deduplication.remember(key, sent) {
         let sequence = Some(first.name.sequence(context.epoch));
         return Ok(Sent {
             id: first.id,
@@ -77,15 +82,6 @@ fn deduplicate(
             duplicate: true,
         });
     }
-    let now = context.applied.now;
-    fifo.deduplication.remember(
-        key,
-        First {
-            sent_at: now,
-            id: message.id,
-            name,
-        },
-    );
     Ok(Sent {
         id: message.id,
         sequence: Some(name.sequence(context.epoch)),

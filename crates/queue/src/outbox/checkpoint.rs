@@ -53,7 +53,7 @@ impl Outboxes {
             if items.is_empty() || !numbers.is_sorted_by(|one, next| one < next) {
                 return Err("numbers rise within an outbox");
             }
-            for item in items {
+            for item in items.iter() {
                 if item.number > self.last_number || item.body.index() > applied {
                     return Err("no outbox item is ahead of the log");
                 }

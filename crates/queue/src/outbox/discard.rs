@@ -16,7 +16,8 @@ impl Outboxes {
         };
         let end = items.partition_point(|item| item.number <= *last);
         let mut numbers = numbers.iter().peekable();
-        let (chosen, kept): (Vec<Item>, Vec<Item>) = items.drain(..end).partition(|item| {
+        let drained = std::iter::from_fn(|| items.pop_front()).take(end);
+        let (chosen, kept): (Vec<Item>, Vec<Item>) = drained.partition(|item| {
             while numbers.next_if(|number| **number < item.number).is_some() {}
             numbers.peek() == Some(&&item.number)
         });
@@ -25,8 +26,6 @@ impl Outboxes {
             .for_each(|item| items.push_front(item));
         if items.is_empty() {
             self.items.remove(&from);
-        } else if items.len() < items.capacity() / 4 {
-            items.shrink_to(items.len() * 2);
         }
         let to = Destination {
             queue: NO_QUEUE,

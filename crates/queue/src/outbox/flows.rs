@@ -25,7 +25,7 @@ pub(crate) struct FlowSize {
 }
 
 /// The flows that have items.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Flows(BTreeMap<Flow, FlowSize>);
 
 impl FlowSize {

@@ -13,11 +13,12 @@ mod discard;
 pub(crate) mod flows;
 pub(crate) mod statistics;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use crate::ids::{Name, PackedName, PartitionId, QueueId, SubscriptionId};
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::replay::ReplayItem;
+use crate::shared::SharedDeque;
 use commands::{Destination, Failure, Publish, Purpose, Report, Route, Target};
 use flows::{Flow, FlowSize, Flows};
 use statistics::{
@@ -102,10 +103,10 @@ impl Item {
 }
 
 /// The outboxes, high-water marks and topic statistics of a partition.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub struct Outboxes {
     last_number: u64,
-    items: BTreeMap<Destination, VecDeque<Item>>,
+    items: BTreeMap<Destination, SharedDeque<Item>>,
     /// The highest number that a queue has taken from a source partition. Removed only with the queue.
     marks: BTreeMap<(QueueId, PartitionId), u64>,
     topics: BTreeMap<QueueId, TopicStatistics>,
@@ -144,7 +145,7 @@ impl Outboxes {
     pub fn items_after(&self, to: Destination, after: u64) -> impl Iterator<Item = &Item> {
         self.items.get(&to).into_iter().flat_map(move |items| {
             let start = items.partition_point(|item| item.number <= after);
-            items.range(start..)
+            items.iter_from(start)
         })
     }
 
@@ -186,7 +187,12 @@ impl Outboxes {
 
     /// Adds each body that an item refers to, once.
     pub(crate) fn collect_live_runs(&self, live: &mut Vec<LiveRun>) {
-        let mut names: Vec<PackedName> = self.items.values().flatten().map(|it| it.body).collect();
+        let mut names: Vec<PackedName> = self
+            .items
+            .values()
+            .flat_map(SharedDeque::iter)
+            .map(|it| it.body)
+            .collect();
         names.sort_unstable();
         names.dedup();
         collect_sorted(names.into_iter(), live);
@@ -379,11 +385,10 @@ impl Outboxes {
     /// Removes the first item of an outbox if its number is at most `through`.
     fn pop(&mut self, to: Destination, through: u64) -> Option<Item> {
         let items = self.items.get_mut(&to)?;
-        let item = items.pop_front_if(|item| item.number <= through)?;
+        let item = *items.front().filter(|item| item.number <= through)?;
+        items.pop_front();
         if items.is_empty() {
             self.items.remove(&to);
-        } else if items.len() < items.capacity() / 4 {
-            items.shrink_to(items.capacity() / 2);
         }
         self.count_removed(to, &item);
         Some(item)
@@ -410,9 +415,16 @@ impl Outboxes {
         }
         let mut discarded: Vec<(Destination, Item)> = Vec::new();
         self.items.retain(|to, items| {
+            let before = discarded.len();
             let copies = items.iter().filter(|it| it.topic == queue);
             discarded.extend(copies.map(|item| (*to, *item)));
-            items.retain(|it| it.topic != queue);
+            if discarded.len() > before {
+                *items = items
+                    .iter()
+                    .filter(|item| item.topic != queue)
+                    .copied()
+                    .collect();
+            }
             !items.is_empty()
         });
         for (to, item) in &discarded {

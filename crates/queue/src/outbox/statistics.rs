@@ -6,6 +6,7 @@ use std::ops::Bound;
 use super::commands::{Failure, Purpose, Target};
 use crate::coded::fields;
 use crate::ids::SubscriptionId;
+use crate::shared::Shared;
 
 /// The subscriptions in one page, at most about 300 bytes each.
 const PAGE: usize = 200;
@@ -40,7 +41,7 @@ pub(super) struct TopicStatistics {
     /// Messages published, without duplicates.
     pub published: u64,
     /// By subscription. One that has ended stays until a later publish.
-    pub subscriptions: BTreeMap<SubscriptionId, SubscriptionStatistics>,
+    pub subscriptions: Shared<BTreeMap<SubscriptionId, SubscriptionStatistics>>,
     pub(super) backlog: Backlog,
     pub(super) is_deleted: bool,
 }

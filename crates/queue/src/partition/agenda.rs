@@ -6,7 +6,7 @@ use crate::ids::QueueId;
 use crate::slice::timers::NextWork;
 
 /// See the module.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(super) struct Agenda {
     /// One order for each clock.
     pub timers: [BTreeSet<(u64, QueueId)>; 2],

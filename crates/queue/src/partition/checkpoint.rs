@@ -56,7 +56,7 @@ impl Partition {
     /// moved; 5 with messages whose size is counted; 6 once the time of day differs from the log
     /// time; 7 once an entry has carried the format level.
     pub fn encode(&self) -> Vec<u8> {
-        let slices = || self.slices.values().map(|hosted| &hosted.slice);
+        let slices = || self.slices.values().map(|hosted| &*hosted.slice);
         let with_transferred: Vec<&Slice> = slices()
             .filter(|it| it.messages.transferred().len() > 0)
             .collect();

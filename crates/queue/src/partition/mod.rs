@@ -38,6 +38,7 @@ use crate::operation::{self, context::Context};
 use crate::outbox::Outboxes;
 use crate::reply::{Effects, ExpiryReason, Outcome, Reply};
 use crate::requests::Requests;
+use crate::shared::Shared;
 use crate::slice::Slice;
 use crate::slice::timers::NextWork;
 use agenda::Agenda;
@@ -51,10 +52,13 @@ const TOMBSTONE_LIFE_MS: u64 = 10 * 60 * 1_000;
 /// shrinks without housekeeping.
 const REQUESTS_FORGOTTEN_PER_COMMAND: usize = 4;
 
+/// A smaller slice is freed within about 100 µs.
+const GARBAGE_BYTES_MIN: usize = 256 << 10;
+
 /// A slice with its share of the partition's totals.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Hosted {
-    slice: Slice,
+    slice: Shared<Slice>,
     next_due: u64,
     next_work: NextWork,
     bytes: usize,
@@ -67,7 +71,10 @@ struct Tombstone {
 }
 
 /// See the module.
-#[derive(Debug)]
+///
+/// A clone shares its messages with the original, copy-on-write, so its cost depends only on the number of queues and
+/// subscriptions. Another thread can encode it while the original applies further entries.
+#[derive(Debug, Clone)]
 pub struct Partition {
     id: PartitionId,
     /// The first byte of every sequence number.
@@ -88,6 +95,8 @@ pub struct Partition {
     /// See [`Effects::expired`]; for the command being applied.
     expired: Vec<(QueueId, ExpiryReason, u64)>,
     outboxes: Outboxes,
+    /// See [`Partition::take_garbage`].
+    garbage: Vec<Shared<Slice>>,
 }
 
 impl Partition {
@@ -108,6 +117,7 @@ impl Partition {
             transfers: Transfers::default(),
             expired: Vec::new(),
             outboxes: Outboxes::default(),
+            garbage: Vec::new(),
         }
     }
 
@@ -136,6 +146,7 @@ impl Partition {
             self.time_of_day.set(self.applied.now, offset_ms);
         }
         self.logged_level = self.logged_level.max(level);
+        self.garbage.clear();
         let mut budget = commands.len() * REQUESTS_FORGOTTEN_PER_COMMAND;
         self.requests.forget_expired(self.applied.now, &mut budget);
         let bodies: usize = commands.iter().map(Command::message_count).sum();
@@ -155,6 +166,12 @@ impl Partition {
             self.validate_often();
         }
         Ok(outcomes)
+    }
+
+    /// The former state of the large queues that the last entry deleted, purged or reconfigured. Freeing it may take
+    /// long, so the caller can drop it on another thread. Otherwise the next entry does.
+    pub fn take_garbage(&mut self) -> Option<impl Send + use<>> {
+        (!self.garbage.is_empty()).then(|| std::mem::take(&mut self.garbage))
     }
 
     fn apply(&mut self, command: Command, first_ordinal: u32) -> Outcome {
@@ -209,7 +226,7 @@ impl Partition {
         let context = self.context(command, first_ordinal);
         let hosted = self.slices.get_mut(&command.queue);
         let hosted = hosted.expect("a queue with a descriptor has a slice");
-        let slice = &mut hosted.slice;
+        let slice = &mut *hosted.slice;
         let deadline_before = slice.next_deadline(now);
         slice.advance_to(now);
         slice.used_at = now;
@@ -284,6 +301,11 @@ impl Partition {
         if !is_newer {
             return without_effect(Reply::DescriptorPut);
         }
+        if let Some(hosted) = self.slices.get(&queue)
+            && hosted.bytes >= GARBAGE_BYTES_MIN
+        {
+            self.garbage.push(hosted.slice.clone());
+        }
         let mut deadline_before = None;
         match (descriptor.state, self.slices.get_mut(&queue)) {
             (QueueState::Deleted, _) => {
@@ -330,7 +352,7 @@ impl Partition {
         self.slices.insert(
             queue,
             Hosted {
-                slice,
+                slice: Shared::new(slice),
                 next_due,
                 next_work,
                 bytes,
@@ -376,7 +398,7 @@ impl Partition {
     }
 
     fn slice(&self, queue: QueueId) -> Option<&Slice> {
-        self.slices.get(&queue).map(|hosted| &hosted.slice)
+        self.slices.get(&queue).map(|hosted| &*hosted.slice)
     }
 
     /// The partition's id.

@@ -37,8 +37,9 @@ impl Partition {
     fn remove_from_histories(&mut self, bodies: &[Option<PackedName>]) {
         let mut changed: Vec<QueueId> = Vec::new();
         for (queue, hosted) in &mut self.slices {
-            let state = hosted.slice.option_state.as_mut();
-            if let Some(state) = state.filter(|it| !it.history.is_empty()) {
+            if hosted.slice.history().is_some()
+                && let Some(state) = &mut hosted.slice.option_state
+            {
                 bodies
                     .iter()
                     .flatten()

@@ -121,7 +121,7 @@ impl Partition {
     fn take_step(&mut self, queue: QueueId, step: &ReplayStep) -> Option<Reply> {
         let day_ms = self.moment().day_ms;
         let orders_dead_letters = self.format_level().supports(Feature::OrderedDeadLetters);
-        let slice = &mut self.slices.get_mut(&queue)?.slice;
+        let slice = &mut *self.slices.get_mut(&queue)?.slice;
         let OptionState {
             history,
             scheduled,

@@ -16,7 +16,7 @@ const KEPT_MS: u64 = 14 * 24 * 60 * 60 * 1_000;
 const KEPT_MAX: usize = 1_024;
 
 /// The time of day minus the log time, in milliseconds, by the first log time that it applies to.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct TimeOfDay(BTreeMap<u64, i64>);
 
 impl TimeOfDay {

@@ -6,7 +6,7 @@ use crate::ids::{ORDINAL_LIMIT, QueueId};
 use crate::slice::dead_lettering::RemovedMessage;
 
 /// A message that was removed from one slice and is not yet in the other.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Transfer {
     /// Position in the entry of the command that removed it.
     pub command: usize,
@@ -29,7 +29,7 @@ pub(super) enum Arrival {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Transfers {
     /// The first ordinal that no message of the entry has.
     pub next_ordinal: u32,

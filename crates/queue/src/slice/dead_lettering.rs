@@ -20,7 +20,7 @@ pub(crate) const MOVES_MAX: usize = 100;
 const PASSED_MAX: usize = 2_000;
 
 /// A message that was removed from a slice to be added to another.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct RemovedMessage {
     pub name: PackedName,
     pub tracked: TrackedMessage,

@@ -4,12 +4,12 @@
 //! message does not end them. All ids are kept equally long, so they expire in the order in which
 //! they came.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::descriptor::DeduplicationScope;
 use crate::ids::{MessageId, PackedName};
+use crate::shared::{HashIndex, KeyHash, SharedDeque};
 
 /// How long an id is remembered.
 const WINDOW_MS: u64 = 5 * 60 * 1_000;
@@ -22,51 +22,53 @@ pub(crate) struct First {
     pub name: PackedName,
 }
 
-/// Up to this many ids (3 KiB) no memory is given back.
-const SHRINK_ABOVE: usize = 64;
-
 /// The key by which ids are compared: the id within its scope.
 pub(crate) fn key(scope: DeduplicationScope, message_group: &str, id: &str) -> Arc<str> {
     match scope {
         DeduplicationScope::Queue => id.into(),
         // The length keeps ("a", "bc") and ("ab", "c") apart.
         DeduplicationScope::MessageGroup => {
-            format!("{}:{message_group}{id}", message_group.len()).into()
+            let length = message_group.len().to_string();
+            [&length, ":", message_group, id].concat().into()
         }
     }
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Deduplication {
     /// The position of each id in `in_order`, plus `forgotten`.
-    by_key: BTreeMap<Arc<str>, usize>,
+    by_key: HashIndex<usize>,
     /// Has all that a checkpoint needs, so that encoding reads memory sequentially.
-    in_order: VecDeque<(Arc<str>, First)>,
+    in_order: SharedDeque<(Arc<str>, First)>,
     /// How many ids have expired; wraps around.
     forgotten: usize,
     key_bytes: usize,
 }
 
-/// Memory of one id besides its text: 16 + 8 bytes in the map, two thirds full; 48 in the order,
-/// three quarters full; 24 for the header of the shared text and rounding.
-const ENTRY_BYTES: usize = 24 * 3 / 2 + 48 * 4 / 3 + 24;
+/// Memory of one id besides its text: 16 bytes in the index, half full; 48 in the order; 32 for the
+/// header of the shared text and rounding.
+const ENTRY_BYTES: usize = 16 * 2 + 48 + 32;
 
 impl Deduplication {
-    pub fn first(&self, key: &str) -> Option<First> {
-        let position = self.by_key.get(key)?.wrapping_sub(self.forgotten);
-        self.in_order.get(position).map(|(_, first)| *first)
+    fn first(&self, key: &str, hash: KeyHash) -> Option<First> {
+        self.by_key.candidates(hash).find_map(|position| {
+            let (found, first) = self.in_order.get(position.wrapping_sub(self.forgotten))?;
+            (**found == *key).then_some(*first)
+        })
     }
 
-    pub fn remember(&mut self, key: Arc<str>, first: First) {
+    /// Remembers the message of a new id. For a known id, returns its first message instead.
+    pub fn remember(&mut self, key: Arc<str>, message: First) -> Option<First> {
+        let hash = KeyHash::of(&key);
+        if let Some(first) = self.first(&key, hash) {
+            return Some(first);
+        }
         self.key_bytes += key.len();
         let position = self.in_order.len().wrapping_add(self.forgotten);
-        self.in_order.push_back((Arc::clone(&key), first));
-        let before = self.by_key.insert(key, position);
-        assert!(
-            before.is_none(),
-            "only the first message of an id is remembered"
-        );
+        self.by_key.insert(hash, position);
+        self.in_order.push_back((key, message));
+        None
     }
 
     /// When the oldest id expires.
@@ -79,15 +81,11 @@ impl Deduplication {
     pub fn forget_expired(&mut self, now: u64, budget: &mut usize) {
         while *budget > 0 && self.next_end().is_some_and(|end| end <= now) {
             if let Some((key, _)) = self.in_order.pop_front() {
+                self.by_key.remove(KeyHash::of(&key), self.forgotten);
                 self.forgotten = self.forgotten.wrapping_add(1);
                 self.key_bytes -= key.len();
-                self.by_key.remove(&key);
             }
             *budget -= 1;
-        }
-        let capacity = self.in_order.capacity();
-        if capacity > SHRINK_ABOVE && self.in_order.len() < capacity / 4 {
-            self.in_order.shrink_to(capacity / 2);
         }
     }
 
@@ -103,7 +101,9 @@ impl Deduplication {
         let stamps: Option<Vec<u64>> = self
             .in_order
             .iter()
-            .map(|(key, first)| (self.first(key)? == *first).then_some(first.sent_at))
+            .map(|(key, first)| {
+                (self.first(key, KeyHash::of(key))? == *first).then_some(first.sent_at)
+            })
             .collect();
         let ordered = self.by_key.len() == self.in_order.len()
             && stamps.is_some_and(|stamps| stamps.is_sorted());
@@ -114,7 +114,7 @@ impl Deduplication {
 
     pub fn write(&self, writer: &mut Writer) {
         writer.length(self.in_order.len());
-        for (key, first) in &self.in_order {
+        for (key, first) in self.in_order.iter() {
             writer.text(key);
             writer.number(first.sent_at);
             writer.message_id(first.id);
@@ -125,10 +125,9 @@ impl Deduplication {
     pub fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut memory = Self::default();
         for (key, first) in reader.list("deduplication ids", read_entry)? {
-            if memory.by_key.contains_key(&key) {
+            if memory.remember(key, first).is_some() {
                 return Err(DecodeError::Impossible("deduplication id remembered twice"));
             }
-            memory.remember(key, first);
         }
         Ok(memory)
     }

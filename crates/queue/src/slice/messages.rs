@@ -15,7 +15,7 @@ use crate::slice::fifo::Fifo;
 use crate::slice::standard::Standard;
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum Messages {
     Standard(Box<Standard>),
     Fifo(Box<Fifo>),

@@ -39,7 +39,7 @@ use replay::Replay;
 const IDLE_LIFE_MS: u64 = 10 * 60 * 1_000;
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Slice {
     pub descriptor: Descriptor,
     /// Those of the default priority, which on a queue without options are all.

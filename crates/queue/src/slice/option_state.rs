@@ -15,7 +15,7 @@ use crate::slice::replay::Replay;
 use crate::slice::standard::Standard;
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct OptionState {
     /// Those of the descriptor.
     pub options: QueueOptions,

@@ -5,18 +5,18 @@
 //! got another timeout, the id is refused. If one became visible or was received again, the receive
 //! is an ordinary one.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
 use crate::ids::RequestId;
 use crate::reply::Delivery;
+use crate::shared::SharedMap;
 
 /// How long an attempt can be repeated.
 const LIFE_MS: u64 = 5 * 60 * 1_000;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Attempt {
     made_at: u64,
     /// The request that made it.
@@ -25,10 +25,10 @@ struct Attempt {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Attempts {
-    by_id: BTreeMap<Arc<str>, Attempt>,
-    by_time: BTreeSet<(u64, Arc<str>)>,
+    by_id: SharedMap<Arc<str>, Attempt>,
+    by_time: SharedMap<(u64, Arc<str>), ()>,
     deliveries: usize,
 }
 
@@ -63,7 +63,7 @@ impl Attempts {
         let deliveries: Vec<Delivery> = deliveries.iter().map(without_origin).collect();
         let id: Arc<str> = id.into();
         self.deliveries += deliveries.len();
-        self.by_time.insert((made_at, Arc::clone(&id)));
+        self.by_time.insert((made_at, Arc::clone(&id)), ());
         self.by_id.insert(
             id,
             Attempt {
@@ -86,9 +86,9 @@ impl Attempts {
     }
 
     fn forget(&mut self, id: &str) {
-        if let Some((id, attempt)) = self.by_id.remove_entry(id) {
+        if let Some(attempt) = self.by_id.remove(id) {
             self.deliveries -= attempt.deliveries.len();
-            self.by_time.remove(&(attempt.made_at, id));
+            self.by_time.remove(&(attempt.made_at, id.into()));
         }
     }
 
@@ -96,13 +96,13 @@ impl Attempts {
     pub fn next_end(&self) -> Option<u64> {
         self.by_time
             .first()
-            .map(|(made_at, _)| made_at.saturating_add(LIFE_MS))
+            .map(|((made_at, _), ())| made_at.saturating_add(LIFE_MS))
     }
 
     /// Forgets expired attempts, at most `budget`.
     pub fn forget_expired(&mut self, now: u64, budget: &mut usize) {
         while *budget > 0 && self.next_end().is_some_and(|end| end <= now) {
-            if let Some((_, id)) = self.by_time.first().cloned() {
+            if let Some(((_, id), ())) = self.by_time.first().cloned() {
                 self.forget(&id);
             }
             *budget -= 1;
@@ -119,17 +119,17 @@ impl Attempts {
 
     pub fn check(&self) -> Result<(), &'static str> {
         let both = self.by_id.len() == self.by_time.len()
-            && self
-                .by_id
-                .iter()
-                .all(|(id, attempt)| self.by_time.contains(&(attempt.made_at, Arc::clone(id))));
+            && self.by_id.iter().all(|(id, attempt)| {
+                self.by_time
+                    .contains_key(&(attempt.made_at, Arc::clone(id)))
+            });
         both.then_some(())
             .ok_or("every receive attempt is in both orders")
     }
 
     pub fn write(&self, writer: &mut Writer) {
         writer.length(self.by_id.len());
-        for (id, attempt) in &self.by_id {
+        for (id, attempt) in self.by_id.iter() {
             writer.text(id);
             writer.number(attempt.made_at);
             writer.request_id(attempt.receive);

@@ -15,7 +15,7 @@ const HELD_MAX: usize = 2_000;
 const COUNT_LIMIT: u64 = 1 << 62;
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Replay {
     pub order: ReplayOrder,
     pub state: ReplayState,

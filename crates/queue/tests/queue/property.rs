@@ -1,8 +1,8 @@
 //! Random scripts against the model, and against a twin that is written and read after each entry.
 
 use hikyaku_queue::{
-    Command, Feature, Look, Name, Operation, Outcome, Partition, PeekFilter, Peeked, Place,
-    QueueId, QueueKind, ReceiptHandle, Reply, WaitsFor, encode_dated_head, encode_head,
+    Command, Feature, LiveRun, Look, Name, Operation, Outcome, Partition, PeekFilter, Peeked,
+    Place, QueueId, QueueKind, ReceiptHandle, Reply, WaitsFor, encode_dated_head, encode_head,
     encode_head_with_level,
 };
 use proptest::prelude::*;
@@ -17,6 +17,8 @@ struct Run {
     partition: Partition,
     /// Restored from a checkpoint at every index; must never be told apart.
     twin: Partition,
+    /// A clone from an earlier entry, with the checkpoint and the live bodies of that entry.
+    view: Option<(Partition, Vec<u8>, Vec<LiveRun>)>,
     model: Model,
     script: Script,
     index: u64,
@@ -36,6 +38,7 @@ impl Run {
             issued: Vec::new(),
             partition: Partition::new(PARTITION),
             twin: Partition::new(PARTITION),
+            view: None,
             model: Model::new(PARTITION),
             script: Script::new(one_size),
             index: 0,
@@ -353,6 +356,17 @@ impl Run {
         assert_eq!(self.twin.encode(), state);
         self.twin = Partition::decode(&state).unwrap();
         assert_eq!(self.twin.encode(), state);
+        self.check_view(state);
+    }
+
+    /// A clone encodes the state at its own entry, whatever is applied afterwards.
+    fn check_view(&mut self, state: Vec<u8>) {
+        if let Some((view, state, live)) = &self.view {
+            assert_eq!((&view.encode(), &view.live_runs()), (state, live));
+        }
+        if self.index % 16 == 5 {
+            self.view = Some((self.partition.clone(), state, self.partition.live_runs()));
+        }
     }
 }
 

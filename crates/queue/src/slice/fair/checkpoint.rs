@@ -23,7 +23,7 @@ impl FairGroups {
     pub fn write(&self, writer: &mut Writer) {
         self.processing.write(writer);
         writer.length(self.by_key.len());
-        for (key, slot) in &self.by_key {
+        for (key, slot) in self.by_key.iter() {
             let group = self.group(*slot);
             writer.text(key);
             writer.number(group.sent_at);
@@ -94,7 +94,7 @@ impl FairGroups {
         if !self.processing.is_possible(advanced_to) {
             return Err("no processing time is ahead of log time");
         }
-        for slot in self.by_key.values() {
+        for (_, slot) in self.by_key.iter() {
             self.check_group(*slot, tracked)?;
         }
         self.check_orders()
@@ -139,7 +139,9 @@ impl FairGroups {
         let count = |of: fn(&Group) -> bool| groups().filter(|group| of(group)).count();
         let noisy = count(|group| group.index_keys.noisy.is_some());
         let is_indexed = |group: &Group| {
-            let slot = self.by_key[&group.key];
+            let Some(&slot) = self.by_key.get(&group.key) else {
+                return false;
+            };
             let (untouched, tracked) = (group.index_keys.untouched, group.index_keys.tracked);
             match group.index_keys.noisy {
                 Some((in_flight, until)) => {

@@ -18,7 +18,7 @@ const WINDOW_MS: u64 = 60_000;
 const RECENT_MAX: u64 = 1 << 52;
 
 /// The untouched messages of one message group, and the number of its tracked ones.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Group {
     pub key: Arc<str>,
     pub untouched: UntouchedMessages,

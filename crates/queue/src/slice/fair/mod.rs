@@ -25,13 +25,14 @@ mod checkpoint;
 mod group;
 mod noise;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
 use crate::messages::tracked::{TrackedMessage, TrackedMessages, Wait};
 use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange};
+use crate::shared::{SharedDeque, SharedMap};
 use group::{Due, GROUP_BYTES, Group, IndexKeys, Processing};
 
 pub(crate) use noise::NoisyCounts;
@@ -53,12 +54,12 @@ const FAIR_TRACKED_BYTES: usize = 16 * 8 / 7;
 const TIME_BITS: u32 = 44;
 
 /// The message groups of one slice.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct FairGroups {
     /// Message groups by slot; slots are reused and mean nothing outside this slice.
-    groups: Vec<Option<Group>>,
+    groups: SharedDeque<Option<Group>>,
     free_slots: Vec<u32>,
-    by_key: BTreeMap<Arc<str>, u32>,
+    by_key: SharedMap<Arc<str>, u32>,
     /// Tracked messages by their group's slot and the time at which they are visible, in one number,
     /// and by name.
     tracked: ChunkedMap<(u64, PackedName), ()>,
@@ -112,9 +113,9 @@ impl FairGroups {
     /// No groups yet, in a slice with this number of messages in flight.
     pub fn new(in_flight: u64, now: u64) -> Self {
         Self {
-            groups: Vec::new(),
+            groups: SharedDeque::default(),
             free_slots: Vec::new(),
-            by_key: BTreeMap::new(),
+            by_key: SharedMap::default(),
             tracked: ChunkedMap::default(),
             quiet_untouched: BTreeSet::new(),
             quiet_tracked: BTreeSet::new(),
@@ -149,7 +150,7 @@ impl FairGroups {
                 slot
             }
             None => {
-                self.groups.push(Some(group));
+                self.groups.push_back(Some(group));
                 u32::try_from(self.groups.len() - 1).expect("groups are limited")
             }
         };

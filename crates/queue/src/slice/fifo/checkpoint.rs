@@ -18,17 +18,13 @@ use crate::slice::receive_attempts::Attempts;
 impl Fifo {
     pub fn write(&self, writer: &mut Writer) {
         self.tracked.write(writer);
-        self.write_groups(writer);
-        let mut positions = vec![0; self.groups.len()];
-        for (slot, position) in self.by_key.values().zip(0..) {
-            positions[*slot as usize] = position;
-        }
+        let positions = self.write_groups(writer);
         writer.length(self.turns.len());
         self.turns
             .iter()
             .for_each(|(_, slot)| writer.number(positions[slot as usize]));
         writer.length(self.delayed.len());
-        for delayed in &self.delayed {
+        for delayed in self.delayed.iter() {
             writer.number(delayed.sent_at);
             writer.number(delayed.first.bits());
             writer.number(positions[delayed.group as usize]);
@@ -38,28 +34,26 @@ impl Fifo {
         self.attempts.write(writer);
     }
 
-    /// The partition waits for this. Visiting the groups in key order costs several dependent cache misses each, so
-    /// their messages are encoded in slot order first.
-    fn write_groups(&self, writer: &mut Writer) {
-        let mut messages = Writer::default();
-        let mut bounds = vec![0];
-        for group in &self.groups {
-            if let Some(group) = group {
-                messages.length(group.received.len());
-                for name in &group.received {
-                    messages.number(name.bits());
-                }
-                group.untouched.write(&mut messages);
-            }
-            bounds.push(messages.written());
-        }
-        let messages = messages.finish();
-        writer.length(self.by_key.len());
-        for (key, slot) in &self.by_key {
-            let slot = *slot as usize;
+    /// Returns the position at which the group of each slot was written.
+    fn write_groups(&self, writer: &mut Writer) -> Vec<u64> {
+        let slots = self.groups.iter().zip(0..);
+        let mut by_key: Vec<(&str, u32)> = slots
+            .filter_map(|(group, slot)| Some((&*group.as_ref()?.key, slot)))
+            .collect();
+        by_key.sort_unstable();
+        let mut positions = vec![0; self.groups.len()];
+        writer.length(by_key.len());
+        for ((key, slot), position) in by_key.into_iter().zip(0..) {
+            positions[slot as usize] = position;
+            let group = self.group(slot);
             writer.text(key);
-            writer.encoded(&messages[bounds[slot]..bounds[slot + 1]]);
+            writer.length(group.received.len());
+            for name in &group.received {
+                writer.number(name.bits());
+            }
+            group.untouched.write(writer);
         }
+        positions
     }
 
     pub fn read(
@@ -95,7 +89,7 @@ impl Fifo {
         let first_waiting = untouched.front().map(|it| it.first());
         let head = received.front().copied().or(first_waiting);
         let head = head.ok_or(DecodeError::Impossible("empty message group"))?;
-        if self.by_key.contains_key(key) {
+        if self.find_slot(key).is_some() {
             return Err(DecodeError::Impossible("message group twice"));
         }
         let slot = self.slot(key, head);
@@ -124,7 +118,7 @@ impl Fifo {
         self.check_transferred()?;
         self.sizes.check(self.untouched(), self.tracked.names())?;
         let (mut received, mut untouched, mut ranges) = (0, 0, 0);
-        for (slot, group) in (0u32..).zip(&self.groups) {
+        for (slot, group) in (0u32..).zip(self.groups.iter()) {
             let Some(group) = group else { continue };
             self.check_group(slot, group)?;
             received += group.received.len();
@@ -189,7 +183,7 @@ impl Fifo {
         if !names.is_sorted() || names.first() != Some(&group.indexed_head) {
             return Err("a group is indexed by its oldest message");
         }
-        let filed = self.by_key.get(&group.key) == Some(&slot)
+        let filed = self.find_slot(&group.key) == Some(slot)
             && self.oldest.get(group.indexed_head) == Some(slot)
             && group
                 .turn
@@ -207,12 +201,12 @@ impl Fifo {
     /// of a group.
     fn check_delayed(&self) -> Result<(), &'static str> {
         let mut listed: BTreeMap<(u64, u32), u64> = BTreeMap::new();
-        for delayed in &self.delayed {
+        for delayed in self.delayed.iter() {
             *listed.entry((delayed.sent_at, delayed.group)).or_default() +=
                 u64::from(delayed.messages);
         }
         let mut existing: BTreeMap<(u64, u32), u64> = BTreeMap::new();
-        for (slot, group) in (0u32..).zip(&self.groups) {
+        for (slot, group) in (0u32..).zip(self.groups.iter()) {
             for range in group.iter().flat_map(|group| group.untouched.iter()) {
                 *existing.entry((range.sent_at(), slot)).or_default() += range.messages();
             }

@@ -7,7 +7,7 @@ use crate::ids::PackedName;
 use crate::messages::untouched::UntouchedMessages;
 
 /// The messages of one message group, oldest first: received ones, then untouched ones.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Group {
     pub key: Arc<str>,
     pub received: VecDeque<PackedName>,

@@ -7,6 +7,7 @@ use super::Fifo;
 use super::group::Group;
 use crate::ids::PackedName;
 use crate::messages::untouched::UntouchedMessages;
+use crate::shared::{KeyHash, SharedDeque};
 
 impl Fifo {
     pub(super) fn group(&self, slot: u32) -> &Group {
@@ -21,11 +22,17 @@ impl Fifo {
             .expect("a slot in use has its group")
     }
 
+    /// The slot of the message group `key`, if it has messages.
+    pub(super) fn find_slot(&self, key: &str) -> Option<u32> {
+        let mut candidates = self.by_key.candidates(KeyHash::of(key));
+        candidates.find(|slot| *self.group(*slot).key == *key)
+    }
+
     /// The slot of the message group `key`. A new group is added with `head` as its oldest message,
     /// which the caller adds.
     pub(super) fn slot(&mut self, key: &str, head: PackedName) -> u32 {
-        if let Some(slot) = self.by_key.get(key) {
-            return *slot;
+        if let Some(slot) = self.find_slot(key) {
+            return slot;
         }
         let key: Arc<str> = key.into();
         let group = Group {
@@ -35,19 +42,19 @@ impl Fifo {
             indexed_head: head,
             turn: None,
         };
-        let slot = match self.free_slots.pop() {
+        let slot = match self.free_slots.pop_back() {
             Some(slot) => {
                 self.groups[slot as usize] = Some(group);
                 slot
             }
             None => {
-                self.groups.push(Some(group));
+                self.groups.push_back(Some(group));
                 u32::try_from(self.groups.len() - 1).expect("memory ends before 2^32 groups")
             }
         };
         self.oldest.insert(head, slot);
         self.key_bytes += key.len();
-        self.by_key.insert(key, slot);
+        self.by_key.insert(KeyHash::of(&key), slot);
         slot
     }
 
@@ -95,14 +102,16 @@ impl Fifo {
             self.remove_group(slot);
             return;
         };
-        let indexed_head = std::mem::replace(&mut self.group_mut(slot).indexed_head, head);
+        let Group {
+            indexed_head, turn, ..
+        } = *self.group(slot);
         if indexed_head != head {
+            self.group_mut(slot).indexed_head = head;
             self.oldest.remove(indexed_head);
             self.oldest.insert(head, slot);
             self.expiries.resume(head);
         }
         let ready = self.is_ready(slot, now);
-        let turn = self.group(slot).turn;
         if turn.is_some() && ready && !behind {
             return;
         }
@@ -123,12 +132,12 @@ impl Fifo {
                 self.turns.remove(turn);
             }
             self.key_bytes -= group.key.len();
-            self.by_key.remove(&group.key);
-            self.free_slots.push(slot);
+            self.by_key.remove(KeyHash::of(&group.key), slot);
+            self.free_slots.push_back(slot);
         }
-        if self.by_key.is_empty() {
-            self.groups = Vec::new();
-            self.free_slots = Vec::new();
+        if self.by_key.len() == 0 {
+            self.groups = SharedDeque::default();
+            self.free_slots = SharedDeque::default();
         }
     }
 }

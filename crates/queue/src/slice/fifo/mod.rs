@@ -23,7 +23,7 @@ mod receive;
 mod removal;
 mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::descriptor::DeduplicationScope;
@@ -34,6 +34,7 @@ use crate::messages::sizes::Sizes;
 use crate::messages::tracked::{TRACKED_BYTES, TrackedMessage, TrackedMessages};
 use crate::messages::transferred::{Transferred, TransferredMessages};
 use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange};
+use crate::shared::{HashIndex, SharedDeque};
 use crate::slice::dead_lettering::{CarriedOptions, RemovedMessage};
 use crate::slice::deduplication::Deduplication;
 use crate::slice::receive_attempts::Attempts;
@@ -49,7 +50,7 @@ struct Delayed {
 }
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Fifo {
     pub scope: DeduplicationScope,
     pub deduplication: Deduplication,
@@ -62,13 +63,13 @@ pub(crate) struct Fifo {
     transferred: TransferredMessages,
     sizes: Sizes,
     /// Message groups by slot; slots are reused and mean nothing outside this value.
-    groups: Vec<Option<Group>>,
-    free_slots: Vec<u32>,
-    by_key: BTreeMap<Arc<str>, u32>,
+    groups: SharedDeque<Option<Group>>,
+    free_slots: SharedDeque<u32>,
+    by_key: HashIndex<u32>,
     turns: ChunkedMap<u64, u32>,
     next_turn: u64,
     oldest: ChunkedMap<PackedName, u32>,
-    delayed: VecDeque<Delayed>,
+    delayed: SharedDeque<Delayed>,
     delayed_messages: u64,
     untouched_messages: u64,
     ranges: usize,
@@ -87,13 +88,13 @@ impl Fifo {
             tracked: TrackedMessages::default(),
             transferred: TransferredMessages::default(),
             sizes: Sizes::default(),
-            groups: Vec::new(),
-            free_slots: Vec::new(),
-            by_key: BTreeMap::new(),
+            groups: SharedDeque::default(),
+            free_slots: SharedDeque::default(),
+            by_key: HashIndex::default(),
             turns: ChunkedMap::default(),
             next_turn: 0,
             oldest: ChunkedMap::default(),
-            delayed: VecDeque::new(),
+            delayed: SharedDeque::default(),
             delayed_messages: 0,
             untouched_messages: 0,
             ranges: 0,
@@ -360,7 +361,7 @@ impl Fifo {
         self.delay_ms = delay_ms;
         self.delayed_messages = 0;
         let mut delayed = Vec::new();
-        for (slot, group) in (0u32..).zip(&self.groups) {
+        for (slot, group) in (0u32..).zip(self.groups.iter()) {
             for range in group.iter().flat_map(|group| group.untouched.iter()) {
                 if range.sent_at().saturating_add(delay_ms) > now {
                     let messages = range.messages() as u32;
@@ -375,7 +376,7 @@ impl Fifo {
             }
         }
         delayed.sort_unstable_by_key(|delayed| delayed.first);
-        self.delayed.clear();
+        self.delayed = SharedDeque::default();
         delayed.into_iter().for_each(|delayed| self.delay(delayed));
         let heads: Vec<u32> = self.oldest.iter().map(|(_, slot)| slot).collect();
         heads

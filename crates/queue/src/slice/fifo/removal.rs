@@ -8,7 +8,7 @@ use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
 impl Fifo {
     /// Removes a message of the message group `key`. The group goes on with its next message.
     pub fn remove(&mut self, name: PackedName, key: &str, now: u64) -> Option<RemovedMessage> {
-        let slot = *self.by_key.get(key)?;
+        let slot = self.find_slot(key)?;
         let removed = self.take_out_of(slot, name, now)?;
         self.reindex(slot, now, false);
         Some(removed)
@@ -64,7 +64,7 @@ impl Fifo {
     /// Removes an untouched message, which its group no longer has, from the delayed ones, if it is one.
     fn forget_delay(&mut self, slot: u32, name: PackedName, sent_at: u64) {
         let from = self.delayed.partition_point(|it| it.sent_at < sent_at);
-        let sent_then = self.delayed.range(from..);
+        let sent_then = self.delayed.iter_from(from);
         let sent_then = sent_then.take_while(|it| it.sent_at == sent_at);
         let with_it = (from..)
             .zip(sent_then)

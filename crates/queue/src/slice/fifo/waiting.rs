@@ -27,7 +27,7 @@ impl Fifo {
 
     /// The same of one message group.
     pub fn waiting_in(&self, key: &str, after: After, max: usize, now: u64) -> Vec<Found> {
-        let Some(slot) = self.by_key.get(key).copied() else {
+        let Some(slot) = self.find_slot(key) else {
             return Vec::new();
         };
         let head = self.group(slot).indexed_head;

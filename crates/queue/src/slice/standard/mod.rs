@@ -36,7 +36,7 @@ use crate::slice::fair::{Candidates, FairGroups, NoisyCounts};
 const TRANSFERRED_AGE_BYTES: usize = 16 * 8 / 7;
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Standard {
     /// The priority of all its messages; a slice has one `Standard` for each priority in use.
     pub priority: Priority,
