@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_metadata::{GroupKey, Metadata};
 use hikyaku_queue::{Partition, PartitionId};
-use hikyaku_raft::{LiveRun, Machine, MachineError};
+use hikyaku_raft::{DropInBackground, Encoder, LiveRun, Machine, MachineError};
 
 use crate::ports::ApplyObserver;
 
@@ -34,6 +34,7 @@ pub fn group_of(partition: PartitionId) -> u64 {
 }
 
 /// The state machine of a partition, and its observer.
+#[derive(Clone)]
 pub struct PartitionMachine(pub Partition, pub Option<Arc<dyn ApplyObserver>>);
 
 impl Machine for PartitionMachine {
@@ -44,6 +45,7 @@ impl Machine for PartitionMachine {
         if let Some(observer) = &self.1 {
             observer.applied(self.0.id(), index, head, &outcomes);
         }
+        drop(self.0.take_garbage().map(DropInBackground::new));
         Ok(outcomes)
     }
 
@@ -60,6 +62,11 @@ impl Machine for PartitionMachine {
 
     fn encode(&self) -> Vec<u8> {
         self.0.encode()
+    }
+
+    fn capture(&self) -> Encoder {
+        let captured = self.clone();
+        Box::new(move || (captured.live_runs(), captured.encode()))
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<(), MachineError> {

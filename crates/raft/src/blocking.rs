@@ -42,6 +42,7 @@ pub struct DropInBackground<T> {
 }
 
 impl<T: Send + 'static> DropInBackground<T> {
+    /// Wraps a value. In a simulation and outside a runtime it is freed in place.
     pub fn new(value: T) -> Self {
         Self {
             value: Some(value),
@@ -56,6 +57,12 @@ impl<T> Deref for DropInBackground<T> {
 
     fn deref(&self) -> &T {
         self.value.as_ref().expect("taken only when dropped")
+    }
+}
+
+impl AsRef<[u8]> for DropInBackground<Vec<u8>> {
+    fn as_ref(&self) -> &[u8] {
+        self.as_slice()
     }
 }
 

@@ -31,13 +31,14 @@ mod snapshot;
 mod tick;
 mod transport;
 
+pub use blocking::DropInBackground;
 pub use config::RaftConfig;
 pub use group::open::{DropGroupError, GroupSpec, OpenGroupError};
 pub use group::{Applied, Barrier, BodiesRead, Group, Leadership, ProposeError, Submitted};
 /// A run of live bodies, as [`Machine::live_runs`] gives them; why a body cannot be read; and the space on
 /// a node's disk.
 pub use hikyaku_storage::{DiskSpace, LiveRun, ReadError, SpaceLevel};
-pub use machine::{DatedTime, FollowerClock, GroupClock, Machine, MachineError};
+pub use machine::{DatedTime, Encoder, FollowerClock, GroupClock, Machine, MachineError};
 pub use members::view::{Members, Replica};
 pub use members::{MembersError, TransferError};
 pub use node::RaftNode;

@@ -19,6 +19,13 @@ pub trait Machine: Send + 'static {
     /// The whole state without bodies, in the machine's own versioned encoding.
     fn encode(&self) -> Vec<u8>;
 
+    /// Captures the state for a checkpoint. Apply waits for this call, but not for the encoder. The default encodes at
+    /// once, which suits a machine that has no cheaper copy.
+    fn capture(&self) -> Encoder {
+        let encoded = (self.live_runs(), self.encode());
+        Box::new(move || encoded)
+    }
+
     /// Replaces the state by an encoded one.
     fn restore(&mut self, state: &[u8]) -> Result<(), MachineError>;
 
@@ -26,6 +33,9 @@ pub trait Machine: Send + 'static {
     /// start from. The machine moves its counters past those that lost entries may have used.
     fn begin_incarnation(&mut self) {}
 }
+
+/// Returns [`Machine::live_runs`] and [`Machine::encode`] of a captured state.
+pub type Encoder = Box<dyn FnOnce() -> (Vec<LiveRun>, Vec<u8>)>;
 
 /// An entry or checkpoint that the machine cannot read.
 #[derive(Debug, thiserror::Error)]

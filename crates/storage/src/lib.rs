@@ -28,7 +28,7 @@ mod types;
 
 pub use catalogue::{Catalogue, CatalogueError, CatalogueStore, MemoryCatalogue, Pairs};
 pub use checkpoint::install::Install;
-pub use checkpoint::pin::SnapshotPin;
+pub use checkpoint::pin::{CheckpointPin, SnapshotPin};
 pub use config::{ConfigError, FIRST_SEGMENT_MIN, LogConfig};
 pub use disk::fault::{Fault, Operation};
 pub use disk::real::RealDisk;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::PartitionId;
-use hikyaku_raft::ReadError;
+use hikyaku_raft::{DropInBackground, ReadError};
 
 use super::cluster_view::ClusterView;
 use super::inventory::INVENTORY_LIMIT;
@@ -45,8 +45,8 @@ impl ClusterView {
                 (machine.0.applied().index, state.unwrap_or_default())
             });
             let (index, state) = encoded.await;
-            self.snapshots
-                .begin((group, index), state.into(), page_bytes)
+            let state = Bytes::from_owner(DropInBackground::new(state));
+            self.snapshots.begin((group, index), state, page_bytes)
         };
         wire::BackupSnapshotResponse {
             served: true,

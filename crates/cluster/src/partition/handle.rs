@@ -151,7 +151,6 @@ impl PartitionHandle {
         };
         let read = self.group.read_bodies_while(&names, admit).await;
         let count = read.bodies.len();
-        self.group.wait_for_encoding().await;
         // The time of the send, if a move task sent the message, and the time of the first receive.
         let dates: Vec<(Option<u64>, u64)> = self.group.with_machine(|machine| {
             let day = |at: u64| at.saturating_add_signed(machine.0.day_offset_ms(at));

@@ -2,7 +2,7 @@
 //!
 //! The machine's state lives in memory; what makes it durable is the log plus the newest checkpoint.
 //! One lock guards machine, applied log id, membership and terms, so that a checkpoint always shows
-//! all four at the same entry. It is held for one entry, or for the encoding of a checkpoint, and
+//! all four at the same entry. It is held for one entry, or for [`Machine::capture`], and
 //! never across an await.
 
 use std::io;
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{
-    Checkpoint, CheckpointError, GroupLog, Install, LeaderId, SnapshotPin, Work,
+    Checkpoint, CheckpointError, CheckpointPin, GroupLog, Install, LeaderId, SnapshotPin, Work,
 };
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
@@ -50,10 +50,8 @@ const SUPERSEDED: &str = "the group was reopened";
 /// A machine and what belongs to it at the same entry.
 pub struct HostedMachine<M> {
     state: DropInBackground<Mutex<HostedState<M>>>,
-    /// A checkpoint is encoded, which takes longer the more messages there are.
-    is_encoding: watch::Sender<bool>,
-    /// Read-locked by threads that block on `state`, write-locked during an encoding. So no runtime thread is blocked
-    /// behind an encoding, not even one that began to wait before it.
+    /// Read-locked by threads that block on `state`, write-locked during a capture. So no runtime thread is blocked
+    /// behind a slow capture, not even one that began to wait before it.
     short_waits: RwLock<()>,
     /// Held while something on the disk beside the log is changed, so that a core that was replaced ends
     /// what it has begun before the next one reads it.
@@ -75,24 +73,6 @@ struct HostedState<M> {
     generation: u64,
 }
 
-impl<M: Machine> HostedState<M> {
-    fn checkpoint(&mut self, history_from: u64) -> Option<Checkpoint> {
-        let id = codec::log_id_to_storage(self.applied.as_ref()?);
-        let live = self.machine.live_runs();
-        let oldest = live
-            .first()
-            .map_or(id.index, |run| run.first_index.min(id.index));
-        self.leaders.forget_below(oldest.min(history_from));
-        Some(Checkpoint {
-            id,
-            meta: encode_membership(&self.membership),
-            leaders: self.leaders.starts().to_vec(),
-            live,
-            state: self.machine.encode().into(),
-        })
-    }
-}
-
 impl<M: Machine> HostedMachine<M> {
     pub fn new(make: Box<dyn Fn() -> M + Send + Sync>) -> Self {
         let state = HostedState {
@@ -104,7 +84,6 @@ impl<M: Machine> HostedMachine<M> {
         };
         Self {
             state: DropInBackground::new(Mutex::new(state)),
-            is_encoding: watch::Sender::new(false),
             short_waits: RwLock::default(),
             turn: Mutex::default(),
             applied: watch::Sender::default(),
@@ -116,26 +95,6 @@ impl<M: Machine> HostedMachine<M> {
 
     pub fn with_machine<R>(&self, read: impl FnOnce(&M) -> R) -> R {
         read(&self.lock().machine)
-    }
-
-    pub async fn wait_for_encoding(&self) {
-        if *self.is_encoding.borrow() {
-            // The sender is held here, so the wait cannot fail.
-            self.is_encoding.subscribe().wait_for(|it| !it).await.ok();
-        }
-    }
-
-    /// Reads the whole state, which takes long. Blocks.
-    pub fn encoding<R>(&self, read: impl FnOnce(&M) -> R) -> R {
-        self.while_encoding(|state| read(&state.machine))
-    }
-
-    fn while_encoding<R>(&self, work: impl FnOnce(&mut HostedState<M>) -> R) -> R {
-        self.is_encoding.send_replace(true);
-        let _long = self.short_waits.write();
-        let result = work(&mut self.lock());
-        self.is_encoding.send_replace(false);
-        result
     }
 
     fn put(&self, generation: u64, checkpoint: Option<&Checkpoint>) -> io::Result<()> {
@@ -214,7 +173,6 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
         let _turn = self.turn();
         self.state.clear_poison();
         self.short_waits.clear_poison();
-        self.is_encoding.send_replace(false);
         let generation = self.lock().generation + 1;
         self.put(generation, checkpoint)?;
         Ok(generation)
@@ -284,7 +242,29 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
 
     fn checkpoint(&self) -> Option<Checkpoint> {
         let history_from = self.history().first_index();
-        self.while_encoding(|state| state.checkpoint(history_from))
+        let (id, meta, mut leaders, encoder) = {
+            let _long = self.short_waits.write();
+            let state = self.lock();
+            (
+                codec::log_id_to_storage(state.applied.as_ref()?),
+                encode_membership(&state.membership),
+                Leaders::from_starts(state.leaders.starts().to_vec()),
+                state.machine.capture(),
+            )
+        };
+        let (live, state) = encoder();
+        let oldest_body = live.first().map_or(id.index, |run| run.first_index);
+        let needed_from = oldest_body.min(id.index).min(history_from);
+        leaders.forget_below(needed_from);
+        // Later entries cannot revive an older body.
+        self.lock().leaders.forget_below(needed_from);
+        Some(Checkpoint {
+            id,
+            meta,
+            leaders: leaders.starts().to_vec(),
+            live,
+            state: state.into(),
+        })
     }
 
     fn lacks_space(&self) -> &AtomicBool {
@@ -333,8 +313,9 @@ pub struct StateMachine {
 
 /// A snapshot on its way: bodies are read and written by the transport, piece by piece.
 pub enum SnapshotData {
-    /// To be sent: a checkpoint of this node, held against reclaim.
-    Pinned(SnapshotPin),
+    /// To be sent: a checkpoint of this node, held against reclaim. The sender loads it, because apply waits
+    /// for `get_current_snapshot`.
+    Pinned(CheckpointPin),
     /// The state before the first entry.
     Empty,
     /// Received: its bodies are already durable here, the checkpoint is not yet in force.
@@ -403,7 +384,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let (install, checkpoint) = match snapshot {
                 SnapshotData::Empty => return machine.install(generation, None),
                 SnapshotData::Received(received) => (received.install, received.checkpoint),
-                SnapshotData::Pinned(pin) => copy_bodies(&pin, &log)?,
+                SnapshotData::Pinned(pin) => {
+                    copy_bodies(&pin.load().map_err(io::Error::other)?, &log)?
+                }
             };
             let mut install = Some(install);
             machine.in_turn(generation, &mut || {
@@ -512,10 +495,10 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     }
 }
 
-fn snapshot_of(pin: SnapshotPin) -> io::Result<MachineSnapshot> {
+fn snapshot_of(pin: CheckpointPin) -> io::Result<MachineSnapshot> {
     let meta = SnapshotMeta {
-        last_log_id: Some(codec::log_id_from_storage(pin.checkpoint().id)),
-        last_membership: decode_membership(&pin.checkpoint().meta)?,
+        last_log_id: Some(codec::log_id_from_storage(pin.id())),
+        last_membership: decode_membership(pin.meta())?,
     };
     Ok(Snapshot {
         meta,

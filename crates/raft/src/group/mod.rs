@@ -367,19 +367,16 @@ impl<M: Machine> Group<M> {
         self.hosted.with_machine(read)
     }
 
-    /// Reads from the machine on a blocking thread, for work that takes as long as a checkpoint. Apply waits meanwhile.
+    /// Runs work that takes as long as a checkpoint on a blocking thread, with a clone of the machine. Apply goes on.
     pub async fn encode_with<R: Send + 'static>(
         &self,
         read: impl FnOnce(&M) -> R + Send + 'static,
-    ) -> R {
-        let hosted = Arc::clone(&self.hosted);
-        on_disk(self.core.work, move || hosted.encoding(read)).await
-    }
-
-    /// Waits while a checkpoint is encoded. [`Group::with_machine`] blocks its whole task meanwhile, so a task that also
-    /// serves other groups calls this first.
-    pub async fn wait_for_encoding(&self) {
-        self.hosted.wait_for_encoding().await;
+    ) -> R
+    where
+        M: Clone,
+    {
+        let machine = self.with_machine(M::clone);
+        on_disk(self.core.work, move || read(&machine)).await
     }
 
     /// The bodies of applied messages by index and ordinal, from memory or by one checked read each;
@@ -397,7 +394,6 @@ impl<M: Machine> Group<M> {
         names: &[(u64, u32)],
         mut admit: impl FnMut(usize) -> Option<P> + Send + 'static,
     ) -> BodiesRead<P> {
-        self.wait_for_encoding().await;
         let log = self.core.log.clone();
         let cached = names.iter().all(|(index, _)| log.body_cached(*index));
         let wanted: Vec<(LogId, u32)> = names

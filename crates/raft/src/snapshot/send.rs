@@ -8,12 +8,13 @@ use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_client::PeerClient;
 use hikyaku_proto::node::snapshot_chunk::Part;
 use hikyaku_proto::node::snapshot_progress::Progress;
-use hikyaku_storage::Work;
+use hikyaku_storage::{CheckpointError, Work};
 use tokio::sync::{Semaphore, mpsc};
 use tonic::{Status, Streaming};
 
 use super::failures::{Failures, SnapshotFailure};
 use super::source::{Position, Source, SourceError};
+use crate::blocking::{DropInBackground, on_disk};
 use crate::config::{RaftConfig, STALL_TIMEOUT};
 use crate::consensus::state_machine::SnapshotData;
 use crate::transport::connection::ConnectError;
@@ -25,8 +26,7 @@ const PIECES_AHEAD: usize = 2;
 /// The size at which a piece is closed. After an interruption, only the pieces in flight are sent again.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// openraft reads the checkpoint again after each failure, and the group applies nothing meanwhile. The pause after a
-/// failure keeps these reads below this rate.
+/// The checkpoint is read again after each failure. The pause after a failure keeps these reads below this rate.
 const REREAD_BYTES_PER_SECOND: f64 = 32e6;
 
 /// The rest before a lost transfer goes on.
@@ -65,6 +65,8 @@ pub enum SendError {
     Stalled(Duration),
     #[error(transparent)]
     Source(#[from] SourceError),
+    #[error(transparent)]
+    Checkpoint(#[from] CheckpointError),
     #[error("a snapshot that is being received cannot be sent")]
     NotOurs,
 }
@@ -78,7 +80,7 @@ impl SendError {
             | Self::Lost(_)
             | Self::Ended
             | Self::Stalled(_) => true,
-            Self::Refused(_) | Self::Source(_) | Self::NotOurs => false,
+            Self::Refused(_) | Self::Source(_) | Self::Checkpoint(_) | Self::NotOurs => false,
         }
     }
 
@@ -119,7 +121,13 @@ impl Sender {
         data: SnapshotData,
     ) -> Result<wire::Vote, SendError> {
         let pin = match data {
-            SnapshotData::Pinned(pin) => Some(Arc::new(pin)),
+            SnapshotData::Pinned(pin) => {
+                let loaded = on_disk(self.work, move || pin.load()).await;
+                let loaded = loaded
+                    .map_err(SendError::from)
+                    .inspect_err(|error| self.report(manifest.group, node, error))?;
+                Some(Arc::new(DropInBackground::new(loaded)))
+            }
             SnapshotData::Empty => None,
             SnapshotData::Received(_) => return Err(SendError::NotOurs),
         };

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::state_pieces;
-use crate::blocking::on_disk;
+use crate::blocking::{DropInBackground, on_disk};
 
 /// Most bodies in a piece: each may cost a disk read.
 const PIECE_BODIES: usize = 1_024;
@@ -19,7 +19,7 @@ const PIECE_BODIES: usize = 1_024;
 /// What is sent, and how fast.
 pub struct Source {
     /// `None` for the state before the first entry.
-    pub pin: Option<Arc<SnapshotPin>>,
+    pub pin: Option<Arc<DropInBackground<SnapshotPin>>>,
     pub work: Work,
     pub bytes_per_second: u64,
     pub piece_bytes: usize,
@@ -186,7 +186,9 @@ mod tests {
         };
         log.begin_install().finish(checkpoint).unwrap();
         let mut source = Source {
-            pin: Some(Arc::new(log.pin().unwrap())),
+            pin: Some(Arc::new(DropInBackground::new(
+                log.pin().unwrap().load().unwrap(),
+            ))),
             work: Work::Task,
             bytes_per_second: 1 << 20,
             piece_bytes: 1_000,

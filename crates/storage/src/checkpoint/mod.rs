@@ -32,8 +32,9 @@ const PARTS: usize = 4;
 const HEADER_BYTES: usize = 48 + PARTS * 12;
 const TEMPORARY: &str = "new.tmp";
 
-/// A large state is synced in steps of this size, so that a sync of the log never queues behind all of it.
-const SYNC_BYTES: usize = 8 << 20;
+/// A large file is synced in steps of this size, so that a sync of the log never queues behind all of it.
+/// One takes 8 ms on a volume that writes 125 MiB/s.
+const SYNC_BYTES: usize = 1 << 20;
 
 pub(crate) fn group_dir(group: GroupId) -> String {
     format!("{CHECKPOINT_DIR}/{group}")
@@ -102,17 +103,17 @@ pub(crate) fn write(
     let live = live_bodies::encode(&checkpoint.live);
     let parts: [&[u8]; PARTS] = [&checkpoint.meta, &leaders, &live, &checkpoint.state];
     let header = encode_header(group, checkpoint.id, &parts);
-    let mut steps = checkpoint.state.chunks(SYNC_BYTES);
-    let first = vec![
-        &header[..],
-        parts[0],
-        parts[1],
-        parts[2],
-        steps.next().unwrap_or_default(),
-    ];
+    let sections = std::iter::once(&header[..]).chain(parts);
+    let mut pieces = sections
+        .flat_map(|section| section.chunks(SYNC_BYTES))
+        .peekable();
     let mut offset = 0;
-    for step in std::iter::once(first).chain(steps.map(|step| vec![step])) {
-        let mut slices: Vec<IoSlice<'_>> = step.iter().copied().map(IoSlice::new).collect();
+    while pieces.peek().is_some() {
+        let (mut slices, mut bytes) = (Vec::new(), 0);
+        while let Some(piece) = pieces.next_if(|piece| bytes + piece.len() <= SYNC_BYTES) {
+            bytes += piece.len();
+            slices.push(IoSlice::new(piece));
+        }
         if let Err(error) = write_all_at(&*file, &mut slices, offset) {
             drop(file);
             // The space is wanted back; a leftover is overwritten by the next checkpoint anyway.
@@ -120,7 +121,7 @@ pub(crate) fn write(
             return Err(WriteError::Refused(error));
         }
         file.sync_data().map_err(WriteError::Broken)?;
-        offset += step.iter().map(|part| part.len() as u64).sum::<u64>();
+        offset += bytes as u64;
     }
     disk.rename(&temporary, &path(group, checkpoint.id))
         .map_err(WriteError::Broken)?;
@@ -239,6 +240,11 @@ pub(crate) fn read(disk: &dyn Disk, group: GroupId, id: LogId) -> io::Result<Opt
         live,
         state,
     }))
+}
+
+/// Reads only [`Checkpoint::meta`]. `Ok(None)` means that it is damaged.
+pub(crate) fn read_meta(disk: &dyn Disk, group: GroupId, id: LogId) -> io::Result<Option<Bytes>> {
+    Opened::open(disk, group, id)?.map_or(Ok(None), |opened| opened.part(0))
 }
 
 /// Whether all of a checkpoint is right, read piece by piece; `pace` is called with the bytes read.

@@ -13,50 +13,75 @@ use std::sync::Arc;
 ///
 /// While it is held, `GroupLog::checkpoint_ids` lists the checkpoint, so that the log after it is
 /// not purged either.
-pub struct SnapshotPin {
+pub struct CheckpointPin {
     engine: Arc<Engine>,
     group: GroupId,
     incarnation: u64,
+    id: LogId,
+    meta: Bytes,
+}
+
+/// A [`CheckpointPin`] whose checkpoint is in memory.
+pub struct SnapshotPin {
+    pin: CheckpointPin,
     checkpoint: Checkpoint,
     live: LiveSet,
 }
 
-impl SnapshotPin {
+impl CheckpointPin {
     pub(crate) fn new(
-        engine: Arc<Engine>,
+        engine: &Arc<Engine>,
         group: GroupId,
         incarnation: u64,
-    ) -> Result<SnapshotPin, CheckpointError> {
+    ) -> Result<Self, CheckpointError> {
+        let shared = &engine.shared;
         loop {
-            let id = engine
-                .shared
+            let id = shared
                 .pin(group, incarnation)
                 .ok_or(CheckpointError::None(group))?;
-            let error = match checkpoint::read(engine.shared.disk(), group, id) {
-                Ok(Some(checkpoint)) => {
-                    let live = LiveSet::new(&checkpoint.live);
-                    return Ok(SnapshotPin {
-                        engine,
-                        group,
-                        incarnation,
-                        checkpoint,
-                        live,
-                    });
-                }
-                Ok(None) => None,
-                Err(error) => Some(error),
+            let mut pin = Self {
+                engine: Arc::clone(engine),
+                group,
+                incarnation,
+                id,
+                meta: Bytes::new(),
             };
-            if error.is_none() {
-                // The older one is as good, with the log after it.
-                engine.shared.drop_damaged(group, id);
+            if let Some(meta) = checkpoint::read_meta(shared.disk(), group, id)? {
+                pin.meta = meta;
+                return Ok(pin);
             }
-            engine.shared.unpin(group, incarnation, id);
-            if let Some(error) = error {
-                return Err(error.into());
-            }
+            // The older one is as good, with the log after it.
+            shared.drop_damaged(group, id);
         }
     }
 
+    /// See [`Checkpoint::id`].
+    pub fn id(&self) -> LogId {
+        self.id
+    }
+
+    /// See [`Checkpoint::meta`].
+    pub fn meta(&self) -> &[u8] {
+        &self.meta
+    }
+
+    /// Reads the whole checkpoint. If it is corrupted, the next pin holds the one before it. Blocks.
+    pub fn load(self) -> Result<SnapshotPin, CheckpointError> {
+        let (shared, group) = (&self.engine.shared, self.group);
+        let Some(checkpoint) = checkpoint::read(shared.disk(), group, self.id)? else {
+            shared.drop_damaged(group, self.id);
+            let what = format!("checkpoint {} is corrupted", self.id);
+            return Err(CheckpointError::Damaged { group, what });
+        };
+        Ok(SnapshotPin {
+            pin: self,
+            live: LiveSet::new(&checkpoint.live),
+            checkpoint,
+        })
+    }
+}
+
+impl SnapshotPin {
     /// The checkpoint that is held.
     pub fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
@@ -76,16 +101,19 @@ impl SnapshotPin {
                 Ok((
                     id,
                     ordinal,
-                    self.engine.shared.read_body(self.group, id, ordinal)?,
+                    self.pin
+                        .engine
+                        .shared
+                        .read_body(self.pin.group, id, ordinal)?,
                 ))
             })
     }
 }
 
-impl Drop for SnapshotPin {
+impl Drop for CheckpointPin {
     fn drop(&mut self) {
         self.engine
             .shared
-            .unpin(self.group, self.incarnation, self.checkpoint.id);
+            .unpin(self.group, self.incarnation, self.id);
     }
 }

@@ -190,6 +190,10 @@ impl Shared {
 
     /// Removes checkpoint files that nothing holds.
     pub(crate) fn remove_obsolete(&self) -> io::Result<()> {
+        // The reclaimer also prepares the writer's segments, and should not wait for a checkpoint without need.
+        if self.state().obsolete.is_empty() {
+            return Ok(());
+        }
         // A replica that comes after a dropped one may write a checkpoint of the same name.
         let _one_at_a_time = lock(&self.checkpointing);
         let mut state = self.state();

@@ -11,7 +11,7 @@ pub(crate) mod writer;
 mod zero_fill;
 
 use crate::checkpoint::install::Install;
-use crate::checkpoint::pin::SnapshotPin;
+use crate::checkpoint::pin::CheckpointPin;
 use crate::config::LogConfig;
 use crate::disk::Disk;
 use crate::disk::space::DiskSpace;
@@ -373,9 +373,10 @@ impl GroupLog {
             .unwrap_or_default()
     }
 
-    /// Holds the newest checkpoint, its live bodies and the log after it, for a snapshot. Blocks.
-    pub fn pin(&self) -> Result<SnapshotPin, CheckpointError> {
-        SnapshotPin::new(self.log.engine.clone(), self.id, self.incarnation)
+    /// Holds the newest checkpoint, its live bodies and the log after it, for a snapshot. Blocks, but reads only
+    /// the start of the file.
+    pub fn pin(&self) -> Result<CheckpointPin, CheckpointError> {
+        CheckpointPin::new(&self.log.engine, self.id, self.incarnation)
     }
 
     /// Begins to install a snapshot that another replica sends.

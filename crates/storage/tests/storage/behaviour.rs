@@ -245,7 +245,7 @@ fn a_pin_holds_its_checkpoint(place: &dyn Place) {
     group
         .write_checkpoint(checkpoint(id(1, 9), &[(3, 0), (3, 1), (8, 1)]))
         .unwrap();
-    let pin = group.pin().unwrap();
+    let pin = group.pin().unwrap().load().unwrap();
     for index in [19, 29, 39] {
         group
             .write_checkpoint(checkpoint(id(1, index), &[]))

@@ -41,7 +41,7 @@ fn live(group: &GroupLog, seed: u64, rounds: u64) {
             let oldest = group.checkpoint_ids()[0];
             durable(|done| group.purge(oldest, done));
             if random.below(4) == 0 {
-                let pin = group.pin().unwrap();
+                let pin = group.pin().unwrap().load().unwrap();
                 assert_eq!(pin.bodies(0, 0).map(Result::unwrap).count(), names.len());
             }
         }

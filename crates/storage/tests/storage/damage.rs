@@ -288,6 +288,23 @@ fn a_checkpoint_that_rots_is_replaced_by_a_new_one() {
 }
 
 #[test]
+fn a_pin_reads_the_state_only_when_it_is_loaded() {
+    let sim = filled();
+    for index in [40, 80] {
+        let mut at = checkpoint(id(1, index), &[]);
+        at.state = vec![7; 1_000].into();
+        sim.group().write_checkpoint(at).unwrap();
+    }
+    let path = with_extension(&sim.disk, ".ckpt")[1].clone();
+    sim.disk.flip_bit(&path, 900, 0);
+    let pin = sim.group().pin().unwrap();
+    assert_eq!(pin.id(), id(1, 80));
+    assert!(pin.load().is_err());
+    assert_eq!(sim.group().pin().unwrap().id(), id(1, 40));
+    assert_eq!(found(&sim, Grade::Checkpoint), 1);
+}
+
+#[test]
 fn a_snapshot_is_of_the_newest_checkpoint_that_is_whole() {
     let sim = filled();
     for index in [40, 80] {
@@ -296,7 +313,7 @@ fn a_snapshot_is_of_the_newest_checkpoint_that_is_whole() {
     }
     let path = with_extension(&sim.disk, ".ckpt")[1].clone();
     sim.disk.flip_bit(&path, 100, 0);
-    let pin = sim.group().pin().unwrap();
+    let pin = sim.group().pin().unwrap().load().unwrap();
     assert_eq!(pin.checkpoint().id, id(1, 40));
     assert_eq!(found(&sim, Grade::Checkpoint), 1);
 }

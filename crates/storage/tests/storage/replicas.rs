@@ -334,7 +334,7 @@ fn a_pin_of_a_dropped_replica_does_not_let_go_of_the_next_ones_checkpoint(place:
     first
         .write_checkpoint(checkpoint(id(1, 1), &[(0, 0)]))
         .unwrap();
-    let old = first.pin().unwrap();
+    let old = first.pin().unwrap().load().unwrap();
     first.forget().unwrap();
     let second = open_replica(&log, 2);
     written(
@@ -344,7 +344,7 @@ fn a_pin_of_a_dropped_replica_does_not_let_go_of_the_next_ones_checkpoint(place:
     second
         .write_checkpoint(checkpoint(id(1, 1), &[(0, 0)]))
         .unwrap();
-    let held = second.pin().unwrap();
+    let held = second.pin().unwrap().load().unwrap();
     newer(&second);
     second.write_checkpoint(checkpoint(id(1, 3), &[])).unwrap();
     drop(old);

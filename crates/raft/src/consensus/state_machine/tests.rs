@@ -1,9 +1,11 @@
+use std::sync::Weak;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use hikyaku_storage::LiveRun;
 
 use super::*;
+use crate::machine::Encoder;
 
 /// Is encoded only once another task has run.
 struct Slow {
@@ -46,18 +48,54 @@ async fn other_tasks_run_while_one_waits_for_a_checkpoint() {
     assert!(encoded.await.expect("no panic").is_some());
 }
 
-#[tokio::test]
-async fn a_task_can_do_other_work_while_it_waits_for_a_checkpoint() {
-    let (machine, begins, ran) = slow_machine();
-    let encoded = Arc::clone(&machine);
-    let encoded = tokio::task::spawn_blocking(move || encoded.checkpoint());
-    begins.recv().expect("a checkpoint is encoded");
-    let read = async {
-        machine.wait_for_encoding().await;
-        machine.with_machine(|_| ());
-    };
-    futures_util::future::join(read, async { ran.send(()).expect("awaited") }).await;
-    assert!(encoded.await.expect("no panic").is_some());
+/// Its encoder applies the next entry, of a new term, to the machine that hosts it.
+struct Overtaken(Weak<HostedMachine<Self>>);
+
+impl Machine for Overtaken {
+    type Reply = ();
+
+    fn apply(&mut self, _: u64, _: &[u8]) -> Result<(), MachineError> {
+        Ok(())
+    }
+    fn live_runs(&self) -> Vec<LiveRun> {
+        Vec::new()
+    }
+    fn encode(&self) -> Vec<u8> {
+        Vec::new()
+    }
+    fn capture(&self) -> Encoder {
+        let hosted = self.0.upgrade().expect("it is hosted");
+        Box::new(move || {
+            assert!(hosted.state.try_lock().is_ok(), "the lock is free");
+            hosted.apply(0, &first_of_term(2)).expect("applied");
+            (Vec::new(), b"captured".to_vec())
+        })
+    }
+    fn restore(&mut self, _: &[u8]) -> Result<(), MachineError> {
+        Ok(())
+    }
+}
+
+#[test]
+fn entries_are_applied_while_a_checkpoint_is_encoded_and_stay_out_of_it() {
+    let machine = Arc::new_cyclic(|hosted: &Weak<HostedMachine<Overtaken>>| {
+        let hosted = Weak::clone(hosted);
+        HostedMachine::new(Box::new(move || Overtaken(Weak::clone(&hosted))))
+    });
+    machine.apply(0, &first_of_term(1)).expect("applied");
+
+    let checkpoint = machine.checkpoint().expect("an entry was applied");
+
+    assert_eq!(checkpoint.state, "captured");
+    assert_eq!((checkpoint.id.index, checkpoint.leaders.len()), (1, 1));
+    assert_eq!(machine.leader_of(2).map(|leader| leader.term), Some(2));
+}
+
+fn first_of_term(term: u64) -> Entry {
+    Entry {
+        log_id: LogId::new(CommittedLeaderId::new(term), term),
+        payload: EntryPayload::Blank,
+    }
 }
 
 /// A machine with one entry, the signal that its encoding began, and the signal that lets it finish.
@@ -67,10 +105,6 @@ fn slow_machine() -> (Arc<HostedMachine<Slow>>, Receiver<()>, Sender<()>) {
     let parts = Mutex::new(Some(Slow { begun, other_ran }));
     let take = move || parts.lock().expect("no panic").take().expect("made once");
     let machine = Arc::new(HostedMachine::new(Box::new(take)));
-    let entry = Entry {
-        log_id: LogId::new(CommittedLeaderId::new(1), 1),
-        payload: EntryPayload::Blank,
-    };
-    machine.apply(0, &entry).expect("applied");
+    machine.apply(0, &first_of_term(1)).expect("applied");
     (machine, begins, ran)
 }
