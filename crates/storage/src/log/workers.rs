@@ -5,6 +5,7 @@
 use crate::log::engine::Engine;
 use crate::log::shared::lock;
 use crate::log::writer::Step;
+use crate::read::expiry::CacheExpiry;
 use crate::types::Work;
 use std::cell::Cell;
 use std::io;
@@ -206,8 +207,10 @@ fn reclaim_loop(engine: &Engine) {
         }
     };
     let interval = Duration::from_millis(shared.config.reclaim_interval_ms);
+    let mut cache_expiry = CacheExpiry::new();
     while !shared.stopping.load(Ordering::Acquire) && !shared.is_dead() {
         lock(&engine.reclaimer).run(shared, &pace);
+        cache_expiry.poll(shared);
         shared.reclaim_signal.wait_blocking(interval);
     }
 }
@@ -215,8 +218,10 @@ fn reclaim_loop(engine: &Engine) {
 async fn reclaim_task(engine: &Engine) {
     let shared = &engine.shared;
     let interval = Duration::from_millis(shared.config.reclaim_interval_ms);
+    let mut cache_expiry = CacheExpiry::new();
     while !shared.stopping.load(Ordering::Acquire) && !shared.is_dead() {
         lock(&engine.reclaimer).run(shared, &|_| {});
+        cache_expiry.poll(shared);
         shared.reclaim_signal.wait(interval).await;
     }
 }

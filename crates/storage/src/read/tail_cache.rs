@@ -98,6 +98,29 @@ impl TailCache {
         }
     }
 
+    /// Evicts and returns up to `max` published entries from before `sequence`.
+    pub(crate) fn evict_before(&mut self, sequence: Sequence, max: usize) -> Vec<Entry> {
+        let end = sequence.min(self.published);
+        let mut evicted = Vec::new();
+        while evicted.len() < max
+            && let Some(place) = self.ring.pop_front_if(|place| place.sequence < end)
+        {
+            if let Some(tail) = self.tails.get_mut(&place.group)
+                && let Some((_, entry)) = tail.pop_front_if(|(first, _)| *first == place.sequence)
+            {
+                self.bytes -= entry.weight();
+                evicted.push(entry);
+            }
+        }
+        if evicted.len() < max {
+            self.ring.shrink_to(self.ring.len() * 4);
+            for tail in self.tails.values_mut() {
+                tail.shrink_to(tail.len() * 4);
+            }
+        }
+        evicted
+    }
+
     /// Whether the entry is the first of its group's tail (older ones went before it).
     fn holds(&self, place: &CachedAt) -> bool {
         let first = self.tails.get(&place.group).and_then(VecDeque::front);
@@ -171,6 +194,16 @@ mod tests {
         assert_eq!(cache.bytes(), 0);
         cache.publish(cache.next_sequence());
         assert!(cache.ring.is_empty(), "stale places leave the ring");
+    }
+
+    #[test]
+    fn an_unpublished_entry_does_not_expire() {
+        let mut cache = TailCache::new(10_000);
+        (0..4).for_each(|index| cache.push(GROUP, entry(1, index, 10)));
+        cache.publish(3);
+        assert_eq!(cache.evict_before(4, 2).len(), 2);
+        assert_eq!(cache.evict_before(4, 2).len(), 1);
+        assert!(cache.get(GROUP, 3).is_some());
     }
 
     #[test]

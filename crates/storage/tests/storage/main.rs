@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a step that fails fails its test")]
 
 mod behaviour;
+mod cache_expiry;
 mod common;
 mod concurrent;
 mod crash;

@@ -1,0 +1,23 @@
+//! The cache of recent entries after a burst, in simulated time.
+
+use crate::common::{GROUP, body, entries_in, id, ignore};
+use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+#[tokio::test(start_paused = true)]
+async fn old_entries_leave_the_cache_and_stay_readable() {
+    let log = Log::open(Arc::new(SimDisk::new(1)), LogConfig::small(), Work::Task).unwrap();
+    let group = log.group(GROUP);
+    group.append(entries_in(1, 0..10, &[100]), ignore());
+    sleep(Duration::from_secs(40)).await;
+    group.append(entries_in(1, 10..20, &[100]), ignore());
+
+    sleep(Duration::from_secs(25)).await;
+    assert!(!group.body_cached(9) && group.body_cached(10));
+
+    sleep(Duration::from_secs(40)).await;
+    assert_eq!(log.stats().cache_bytes, 0);
+    assert_eq!(group.read_body(id(1, 19), 0).unwrap(), body(19, 0, 100));
+}
