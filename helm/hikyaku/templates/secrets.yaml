@@ -2,6 +2,7 @@
 Generated Secrets are rendered without data, which the controller adds, so no rollback or second render can change it.
 The objects stay in the manifest: Helm and pruning delete a Secret that leaves it.
 */}}
+{{- include "hikyaku.checkSecretChanges" . }}
 {{- $generatedKeys := list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" "sealing.key" "token" "metrics-token" "ca.crt" "tls.crt" "tls.key" }}
 {{- $migrates := include "hikyaku.migrates" . }}
 {{- range include "hikyaku.generatedSecrets" . | fromYamlArray }}
