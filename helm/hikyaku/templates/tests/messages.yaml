@@ -1,8 +1,9 @@
 {{- /*
-`helm test` sends, receives and deletes for a second, and fails if a message is lost. Where clients have a certificate of
-their own, it is for names outside of the cluster, and the nodes are asked how they are instead.
+`helm test` passes a message through a temporary queue. A client certificate from the values may lack the name of the
+Service, so the test then uses the admin port. Images before 0.11.0 lack the command.
 */}}
 {{- $name := include "hikyaku.name" . }}
+{{- $oldImage := not (include "hikyaku.rotatesPeers" .) }}
 {{- $clients := .Values.tls.clients }}
 {{- $pod := dict "root" . "component" "test" }}
 apiVersion: v1
@@ -17,32 +18,36 @@ metadata:
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
-    checkov.io/skip1: CKV_K8S_35=the command takes its secret from the environment alone, and ends after a second
+    checkov.io/skip1: CKV_K8S_35=the command takes its secret from the environment alone
     checkov.io/skip2: CKV_K8S_8=it runs once
     checkov.io/skip3: CKV_K8S_9=it receives no traffic
     {{- with (.Values.controller).podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   restartPolicy: Never
-  activeDeadlineSeconds: 120
+  activeDeadlineSeconds: 600
   {{- include "hikyaku.toolPod" $pod | nindent 2 }}
   containers:
     - name: test
-      {{- if and $clients.enabled $clients.secret }}
+      {{- if or $oldImage (and $clients.enabled $clients.secret) }}
+      {{- if $oldImage }}
       args: [cluster, status]
+      {{- else }}
+      args:
+        {{- include "hikyaku.kubernetesArgs" . | nindent 8 }}
+        - test
+      {{- end }}
       {{- include "hikyaku.operator" . | nindent 6 }}
   volumes: {{- include "hikyaku.operatorVolumes" $pod | nindent 4 }}
       {{- else }}
       args:
-        - bench
-        - --endpoint={{ include "hikyaku.url" . }}
-        - --seconds=5
-        - --warm-up=0
-        - --producers=1
-        - --consumers=1
+        {{- include "hikyaku.kubernetesArgs" . | nindent 8 }}
+        - test
+        - --endpoint-url={{ include "hikyaku.url" . }}
         {{- if $clients.enabled }}
-        - --ca=/etc/hikyaku/ca.crt
+        - --ca-file=/etc/hikyaku/ca.crt
         {{- end }}
       env:
+        - {name: AWS_REGION, value: {{ get .Values.config "region" | default "us-east-1" | quote }}}
         - name: AWS_ACCESS_KEY_ID
           value: {{ quote .Values.auth.accessKeyId }}
         - name: AWS_SECRET_ACCESS_KEY
