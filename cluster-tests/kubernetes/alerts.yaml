@@ -377,6 +377,33 @@ tests:
           - exp_labels: {severity: warning, namespace: n, release: stale}
             exp_annotations: {summary: stale has no recent successful backup}
 
+  - name: a verification has passed, has failed, has never passed, or is running
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku:backup_verification{namespace="n", cronjob="passed-verify", release="passed"}', values: 1x20}
+      - {series: 'kube_cronjob_status_last_schedule_time{namespace="n", cronjob="passed-verify"}', values: 100x20}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="n", cronjob="passed-verify"}', values: 200x20}
+      - {series: 'kube_cronjob_status_active{namespace="n", cronjob="passed-verify"}', values: 0x20}
+      - {series: 'hikyaku:backup_verification{namespace="n", cronjob="failed-verify", release="failed"}', values: 1x20}
+      - {series: 'kube_cronjob_status_last_schedule_time{namespace="n", cronjob="failed-verify"}', values: 100x20}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="n", cronjob="failed-verify"}', values: 50x20}
+      - {series: 'kube_cronjob_status_active{namespace="n", cronjob="failed-verify"}', values: 0x20}
+      - {series: 'hikyaku:backup_verification{namespace="n", cronjob="never-verify", release="never"}', values: 1x20}
+      - {series: 'kube_cronjob_status_last_schedule_time{namespace="n", cronjob="never-verify"}', values: 100x20}
+      - {series: 'kube_cronjob_status_active{namespace="n", cronjob="never-verify"}', values: 0x20}
+      - {series: 'hikyaku:backup_verification{namespace="n", cronjob="running-verify", release="running"}', values: 1x20}
+      - {series: 'kube_cronjob_status_last_schedule_time{namespace="n", cronjob="running-verify"}', values: 100x20}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="n", cronjob="running-verify"}', values: 50x20}
+      - {series: 'kube_cronjob_status_active{namespace="n", cronjob="running-verify"}', values: 1x20}
+    alert_rule_test:
+      - alertname: HikyakuBackupNotVerified
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: failed, cronjob: failed-verify}
+            exp_annotations: {summary: the verification of the latest backup of failed has failed}
+          - exp_labels: {severity: warning, namespace: n, release: never, cronjob: never-verify}
+            exp_annotations: {summary: the verification of the latest backup of never has failed}
+
   - name: one restore ends, and another does not
     interval: 1m
     input_series:

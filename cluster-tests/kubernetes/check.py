@@ -8,6 +8,7 @@ import argparse
 import difflib
 import functools
 import json
+import operator
 import re
 import subprocess
 import sys
@@ -50,6 +51,9 @@ REFUSED = {
     "topics.a.subscriptions.b/c.RawMessageDelivery=true": "b/c",
     "image.digest=latest": "digest",
     "ingress.enabled=true": "ingress.host",
+    "admin.ingress.enabled=true": "admin.ingress.host",
+    "admin.ingress.enabled=true,admin.ingress.host=a": "networkPolicy.admin",
+    "admin.ingress.enabled=true,admin.ingress.host=a,admin.service.enabled=false": "admin.service.enabled",
     "tls.clients.enabled=yes": "enabled",
     "fullnameOverride=Queues": "fullnameOverride",
     "traces.endpoint=collector:4317": "endpoint",
@@ -187,10 +191,12 @@ class Check:
     def backups(self) -> str:
         """The alert's limit exists only while backups are enabled, and no Job creates queues before a restore."""
         rules = [(name, it["spec"]["groups"]) for name, it in self.objects() if it["kind"] == "PrometheusRule"]
-        limits = {name: it for name, groups in rules for group in groups for it in group["rules"] if "record" in it}
+        limits = [(name, it) for name, groups in rules for group in groups for it in group["rules"] if "record" in it]
         labels = {"namespace": "letters", "release": "queues"}
         wanted = {"record": "hikyaku:backup_max_age_seconds", "expr": "vector(1209600)", "labels": labels}
-        if limits != {"backup-s3": wanted}:
+        cron_job = {**labels, "cronjob": "queues-verify"}
+        verification = {"record": "hikyaku:backup_verification", "expr": "vector(1)", "labels": cron_job}
+        if limits != [("backup-s3", wanted), ("backup-s3", verification)]:
             message = f"the recorded limits are {limits}"
             raise BrokenError(message)
         if "templates/queues.yaml" in self.renders["restore"]:
@@ -298,6 +304,13 @@ class Check:
         """The chart's README tells every value."""
         path = CHART / "README.md"
         rows = list(value_rows((CHART / "values.yaml").read_text()))
+        values = yaml.safe_load((CHART / "values.yaml").read_text())
+        for name in (row.split("`")[1] for row in rows):
+            try:
+                functools.reduce(operator.getitem, name.split("."), values)
+            except (KeyError, TypeError) as error:
+                message = f"the table names {name}, which is not a value"
+                raise BrokenError(message) from error
         table = "\n".join(["| value | default | |", "|---|---|---|", *rows])
         before, _, rest = path.read_text().partition("<!-- values -->\n")
         after = rest.partition("<!-- end of values -->")[2]
@@ -321,7 +334,7 @@ def value_rows(text: str) -> Iterator[str]:
     path: list[str] = []
     comment: list[str] = []
     for line in text.splitlines():
-        key = re.match(r"( *)([A-Za-z]+):(?: (.*))?$", line)
+        key = re.match(r"( *)(\w+):(?: (.*))?$", line)
         if line.strip().startswith("#"):
             comment.append(line.strip("# "))
         elif not key:

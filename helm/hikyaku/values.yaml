@@ -135,6 +135,18 @@ auth:
 admin:
   # Existing Secret with token (admin access) and metrics-token (Prometheus), at least 32 bytes each. Generated if empty.
   tokenSecret: ""
+  # The Service NAME-admin, for the admin API and the console. Allow its clients in networkPolicy.admin.
+  service:
+    enabled: true
+    annotations: {}
+  # An Ingress for that Service. The ingress controller must use HTTPS to reach it.
+  ingress:
+    enabled: false
+    className: ""
+    host: ""
+    # Secret with the host's certificate; the ingress controller's default certificate if empty.
+    tlsSecret: ""
+    annotations: {}
 
 # Traffic between nodes always uses TLS. Each certificate comes from a Secret or cert-manager, or is generated
 # once, valid for ten years. Renewed certificates are reloaded without a restart.
@@ -178,11 +190,13 @@ backup:
   # SHA-256 of the exported sealing key file; each Job checks it. Required unless auth.sealingKeySecret is set.
   sealingKeyChecksum: ""
   schedule: "17 * * * *"
-  # Time zone of the schedule, such as Europe/Berlin; that of the control plane if empty.
+  # Schedule of `hikyaku backup verify`, which reads the whole latest backup. Verification is disabled if empty.
+  verifySchedule: "32 3 * * *"
+  # Time zone of the schedules, such as Europe/Berlin; that of the control plane if empty.
   timeZone: ""
   # Age of the last successful backup at which HikyakuBackupTooOld fires. Keep it above the schedule's interval.
   maxAgeSeconds: 10800
-  # Time after which a backup Job is stopped.
+  # Time after which a backup or verification Job is stopped.
   timeoutSeconds: 21600
   # Number of backups to keep.
   keep: 24
@@ -221,7 +235,7 @@ networkPolicy:
   clients: []
   # Sources allowed to scrape queue metrics on the admin port, as NetworkPolicy `from` entries.
   monitoring: []
-  # Sources allowed to use the HTTP admin API on the admin port, as NetworkPolicy `from` entries.
+  # Sources allowed to use the admin API and the console, as NetworkPolicy `from` entries.
   admin: []
   # Egress rules that let nodes and the controller reach the Kubernetes API. If empty, ports 443, 6443, 8443 and 16443 at any address.
   apiServer: []

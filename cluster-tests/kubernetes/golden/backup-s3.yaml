@@ -16,7 +16,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: hikyaku
       app.kubernetes.io/instance: queues
-    matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [backup, restore]}]
+    matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [backup, backup-list, restore, verify]}]
   policyTypes: [Egress]
   egress:
     - ports:

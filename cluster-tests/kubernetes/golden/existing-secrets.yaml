@@ -271,6 +271,30 @@ subjects:
   - {kind: ServiceAccount, name: queues-controller, namespace: letters}
 
 ---
+# Source: hikyaku/templates/admin.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: queues-admin
+  namespace: letters
+  labels:
+    app.kubernetes.io/name: hikyaku
+    app.kubernetes.io/instance: queues
+    app.kubernetes.io/version: "0.11.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: hikyaku-0.11.0
+  annotations:
+    {}
+spec:
+  selector:
+    app.kubernetes.io/name: hikyaku
+    app.kubernetes.io/instance: queues
+    app.kubernetes.io/component: node
+  ports:
+    # Some ingress controllers take the backend's protocol from the port's name.
+    - {name: https, appProtocol: https, port: 9326, targetPort: admin}
+
+---
 # Source: hikyaku/templates/services.yaml
 apiVersion: v1
 kind: Service
@@ -733,12 +757,12 @@ metadata:
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
-    checkov.io/skip1: CKV_K8S_35=the command takes its secret from the environment alone, and ends after a second
+    checkov.io/skip1: CKV_K8S_35=the command takes its secret from the environment alone
     checkov.io/skip2: CKV_K8S_8=it runs once
     checkov.io/skip3: CKV_K8S_9=it receives no traffic
 spec:
   restartPolicy: Never
-  activeDeadlineSeconds: 120
+  activeDeadlineSeconds: 600
   automountServiceAccountToken: false
   enableServiceLinks: false
   securityContext:
@@ -752,13 +776,13 @@ spec:
   containers:
     - name: test
       args:
-        - bench
-        - --endpoint=http://queues.letters.svc:9324
-        - --seconds=5
-        - --warm-up=0
-        - --producers=1
-        - --consumers=1
+        - kubernetes
+        - --namespace=letters
+        - --name=queues
+        - test
+        - --endpoint-url=http://queues.letters.svc:9324
       env:
+        - {name: AWS_REGION, value: "us-east-1"}
         - name: AWS_ACCESS_KEY_ID
           value: "AKIDHIKYAKU"
         - name: AWS_SECRET_ACCESS_KEY

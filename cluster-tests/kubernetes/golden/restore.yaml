@@ -20,7 +20,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # Jobs are immutable, so each change needs a new name.
-  name: queues-restore-6e7efa8c
+  name: queues-restore-4a646bd0
   namespace: letters
   labels:
     app.kubernetes.io/name: hikyaku

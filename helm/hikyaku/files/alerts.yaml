@@ -216,6 +216,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} has no recent successful backup"
+      # The chart records the name of the CronJob, and kube-state-metrics exports its status.
+      - alert: HikyakuBackupNotVerified
+        expr: |
+          hikyaku:backup_verification
+          and on (namespace, cronjob) (kube_cronjob_status_last_schedule_time
+            unless kube_cronjob_status_last_successful_time >= kube_cronjob_status_last_schedule_time
+            unless kube_cronjob_status_active > 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the verification of the latest backup of {{ $labels.release }} has failed"
       - alert: HikyakuRestoreUnfinished
         expr: max by (namespace, release) (hikyaku_restores_unfinished) > 0
         for: 1h

@@ -13,6 +13,13 @@
 {{- end }}
 {{- end }}
 
+{{- define "hikyaku.backupLocation" }}{{ .Values.backup.s3.url | default "/backups/hikyaku" }}{{ end }}
+
+{{/* Empty if backups are not verified, as after `helm upgrade --reuse-values` from a chart without this value. */}}
+{{- define "hikyaku.verifySchedule" -}}
+{{ if (.Values.backup).enabled }}{{ .Values.backup.verifySchedule | default "" }}{{ end }}
+{{- end }}
+
 {{/* The spec of a backup or restore pod, without containers and volumes. Web identity webhooks mount a token of their own. */}}
 {{- define "hikyaku.backupPod" -}}
 {{- $spec := include "hikyaku.toolPod" (dict "root" .) | fromYaml }}

@@ -39,7 +39,10 @@ helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version | replace "+" "_" }
 
 {{/* Names in the certificate of nodes and routers, and in that of clients' port, as JSON. */}}
 {{- define "hikyaku.peerNames" -}}
-{{ list (include "hikyaku.cluster" .) (printf "*.%s" (include "hikyaku.domain" .)) "localhost" | toJson }}
+{{- $admin := printf "%s-admin" (include "hikyaku.name" .) -}}
+{{- $qualified := print $admin "." .Release.Namespace -}}
+{{ list (include "hikyaku.cluster" .) (printf "*.%s" (include "hikyaku.domain" .)) "localhost"
+  $admin $qualified (print $qualified ".svc") (print $qualified ".svc.cluster.local") | toJson }}
 {{- end }}
 {{- define "hikyaku.clientNames" -}}
 {{- $name := include "hikyaku.name" . -}}

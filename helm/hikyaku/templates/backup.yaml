@@ -5,7 +5,7 @@
 {{- include "hikyaku.checkBackup" . }}
 {{- $name := printf "%s-backup" (include "hikyaku.name" .) }}
 {{- $pod := dict "root" . "component" "backup" }}
-{{- $location := $backup.s3.url | default "/backups/hikyaku" }}
+{{- $location := include "hikyaku.backupLocation" . }}
 apiVersion: v1
 kind: ServiceAccount
 {{ include "hikyaku.apiMetadata" (dict "root" . "name" $name "annotations" $backup.serviceAccountAnnotations) }}
@@ -21,7 +21,7 @@ metadata:
 spec:
   podSelector:
     matchLabels: {{- include "hikyaku.selector" (dict "root" .) | nindent 6 }}
-    matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [backup, restore]}]
+    matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [backup, backup-list, restore, verify]}]
   policyTypes: [Egress]
   egress:
     {{- with .Values.networkPolicy.backup }}

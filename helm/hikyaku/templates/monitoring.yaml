@@ -66,7 +66,12 @@ metadata:
 {{- if (.Values.backup).enabled }}
 {{- $limit := dict "record" "hikyaku:backup_max_age_seconds" "expr" (printf "vector(%d)" (int .Values.backup.maxAgeSeconds))
   "labels" (dict "namespace" .Release.Namespace "release" .Release.Name) }}
-{{- $_ := set $rules "groups" (append $rules.groups (dict "name" "hikyaku-backup" "rules" (list $limit))) }}
+{{- $records := list $limit }}
+{{- if include "hikyaku.verifySchedule" . }}
+{{- $records = append $records (dict "record" "hikyaku:backup_verification" "expr" "vector(1)"
+  "labels" (merge (dict "cronjob" (print $name "-verify")) $limit.labels)) }}
+{{- end }}
+{{- $_ := set $rules "groups" (append $rules.groups (dict "name" "hikyaku-backup" "rules" $records)) }}
 {{- end }}
 spec: {{- toYaml $rules | nindent 2 }}
 {{- end }}
