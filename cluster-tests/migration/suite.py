@@ -5,6 +5,7 @@ import json
 import signal
 import time
 import unittest
+from urllib.request import urlopen
 
 from servers import BINARY, IS_FULL, SECRET, Cluster, Moto, Process, Workspace
 
@@ -129,6 +130,19 @@ class BetweenClusters(Case):
             self.assertEqual(left[0]["Attributes"]["ApproximateReceiveCount"], "2")
             self.assertIn(left[0]["MessageId"], done.stderr)
             self.check(sent, new.drain(queue) + left)
+
+    def test_large_batches_are_used_and_split_at_a_mebibyte(self):
+        old, new = self.clusters()
+        for server in (old, new):
+            server.create_queue("plain", **{"Hikyaku.MaximumBatchSize": "1000"})
+        sent = ledger("plain", 100)
+        for message in sent:
+            message["MessageBody"] += "x" * 12_000
+        old.send("plain", sent)
+        self.workspace.run(*shovel(old, new, "plain"), *UNTIL_EMPTY)
+        with urlopen(f"{new.url}/metrics", timeout=30) as page:
+            self.assertIn('requests_total{action="SendMessageBatch",code="OK"} 3\n', page.read().decode())
+        self.check(sent, new.drain("plain"))
 
     def test_nothing_more_is_received_while_the_destination_is_down(self):
         old, new = self.clusters()

@@ -79,6 +79,20 @@ class Lambda(WorkerTest):
         self.until_empty(queue)
         self.assertEqual(sorted(map(len, self.batches())), [9, 15])
 
+    def test_large_batches_need_no_window_and_survive_the_removal_of_their_option(self):
+        # The next request that is too large is a delete, or else a receive.
+        for count in (30, 3):
+            (self.folder / "proceed").unlink(missing_ok=True)
+            queue = fresh_queue(**{"Hikyaku.MaximumBatchSize": "100"})
+            fill(queue, ["wait"] * count)
+            self.worker(queue, "--batch-size 50")
+            self.until(lambda count=count: ["wait"] * count in self.batches())
+            sqs.set_queue_attributes(QueueUrl=queue, Attributes={"Hikyaku.MaximumBatchSize": ""})
+            fill(queue, NUMBERS)
+            (self.folder / "proceed").touch()
+            self.until_empty(queue)
+        self.assertEqual(list(map(len, self.batches())), [30, 10, 2, 3, 10, 2])
+
     def test_only_reported_failures_stay_unless_they_are_ignored(self):
         for flags, failed in [("", ["fail"]), ("--ignore-batch-item-failures", [])]:
             queue, dead = with_dead_letters(1)
@@ -200,6 +214,7 @@ class Lambda(WorkerTest):
         for name, flags, handler, code, cause in [
             ("no-such-queue", "", LAMBDA, 1, 'GetQueueUrl failed for queue "no-such-queue"'),
             (queue, "", ["--", "no-such-program"], 1, 'cannot run "no-such-program"'),
+            (queue, "--batch-size 11", LAMBDA, 2, "a receive returns at most 10 messages"),
             (queue, "--batch-window 1", LAMBDA, 2, "cannot be used with a FIFO queue"),
             (queue, "", ["--url", "127.0.0.1:1"], 2, "invalid --url"),
         ]:

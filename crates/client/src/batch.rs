@@ -1,4 +1,4 @@
-//! The response to a batch action, in SQS's JSON or SNS's XML.
+//! The size of a batch, and the response to a batch action, in SQS's JSON or SNS's XML.
 
 use serde::Deserialize;
 
@@ -14,8 +14,11 @@ pub const BATCH_SIZE_ATTRIBUTE: &str = "Hikyaku.MaximumBatchSize";
 /// The highest value of that attribute.
 pub const BATCH_SIZE_MAX: usize = 1_000;
 
+/// The error for a batch above its queue's size, without the prefix of its query code.
+pub const TOO_MANY_ENTRIES: &str = "TooManyEntriesInBatchRequest";
+
 /// The entries as the response lists them. A faulty server may omit or repeat one.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct BatchResult {
     successful: Option<Vec<BatchEntry>>,
@@ -69,10 +72,37 @@ impl BatchResult {
         self.failed.iter().flatten()
     }
 
+    /// Whether the entry with this id succeeded. Fast where ids are positions and the response keeps their order.
+    pub fn is_successful(&self, id: &str) -> bool {
+        let successful = self.successful.as_deref().unwrap_or_default();
+        let end = id
+            .parse::<usize>()
+            .map_or(0, |position| position.saturating_add(1));
+        let (before, after) = successful.split_at(end.min(successful.len()));
+        before.iter().rev().chain(after).any(|entry| entry.id == id)
+    }
+
+    /// Adds the result of another part of the same batch.
+    pub fn merge(&mut self, other: Self) {
+        self.successful
+            .get_or_insert_default()
+            .extend(other.successful.into_iter().flatten());
+        self.failed
+            .get_or_insert_default()
+            .extend(other.failed.into_iter().flatten());
+    }
+
     /// The failure of the entry with this id.
     pub fn failure(&self, id: &str) -> Option<&BatchEntry> {
         self.failed().find(|entry| entry.id == id)
     }
+}
+
+/// The most messages of a request to a queue with this value of [`BATCH_SIZE_ATTRIBUTE`].
+pub fn batch_size(attribute: Option<&str>) -> usize {
+    let size = attribute.and_then(|text| text.parse().ok());
+    size.unwrap_or(SQS_BATCH_SIZE)
+        .clamp(SQS_BATCH_SIZE, BATCH_SIZE_MAX)
 }
 
 fn entry_from_xml(member: &str) -> BatchEntry {

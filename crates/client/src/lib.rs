@@ -17,7 +17,10 @@ pub mod retry;
 mod signer;
 
 pub use api::{Action, Api};
-pub use batch::{BATCH_SIZE_ATTRIBUTE, BATCH_SIZE_MAX, BatchEntry, BatchResult, SQS_BATCH_SIZE};
+pub use batch::{
+    BATCH_SIZE_ATTRIBUTE, BATCH_SIZE_MAX, BatchEntry, BatchResult, SQS_BATCH_SIZE,
+    TOO_MANY_ENTRIES, batch_size,
+};
 pub use client::{SqsClient, SqsConnector};
 pub use credentials::{CredentialError, Credentials};
 pub use error::CallError;

@@ -12,15 +12,15 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use hikyaku_client::CallError;
 use hikyaku_client::retry::is_rejection;
-use hikyaku_client::{BatchResult, CallError};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tracing::warn;
 
 use crate::error::WorkerError;
 use crate::message::Message;
-use crate::options::{REQUEST_MESSAGES_MAX, VISIBILITY_SECONDS_MAX};
+use crate::options::VISIBILITY_SECONDS_MAX;
 use crate::queue::Queue;
 use crate::sqs::RESPONSE_TIMEOUT;
 
@@ -120,7 +120,6 @@ impl<'a> Leases<'a> {
         wait_seconds: u64,
     ) -> Result<Vec<Message>, WorkerError> {
         let seconds = self.queue.settings().lease_seconds();
-        let count = count.min(REQUEST_MESSAGES_MAX);
         let messages = self.queue.receive(count, wait_seconds, seconds).await?;
         let leases = messages.iter().map(|it| {
             (
@@ -186,7 +185,7 @@ impl<'a> Leases<'a> {
 
     /// Deletes messages, and keeps them invisible until that has succeeded.
     pub(crate) async fn delete(&self, messages: &[Message]) -> Result<(), WorkerError> {
-        let requests = stream::iter(messages.chunks(REQUEST_MESSAGES_MAX)).map(Ok);
+        let requests = stream::iter(messages.chunks(self.queue.settings().batch_size)).map(Ok);
         let result = requests
             .try_for_each_concurrent(REQUESTS_MAX, |it| self.queue.delete(it))
             .await;
@@ -212,12 +211,11 @@ impl<'a> Leases<'a> {
             self.round_ended.notified().await;
         }
         let should_retry = |error: &CallError| !is_rejection(error) && now.elapsed() < RETURN_LIMIT;
-        let requests = stream::iter(changes.chunks(REQUEST_MESSAGES_MAX)).map(Ok);
+        let requests = stream::iter(changes.chunks(self.queue.settings().batch_size)).map(Ok);
         let result = requests.try_for_each_concurrent(REQUESTS_MAX, |changes| async move {
             let request = self.queue.change_visibility(changes);
             self.queue
-                .sqs
-                .retry::<BatchResult>(&request, should_retry)
+                .retry_batch(&request, should_retry)
                 .await
                 .map(drop)
         });
@@ -255,7 +253,7 @@ impl<'a> Leases<'a> {
     }
 
     async fn extend_all(&self, changes: &[(String, u64)], lease_seconds: u64) {
-        let requests = stream::iter(changes.chunks(REQUEST_MESSAGES_MAX)).map(Ok);
+        let requests = stream::iter(changes.chunks(self.queue.settings().batch_size)).map(Ok);
         let result =
             requests.try_for_each_concurrent(REQUESTS_MAX, |it| self.extend(it, lease_seconds));
         if let Err(error) = result.await {
@@ -269,7 +267,7 @@ impl<'a> Leases<'a> {
         request.timeout =
             (Duration::from_secs(lease_seconds) / 4).clamp(EXTENSION_TIMEOUT_MIN, RESPONSE_TIMEOUT);
         let sent_at = Instant::now();
-        let result: BatchResult = self.queue.sqs.call(&request).await?;
+        let result = self.queue.retry_batch(&request, |_| false).await?;
         let mut leases = self.by_handle.borrow_mut();
         for (index, (handle, seconds)) in changes.iter().enumerate() {
             match (leases.get_mut(handle), result.failure(&index.to_string())) {

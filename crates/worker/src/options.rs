@@ -8,9 +8,6 @@ use clap::{ArgGroup, Args, value_parser};
 use hikyaku_units::{seconds, within};
 use http::HeaderValue;
 
-/// The most messages in one SQS request.
-pub(crate) const REQUEST_MESSAGES_MAX: usize = 10;
-
 /// The longest time that SQS keeps a message invisible after one receive: 12 hours.
 pub(crate) const VISIBILITY_SECONDS_MAX: u64 = 43_200;
 
@@ -39,7 +36,7 @@ pub struct Options {
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u16).range(1..=1_000))]
     concurrency: Option<u16>,
 
-    /// The maximum number of messages per invocation, 1 to 10000. More than 10 need --batch-window.
+    /// The maximum number of messages per invocation, 1 to 10000. More than a receive returns (usually 10) need --batch-window.
     #[arg(long, value_name = "COUNT", default_value_t = 10, conflicts_with = "url", value_parser = value_parser!(u16).range(1..=10_000))]
     batch_size: u16,
 
@@ -82,8 +79,8 @@ pub struct Options {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidOptions {
     /// A batch would never grow beyond one receive.
-    #[error("--batch-size {0} needs --batch-window: a receive returns at most 10 messages")]
-    BatchWithoutWindow(u16),
+    #[error("--batch-size {0} needs --batch-window: a receive returns at most {1} messages")]
+    BatchWithoutWindow(u16, usize),
     /// A second receive cannot return more messages of the same group.
     #[error("--batch-window cannot be used with a FIFO queue")]
     WindowOnFifo,
@@ -96,10 +93,13 @@ pub enum InvalidOptions {
 }
 
 impl Options {
-    /// Checks what the parser cannot, as far as it does not depend on the queue.
-    pub(crate) fn check(&self) -> Result<(), InvalidOptions> {
-        if self.batch_size() > REQUEST_MESSAGES_MAX && self.batch_window == 0 {
-            return Err(InvalidOptions::BatchWithoutWindow(self.batch_size));
+    /// Checks that a batch can fill if a receive returns at most so many messages.
+    pub(crate) fn check(&self, receive_max: usize) -> Result<(), InvalidOptions> {
+        if self.batch_size() > receive_max && self.batch_window == 0 {
+            return Err(InvalidOptions::BatchWithoutWindow(
+                self.batch_size,
+                receive_max,
+            ));
         }
         Ok(())
     }
@@ -174,10 +174,10 @@ mod tests {
 
     #[test]
     fn a_batch_of_more_than_ten_needs_a_window() {
-        let check = |line| parse(line).unwrap().check();
+        let check = |line| parse(line).unwrap().check(10);
         assert_eq!(
             check("q --batch-size 11 -- run"),
-            Err(InvalidOptions::BatchWithoutWindow(11))
+            Err(InvalidOptions::BatchWithoutWindow(11, 10))
         );
         assert_eq!(check("q --batch-size 11 --batch-window 1 -- run"), Ok(()));
     }

@@ -6,7 +6,9 @@ use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use hikyaku_client::retry::is_rejection;
-use hikyaku_client::{BatchResult, CallError};
+use hikyaku_client::{
+    BATCH_SIZE_ATTRIBUTE, BatchResult, CallError, SQS_BATCH_SIZE, TOO_MANY_ENTRIES, batch_size,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -42,6 +44,8 @@ pub(crate) struct Queue {
 pub(crate) struct Settings {
     pub(crate) visibility_seconds: u64,
     pub(crate) max_receive_count: Option<u32>,
+    /// The most messages of one request.
+    pub(crate) batch_size: usize,
 }
 
 #[derive(Deserialize)]
@@ -73,6 +77,7 @@ impl Settings {
         Some(Self {
             visibility_seconds: attributes.get("VisibilityTimeout")?.parse().ok()?,
             max_receive_count: count.trim_matches('"').parse().ok(),
+            batch_size: batch_size(attributes.get(BATCH_SIZE_ATTRIBUTE).map(String::as_str)),
         })
     }
 
@@ -134,6 +139,14 @@ impl Queue {
         self.settings.set(settings);
     }
 
+    /// Uses the batch size of SQS until the next refresh, because the queue's has been lowered.
+    fn reset_batch_size(&self) {
+        self.settings.set(Settings {
+            batch_size: SQS_BATCH_SIZE,
+            ..self.settings.get()
+        });
+    }
+
     /// Reads the settings again. After a failure the previous ones remain.
     pub(crate) async fn refresh(&self) {
         let described: Result<Described, _> = self.sqs.call(&describe(&self.url)).await;
@@ -149,6 +162,7 @@ impl Queue {
         wait_seconds: u64,
         lease_seconds: u64,
     ) -> Result<Vec<Message>, WorkerError> {
+        let count = count.min(self.settings().batch_size);
         let mut input = json!({
             "QueueUrl": self.url,
             "MaxNumberOfMessages": count,
@@ -161,12 +175,21 @@ impl Queue {
             // A retry gets the messages of a lost response, which would otherwise block their groups.
             input["ReceiveRequestAttemptId"] = format!("{:032x}", fastrand::u128(..)).into();
         }
-        let request = Request {
+        let mut request = Request {
             action: "ReceiveMessage",
             input,
             timeout: RESPONSE_TIMEOUT + Duration::from_secs(wait_seconds),
         };
-        let received: Result<Received, _> = self.sqs.retry(&request, until_rejected()).await;
+        let is_too_many =
+            |error: &CallError| count > SQS_BATCH_SIZE && error.code() == "InvalidParameterValue";
+        let mut is_tolerated = until_rejected();
+        let should_retry = |error: &CallError| !is_too_many(error) && is_tolerated(error);
+        let mut received: Result<Received, _> = self.sqs.retry(&request, should_retry).await;
+        if received.as_ref().is_err_and(is_too_many) {
+            self.reset_batch_size();
+            request.input["MaxNumberOfMessages"] = SQS_BATCH_SIZE.into();
+            received = self.sqs.retry(&request, until_rejected()).await;
+        }
         let received = received.map_err(|error| self.rejected(&request, error))?;
         let mut messages = received.messages.unwrap_or_default();
         for message in &mut messages {
@@ -175,7 +198,7 @@ impl Queue {
         Ok(messages)
     }
 
-    /// Deletes up to ten messages. Fails if the worker may not delete, because it would process each message repeatedly.
+    /// Deletes a batch of messages. Fails if the worker may not delete, because it would process each message repeatedly.
     pub(crate) async fn delete(&self, messages: &[Message]) -> Result<(), WorkerError> {
         let deadline = Instant::now() + DELETE_LIMIT;
         let mut remaining: Vec<&Message> = messages.iter().collect();
@@ -186,7 +209,7 @@ impl Queue {
             let request = self.batch("DeleteMessageBatch", entries);
             let mut is_tolerated = until_rejected();
             let should_retry = |error: &CallError| is_tolerated(error) && Instant::now() < deadline;
-            let result: BatchResult = match self.sqs.retry(&request, should_retry).await {
+            let result = match self.retry_batch(&request, should_retry).await {
                 Ok(result) => result,
                 Err(error) if is_rejection(&error) => return Err(self.rejected(&request, error)),
                 Err(_) => break,
@@ -216,7 +239,7 @@ impl Queue {
         Ok(())
     }
 
-    /// The request that sets the visibility timeouts of up to ten receipt handles, in seconds.
+    /// The request that sets the visibility timeouts of a batch of receipt handles, in seconds.
     pub(crate) fn change_visibility(&self, changes: &[(String, u64)]) -> Request {
         let entry = |(handle, seconds): &(String, u64)| json!({ "ReceiptHandle": handle, "VisibilityTimeout": seconds });
         self.batch("ChangeMessageVisibilityBatch", changes.iter().map(entry))
@@ -239,6 +262,34 @@ impl Queue {
         Request::new(action, json!({ "QueueUrl": self.url, "Entries": entries }))
     }
 
+    /// Like [`Sqs::retry`]. A batch that has become too large for the queue is sent in parts.
+    pub(crate) async fn retry_batch(
+        &self,
+        request: &Request,
+        mut should_retry: impl FnMut(&CallError) -> bool,
+    ) -> Result<BatchResult, CallError> {
+        let entries = request.input["Entries"]
+            .as_array()
+            .expect("a batch has entries");
+        let is_too_many = |error: &CallError| {
+            entries.len() > SQS_BATCH_SIZE && error.code().ends_with(TOO_MANY_ENTRIES)
+        };
+        let whole = self
+            .sqs
+            .retry(request, |error| !is_too_many(error) && should_retry(error));
+        match whole.await {
+            Err(error) if is_too_many(&error) => self.reset_batch_size(),
+            result => return result,
+        }
+        let mut result = BatchResult::default();
+        for entries in entries.chunks(SQS_BATCH_SIZE) {
+            let input = json!({ "QueueUrl": self.url, "Entries": entries });
+            let part = Request { input, ..*request };
+            result.merge(self.sqs.retry(&part, &mut should_retry).await?);
+        }
+        Ok(result)
+    }
+
     pub(crate) fn rejected(&self, request: &Request, error: CallError) -> WorkerError {
         WorkerError::Rejected {
             action: request.action,
@@ -248,11 +299,11 @@ impl Queue {
     }
 }
 
+/// Asks for all attributes, because other servers reject the name of the batch size.
 fn describe(url: &str) -> Request {
-    let names = ["QueueArn", "VisibilityTimeout", "RedrivePolicy"];
     Request::new(
         "GetQueueAttributes",
-        json!({ "QueueUrl": url, "AttributeNames": names }),
+        json!({ "QueueUrl": url, "AttributeNames": ["All"] }),
     )
 }
 

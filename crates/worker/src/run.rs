@@ -51,7 +51,6 @@ pub async fn run(
     watchdog: Command,
     sdk_variables: Vec<(&'static str, String)>,
 ) -> Result<(), WorkerError> {
-    options.check()?;
     let listener = OptionFuture::from(options.metrics_listen.map(TcpListener::bind)).await;
     let listener = listener
         .transpose()
@@ -86,6 +85,7 @@ async fn consume(
     if queue.is_fifo() && !options.batch_window().is_zero() {
         return Err(InvalidOptions::WindowOnFifo.into());
     }
+    options.check(queue.settings().batch_size)?;
     raise_open_files(options.concurrency());
     if let Some(service) = &service {
         return serve(options, queue, status, signals, || {

@@ -1,7 +1,7 @@
 //! Sends received messages to the destination, and reads the result of each.
 
 use hikyaku_client::retry::is_rejection;
-use hikyaku_client::{BatchResult, CallError};
+use hikyaku_client::{BatchResult, CallError, SQS_BATCH_SIZE};
 use serde_json::{Value, json};
 
 use crate::error::WorkerError;
@@ -17,6 +17,9 @@ const CONTENT_ERRORS: [&str; 5] = [
     "MessageAttributesInvalid",
 ];
 
+/// The most bytes of the messages of a batch.
+const BATCH_BYTES_MAX: usize = 1 << 20;
+
 /// What became of one message.
 #[derive(Debug)]
 pub(super) enum Outcome {
@@ -27,28 +30,41 @@ pub(super) enum Outcome {
     Rejected(CallError),
 }
 
-/// Sends up to ten messages in any order, and returns an outcome for each. Retries throughout an outage.
+/// Sends a batch of messages in any order, and returns an outcome for each. Retries throughout an outage.
 pub(super) async fn send(
     queue: &Queue,
     messages: &[&Message],
 ) -> Result<Vec<Outcome>, WorkerError> {
-    let (mut outcomes, mut size) = (Vec::new(), messages.len());
+    let (mut outcomes, mut size_max) = (Vec::new(), messages.len());
     while outcomes.len() < messages.len() {
-        let batch = &messages[outcomes.len()..][..size];
+        let unsent = &messages[outcomes.len()..];
+        let size = fitting(&unsent[..size_max.min(unsent.len())]);
+        let batch = &unsent[..size];
         let entries = batch.iter().map(|message| entry(message, queue.is_fifo()));
         let request = queue.batch("SendMessageBatch", entries);
         let mut is_tolerated = until_rejected();
         let should_retry = |error: &CallError| !is_about_content(error) && is_tolerated(error);
-        match queue.sqs.retry::<BatchResult>(&request, should_retry).await {
+        match queue.retry_batch(&request, should_retry).await {
             Ok(result) => {
                 outcomes.extend((0..size).map(|index| outcome(&result, &index.to_string())))
             }
             Err(error) if !is_about_content(&error) => return Err(queue.rejected(&request, error)),
             Err(error) if size == 1 => outcomes.push(Outcome::Rejected(error)),
-            Err(_) => size = 1,
+            Err(_) if size > SQS_BATCH_SIZE => size_max = SQS_BATCH_SIZE,
+            Err(_) => size_max = 1,
         }
     }
     Ok(outcomes)
+}
+
+/// How many of the first messages certainly fit into a batch, at least one. A record is larger than its message.
+fn fitting(messages: &[&Message]) -> usize {
+    let mut bytes = 0;
+    let fitting = messages.iter().take_while(|message| {
+        bytes += message.record_bytes;
+        bytes <= BATCH_BYTES_MAX
+    });
+    fitting.count().max(1)
 }
 
 fn is_about_content(error: &CallError) -> bool {
@@ -90,7 +106,7 @@ fn entry(message: &Message, is_fifo: bool) -> Value {
 
 fn outcome(result: &BatchResult, id: &str) -> Outcome {
     let Some(failure) = result.failure(id) else {
-        return match result.successful().any(|entry| entry.id == id) {
+        return match result.is_successful(id) {
             true => Outcome::Acknowledged,
             false => Outcome::Failed(CallError::NotUnderstood(
                 "an entry has no result".to_owned(),

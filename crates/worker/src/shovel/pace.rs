@@ -3,8 +3,6 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use crate::options::REQUEST_MESSAGES_MAX;
-
 /// At a low rate, batches shrink so that about this many are sent in a second.
 const BATCHES_PER_SECOND: u32 = 10;
 
@@ -22,12 +20,12 @@ impl Pace {
         }
     }
 
-    pub(super) fn batch_size(&self) -> usize {
+    pub(super) fn batch_size(&self, max: usize) -> usize {
         let size = self
             .per_second
             .unwrap_or(u32::MAX)
             .div_ceil(BATCHES_PER_SECOND);
-        REQUEST_MESSAGES_MAX.min(size as usize)
+        max.min(size as usize)
     }
 
     /// Reserves the time for `count` messages, and returns how long they must wait.
@@ -56,7 +54,7 @@ mod tests {
         });
         assert_eq!(waits_ms, [0, 100, 150, 0, 100]);
         assert_eq!(
-            [Some(1), Some(20), None].map(|rate| Pace::new(rate).batch_size()),
+            [Some(1), Some(20), None].map(|rate| Pace::new(rate).batch_size(10)),
             [1, 2, 10]
         );
     }

@@ -87,7 +87,8 @@ impl<'a> Transfer<'a> {
     }
 
     async fn move_batch(&self) -> Result<(), ShovelError> {
-        let receive = self.leases.receive(self.pace.batch_size(), POLL_SECONDS);
+        let count = self.pace.batch_size(self.destination.settings().batch_size);
+        let receive = self.leases.receive(count, POLL_SECONDS);
         let Some(received) = self.shutdown.until(Phase::Forced, receive).await else {
             return Ok(());
         };
