@@ -9,7 +9,7 @@ from pathlib import Path
 
 from case import ACTIVE, STANDBY, Case, by_group, numbers, servers, sql
 from connections import Connections
-from servers import BINARY, PASSWORD, Process, StallingProxy, eventually, free_port
+from servers import BINARY, PASSWORD, Process, StallingProxy, eventually, free_port, request
 from tables import Tables
 
 __all__ = ["Connections", "Outbox", "Tables"]
@@ -56,6 +56,22 @@ class Outbox(Case):
         versions = json.loads(sql("SELECT json_object_agg(id, version) FROM entities WHERE version > 0"))
         self.assertEqual(by_group(servers.drain(queue)), {id: numbers(last) for id, last in versions.items()})
         self.assertGreater(int(sql("SELECT last_value FROM crashes_seq_seq")), sum(versions.values()), "no rollback")
+
+    def test_large_batches_are_used_while_the_queue_accepts_them(self) -> None:
+        def batches() -> int:
+            page = request(servers.port, "GET", "/metrics")
+            return sum(map(int, re.findall(r'requests_total{action="SendMessageBatch",code="OK"} (\d+)', page)))
+
+        queue = self.create("large_batches")
+        self.relay("--concurrency=1")
+        # The relay looks the size up after its first batch of ten.
+        for size, expected in (("50", 3), ("", 11)):
+            servers.sqs("SetQueueAttributes", QueueUrl=queue, Attributes={"Hikyaku.MaximumBatchSize": size})
+            before = batches()
+            self.insert("large_batches.fifo", "n", 110)
+            self.wait_for_rows(0)
+            self.assertEqual(batches() - before, expected)
+            self.assertEqual(by_group(servers.drain(queue)), {number: [number] for number in numbers(110)})
 
     def test_a_crash_between_send_and_delete_repeats_nothing_on_a_fifo_queue(self) -> None:
         queue = self.create("repeats")

@@ -8,9 +8,6 @@ use std::mem;
 
 use crate::row::{Attempt, Outcome, Row};
 
-/// The most entries of a batch request.
-const BATCH_ROWS_MAX: usize = 10;
-
 /// The size of a batch of several rows, in bytes: below SNS's default limit, with room for the id attributes.
 const BATCH_BYTES_MAX: usize = 240 << 10;
 
@@ -80,12 +77,12 @@ impl Buffer {
 
     /// The groups whose heads make the next batch. A batch has one row per group, because its entries can fail
     /// independently.
-    pub(crate) fn take_batch(&mut self) -> Option<Vec<Group>> {
+    pub(crate) fn take_batch(&mut self, rows_max: usize) -> Option<Vec<Group>> {
         let mut batch = Vec::new();
         let mut bytes = 0;
         while let Some(group) = self.ready.front() {
             bytes += group.head().bytes;
-            if batch.len() == BATCH_ROWS_MAX || (bytes > BATCH_BYTES_MAX && !batch.is_empty()) {
+            if batch.len() == rows_max || (bytes > BATCH_BYTES_MAX && !batch.is_empty()) {
                 break;
             }
             batch.extend(self.ready.pop_front());

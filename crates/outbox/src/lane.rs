@@ -186,9 +186,11 @@ impl Lane<'_> {
         let shared = &self.session.shared;
         while self.may_send()
             && self.sends.len() < shared.settings.concurrency
-            && let Some(batch) = self.buffer.take_batch()
+            && let Some(batch) = self
+                .buffer
+                .take_batch(shared.sender.batch_size(self.destination))
         {
-            let destination = Destination::parse(self.destination);
+            let destination = self.destination;
             self.sends.push(Box::pin(async move {
                 let rows: Vec<_> = batch.iter().map(Group::head).collect();
                 let outcomes = shared.sender.send(destination, &rows).await;

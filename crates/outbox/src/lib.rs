@@ -15,6 +15,7 @@
 //!
 //! Never here: anything of the server, session state in PostgreSQL, or bodies and passwords in logs.
 
+mod batch_sizes;
 mod buffer;
 mod database;
 mod deduplication;

@@ -1,12 +1,17 @@
 //! Sends batches of rows to the endpoint, over a pool of connections.
 
 use std::collections::HashMap;
-use std::slice;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use hikyaku_client::{BatchResult, CallError, HashedBody, SqsClient, SqsConnector};
+use hikyaku_client::{
+    BATCH_SIZE_ATTRIBUTE, BatchResult, CallError, HashedBody, SQS_BATCH_SIZE, SqsClient,
+    SqsConnector, TOO_MANY_ENTRIES, batch_size,
+};
 use serde_json::json;
+use tokio::time::{Instant, timeout};
 
+use crate::batch_sizes::BatchSizes;
 use crate::destination::Destination;
 use crate::message::Message;
 use crate::row::{Outcome, Row};
@@ -18,6 +23,9 @@ const IDLE_CLIENTS_MAX: usize = 128;
 /// The most queue URLs that are cached. A full cache is emptied.
 const QUEUE_URLS_MAX: usize = 10_000;
 
+/// How long the lookup of a batch size may delay the outcomes of a batch.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The SQS and SNS client of a relay.
 pub(crate) struct Sender {
     connector: SqsConnector,
@@ -28,6 +36,7 @@ pub(crate) struct Sender {
 #[derive(Default)]
 struct State {
     idle: Vec<SqsClient>,
+    batch_sizes: BatchSizes,
     queue_urls: HashMap<(Option<String>, String), String>,
 }
 
@@ -40,9 +49,17 @@ impl Sender {
         }
     }
 
-    /// Sends up to ten rows, of which no two are in the same group, and returns an outcome for each.
-    pub(crate) async fn send(&self, destination: Destination<'_>, rows: &[&Row]) -> Vec<Outcome> {
-        let (is_fifo, id_attribute) = (destination.is_fifo(), self.id_attribute.as_deref());
+    /// The most rows of a batch for a destination.
+    pub(crate) fn batch_size(&self, destination: &str) -> usize {
+        self.state().batch_sizes.get(destination)
+    }
+
+    /// Sends a batch of rows, of which no two are in the same group, and returns an outcome for each.
+    pub(crate) async fn send(&self, destination: &str, rows: &[&Row]) -> Vec<Outcome> {
+        let (is_fifo, id_attribute) = (
+            Destination::parse(destination).is_fifo(),
+            self.id_attribute.as_deref(),
+        );
         let mut outcomes = Vec::new();
         let mut messages = Vec::new();
         for (position, row) in rows.iter().enumerate() {
@@ -60,32 +77,55 @@ impl Sender {
             }
             self.return_client(client);
         }
+        let is_busy = rows.len() >= SQS_BATCH_SIZE
+            && outcomes
+                .iter()
+                .any(|(_, outcome)| *outcome == Outcome::Sent);
+        if is_busy
+            && self
+                .state()
+                .batch_sizes
+                .begin_lookup(destination, Instant::now())
+        {
+            let lookup = self.look_up_batch_size(Destination::parse(destination));
+            if let Ok(Some(size)) = timeout(LOOKUP_TIMEOUT, lookup).await {
+                self.state()
+                    .batch_sizes
+                    .set(destination, size, Instant::now());
+            }
+        }
         outcomes.sort_by_key(|(position, _)| *position);
         outcomes.into_iter().map(|(_, outcome)| outcome).collect()
     }
 
+    /// One invalid message can fail a whole batch, and the error does not identify it. Such a batch is sent in parts.
     async fn send_messages(
         &self,
         client: &mut SqsClient,
-        destination: Destination<'_>,
+        destination: &str,
         messages: &[Message<'_>],
     ) -> Vec<Outcome> {
-        match self.request(client, destination, messages).await {
-            Ok(result) => {
-                return messages
-                    .iter()
-                    .map(|it| wire::outcome(&result, &it.id))
-                    .collect();
-            }
-            Err(Outcome::Failed(_)) if messages.len() > 1 => {}
-            Err(outcome) => return vec![outcome; messages.len()],
-        }
-        // One invalid message can fail a whole batch, and the error does not identify it.
         let mut outcomes = Vec::new();
-        for message in messages {
-            let result = self.request(client, destination, slice::from_ref(message));
-            match result.await {
-                Ok(result) => outcomes.push(wire::outcome(&result, &message.id)),
+        // The last one is sent next.
+        let mut parts = vec![messages];
+        while let Some(part) = parts.pop() {
+            let is_large = part.len() > SQS_BATCH_SIZE;
+            let smaller = part.chunks(if is_large { SQS_BATCH_SIZE } else { 1 }).rev();
+            match self
+                .request(client, Destination::parse(destination), part)
+                .await
+            {
+                Ok(result) => outcomes.extend(
+                    part.iter()
+                        .map(|message| wire::outcome(&result, &message.id)),
+                ),
+                Err(Outcome::Retry(reason)) if is_large && reason.starts_with(TOO_MANY_ENTRIES) => {
+                    self.state()
+                        .batch_sizes
+                        .set(destination, SQS_BATCH_SIZE, Instant::now());
+                    parts.extend(smaller);
+                }
+                Err(Outcome::Failed(_)) if part.len() > 1 => parts.extend(smaller),
                 Err(outcome @ Outcome::Failed(_)) => outcomes.push(outcome),
                 Err(outcome) => {
                     outcomes.resize(messages.len(), outcome);
@@ -94,6 +134,24 @@ impl Sender {
             }
         }
         outcomes
+    }
+
+    /// `None` for a topic, and after any error: the relay needs no permission to read attributes.
+    async fn look_up_batch_size(&self, destination: Destination<'_>) -> Option<usize> {
+        let mut client = self.connector.client();
+        let url = match destination {
+            Destination::Topic(_) => return None,
+            Destination::QueueUrl(url) => url.to_owned(),
+            Destination::Queue { name, account } => {
+                self.queue_url(&mut client, name, account).await.ok()?
+            }
+        };
+        // Other servers reject the attribute's name.
+        let input = json!({ "QueueUrl": url, "AttributeNames": ["All"] });
+        let output = client.call("GetQueueAttributes", &input).await.ok()?;
+        Some(batch_size(
+            output["Attributes"][BATCH_SIZE_ATTRIBUTE].as_str(),
+        ))
     }
 
     async fn request(

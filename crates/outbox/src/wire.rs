@@ -57,7 +57,7 @@ pub(crate) fn publish_batch(topic_arn: &str, entries: &[Message<'_>]) -> Form {
 
 /// An entry counts as sent only if the response lists it as successful.
 pub(crate) fn outcome(result: &BatchResult, id: &str) -> Outcome {
-    if result.successful().any(|entry| entry.id == id) {
+    if result.is_successful(id) {
         return Outcome::Sent;
     }
     match result.failure(id) {

@@ -2,8 +2,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
 
-use super::{BATCH_BYTES_MAX, BATCH_ROWS_MAX, Buffer, Group};
+use super::{BATCH_BYTES_MAX, Buffer, Group};
 use crate::row::{Outcome, Row};
+
+const BATCH_ROWS_MAX: usize = 10;
 
 /// A buffer between a table and a destination.
 #[derive(Default)]
@@ -38,7 +40,7 @@ impl Model {
     }
 
     fn send(&mut self) {
-        let Some(batch) = self.buffer.take_batch() else {
+        let Some(batch) = self.buffer.take_batch(BATCH_ROWS_MAX) else {
             return;
         };
         let bytes: usize = batch.iter().map(|group| group.head().bytes).sum();
