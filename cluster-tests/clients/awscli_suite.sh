@@ -64,6 +64,11 @@ refused AWS.SimpleQueueService.BatchEntryIdsNotDistinct send-message-batch --que
 sqs purge-queue --queue-url "$url"
 refused AWS.SimpleQueueService.PurgeQueueInProgress purge-queue --queue-url "$url"
 
+large=$(sqs create-queue --queue-name "large-$prefix" --attributes Hikyaku.MaximumBatchSize=1000)
+sqs send-message-batch --queue-url "$large" --entries Id={1..1000},MessageBody=m >/dev/null
+is "a large batch" 1000 "$(sqs receive-message --queue-url "$large" --max-number-of-messages 1000 \
+    --query 'length(Messages)')"
+
 fifo=$(sqs create-queue --queue-name "$prefix.fifo" \
     --attributes FifoQueue=true,ContentBasedDeduplication=true)
 for body in first second first; do

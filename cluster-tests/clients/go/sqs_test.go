@@ -102,6 +102,34 @@ func TestAMessageGroupKeepsItsOrder(t *testing.T) {
 	}
 }
 
+func TestAThousandMessagesTakeOneRequestOfEachAction(t *testing.T) {
+	url := queue(t, "", map[string]string{"Hikyaku.MaximumBatchSize": "1000"})
+	sends := sqs.SendMessageBatchInput{QueueUrl: url}
+	for number := range 1000 {
+		text := fmt.Sprint(number)
+		sends.Entries = append(sends.Entries, types.SendMessageBatchRequestEntry{Id: &text, MessageBody: &text})
+	}
+	if _, err := client.SendMessageBatch(context.Background(), &sends); err != nil {
+		t.Fatal(err)
+	}
+	received, err := client.ReceiveMessage(context.Background(), &sqs.ReceiveMessageInput{
+		QueueUrl: url, MaxNumberOfMessages: 1000,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	deletes := sqs.DeleteMessageBatchInput{QueueUrl: url}
+	for _, message := range received.Messages {
+		deletes.Entries = append(deletes.Entries, types.DeleteMessageBatchRequestEntry{
+			Id: message.Body, ReceiptHandle: message.ReceiptHandle,
+		})
+	}
+	deleted, err := client.DeleteMessageBatch(context.Background(), &deletes)
+	if err != nil || len(deleted.Successful) != 1000 {
+		t.Fatal(err, deleted)
+	}
+}
+
 func TestErrorsHaveTheirTypes(t *testing.T) {
 	_, err := client.GetQueueUrl(context.Background(), &sqs.GetQueueUrlInput{QueueName: aws.String("none")})
 	var missing *types.QueueDoesNotExist

@@ -17,6 +17,7 @@ import software.amazon.awssdk.services.sns.SnsClient;
 import software.amazon.awssdk.services.sns.model.NotFoundException;
 import software.amazon.awssdk.services.sns.model.PublishBatchRequestEntry;
 import software.amazon.awssdk.services.sqs.SqsClient;
+import software.amazon.awssdk.services.sqs.model.DeleteMessageBatchRequestEntry;
 import software.amazon.awssdk.services.sqs.model.MessageAttributeValue;
 import software.amazon.awssdk.services.sqs.model.QueueAttributeName;
 import software.amazon.awssdk.services.sqs.model.QueueDoesNotExistException;
@@ -204,6 +205,18 @@ class Current {
         is(List.of("now"), bodies(url));
     }
 
+    static void largeBatches() {
+        var options = Map.of("Hikyaku.MaximumBatchSize", "1000");
+        String url = SQS.createQueue(request -> request.queueName("large").attributesWithStrings(options)).queueUrl();
+        var sends = IntStream.range(0, 1000).mapToObj(String::valueOf)
+                .map(text -> SendMessageBatchRequestEntry.builder().id(text).messageBody(text).build()).toList();
+        SQS.sendMessageBatch(request -> request.queueUrl(url).entries(sends));
+        var messages = SQS.receiveMessage(request -> request.queueUrl(url).maxNumberOfMessages(1000)).messages();
+        var deletes = messages.stream().map(message -> DeleteMessageBatchRequestEntry.builder()
+                .id(message.body()).receiptHandle(message.receiptHandle()).build()).toList();
+        is(1000, SQS.deleteMessageBatch(request -> request.queueUrl(url).entries(deletes)).successful().size());
+    }
+
     public static void main(String[] arguments) throws Exception {
         messages();
         groups();
@@ -212,6 +225,7 @@ class Current {
         fifoTopics();
         options();
         fifoOptions();
+        largeBatches();
         System.out.println(checks + " checks");
     }
 }

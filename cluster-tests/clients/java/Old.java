@@ -6,11 +6,14 @@ import com.amazonaws.services.sqs.AmazonSQS;
 import com.amazonaws.services.sqs.AmazonSQSClientBuilder;
 import com.amazonaws.services.sqs.model.AmazonSQSException;
 import com.amazonaws.services.sqs.model.CreateQueueRequest;
+import com.amazonaws.services.sqs.model.DeleteMessageBatchRequestEntry;
 import com.amazonaws.services.sqs.model.MessageAttributeValue;
 import com.amazonaws.services.sqs.model.ReceiveMessageRequest;
+import com.amazonaws.services.sqs.model.SendMessageBatchRequestEntry;
 import com.amazonaws.services.sqs.model.SendMessageRequest;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.IntStream;
 
 class Old {
     static int checks = 0;
@@ -20,6 +23,16 @@ class Old {
             throw new AssertionError("expected " + expected + ", found " + found);
         }
         checks++;
+    }
+
+    static void largeBatches(AmazonSQS sqs, String url) {
+        sqs.setQueueAttributes(url, Map.of("Hikyaku.MaximumBatchSize", "1000"));
+        sqs.sendMessageBatch(url, IntStream.range(0, 1000).mapToObj(String::valueOf)
+                .map(text -> new SendMessageBatchRequestEntry(text, text)).toList());
+        var messages = sqs.receiveMessage(new ReceiveMessageRequest(url).withMaxNumberOfMessages(1000)).getMessages();
+        var deletes = messages.stream()
+                .map(message -> new DeleteMessageBatchRequestEntry(message.getBody(), message.getReceiptHandle()));
+        is(1000, sqs.deleteMessageBatch(url, deletes.toList()).getSuccessful().size());
     }
 
     public static void main(String[] arguments) {
@@ -53,6 +66,7 @@ class Old {
         } catch (AmazonSQSException error) {
             is("AWS.SimpleQueueService.NonExistentQueue", error.getErrorCode());
         }
+        largeBatches(sqs, url);
         System.out.println(checks + " checks");
     }
 }

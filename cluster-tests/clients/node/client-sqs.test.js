@@ -129,6 +129,16 @@ test("batches answer entry by entry", async () => {
   assert.equal(deleted.Failed[0].Code, "ReceiptHandleIsInvalid");
 });
 
+test("a thousand messages take one request of each action", async () => {
+  const QueueUrl = await freshQueue({ "Hikyaku.MaximumBatchSize": "1000" });
+  const Entries = Array.from({ length: 1000 }, (_, n) => ({ Id: `${n}`, MessageBody: `${n}` }));
+  await sqs.sendMessageBatch({ QueueUrl, Entries });
+  const messages = await receive(QueueUrl, { MaxNumberOfMessages: 1000 });
+  const handles = messages.map(({ Body, ReceiptHandle }) => ({ Id: Body, ReceiptHandle }));
+  const deleted = await sqs.deleteMessageBatch({ QueueUrl, Entries: handles });
+  assert.equal(deleted.Successful.length, 1000);
+});
+
 test("whole batches are refused by their own errors", async () => {
   const QueueUrl = await freshQueue();
   const batch = (...ids) => ({ QueueUrl, Entries: ids.map((Id) => ({ Id, MessageBody: "m" })) });

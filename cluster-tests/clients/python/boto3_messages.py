@@ -267,3 +267,14 @@ class Fifo(Suite):
         self.refused("MissingParameter", 400, send, url=url, body="m")
         self.refused("InvalidParameterValue", 400, send, url=url, body="m", MessageGroupId="g")
         self.refused("InvalidParameterValue", 400, sqs.create_queue, QueueName=fresh_name(".fifo"))
+
+
+class LargeBatches(Suite):
+    def test_a_thousand_messages_take_one_request_of_each_action(self):
+        url = fresh_queue(**{"Hikyaku.MaximumBatchSize": "1000"})
+        sqs.send_message_batch(QueueUrl=url, Entries=[{"Id": str(n), "MessageBody": str(n)} for n in range(1000)])
+        messages = sqs.receive_message(QueueUrl=url, MaxNumberOfMessages=1000)["Messages"]
+        handles = [{"Id": message["Body"], "ReceiptHandle": message["ReceiptHandle"]} for message in messages]
+        changes = [{**handle, "VisibilityTimeout": 60} for handle in handles]
+        self.assertEqual(len(sqs.change_message_visibility_batch(QueueUrl=url, Entries=changes)["Successful"]), 1000)
+        self.assertEqual(len(sqs.delete_message_batch(QueueUrl=url, Entries=handles)["Successful"]), 1000)

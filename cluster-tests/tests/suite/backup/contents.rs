@@ -28,7 +28,7 @@ pub async fn fill(node: &Node) -> anyhow::Result<()> {
     node.run_all(&[
         "queue pause orders.fifo --group g1",
         "queue pause dead",
-        "queue create jobs Hikyaku.Priorities=true Hikyaku.OnExpiry=Drop Hikyaku.MaximumDelaySeconds=31622400",
+        "queue create jobs Hikyaku.Priorities=true Hikyaku.OnExpiry=Drop Hikyaku.MaximumDelaySeconds=31622400 Hikyaku.MaximumBatchSize=100",
         "send jobs low --priority 0",
         "send jobs expiring --ttl 86400",
         "send jobs urgent --priority 3",

@@ -156,3 +156,19 @@ async fn a_batch_is_refused_as_a_whole() -> anyhow::Result<()> {
     world.has(&queue, ApproximateNumberOfMessages, "0").await?;
     Ok(())
 }
+
+#[tokio::test]
+async fn a_queue_with_large_batches_takes_a_thousand() -> anyhow::Result<()> {
+    let (world, queue) = World::with_queue(&[]).await?;
+    let set = world.set_queue_attributes().queue_url(&queue);
+    set.attributes("Hikyaku.MaximumBatchSize".into(), "1000")
+        .send()
+        .await?;
+    let entries = (0..1_000).map(|number| entry(&number.to_string(), "m"));
+    let send = world.send_message_batch().queue_url(&queue);
+    send.set_entries(Some(entries.collect())).send().await?;
+    let receive = world.receive_message().queue_url(&queue);
+    let received = receive.max_number_of_messages(1_000).send().await?;
+    assert_eq!(received.messages().len(), 1_000);
+    Ok(())
+}

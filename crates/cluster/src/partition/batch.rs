@@ -184,6 +184,16 @@ mod tests {
     }
 
     #[test]
+    fn large_batches_fill_an_entry_by_their_weight() {
+        let (calls, _callers): (Vec<Call>, Vec<Waiting>) = (0..3).map(|_| call(&[1])).unzip();
+        let mut waiting = waiting_of(calls.into_iter().map(|call| Call {
+            weight: 100,
+            ..call
+        }));
+        assert_eq!([calls_of(&mut waiting), calls_of(&mut waiting)], [2, 1]);
+    }
+
+    #[test]
     fn an_entry_ends_before_a_forced_call() {
         let (mut calls, _callers): (Vec<Call>, Vec<Waiting>) = (0..4).map(|_| call(&[])).unzip();
         calls[2].forced = true;

@@ -201,6 +201,20 @@ mod tests {
     }
 
     #[test]
+    fn large_batches_count_by_their_weight() {
+        let mut waiting = WaitingCalls::default();
+        for number in 0..100 {
+            let large = Call {
+                weight: 10,
+                ..call(1, number, 0)
+            };
+            waiting.push(large, QueueId(1), tenant(1), || 1);
+        }
+        push(&mut waiting, 2, 1, 1_000, 0);
+        assert_eq!(numbers_of(&take(&mut waiting, 220), 1).len(), 20);
+    }
+
+    #[test]
     fn bodies_count_towards_the_share() {
         let mut waiting = WaitingCalls::default();
         push(&mut waiting, 1, 1, 100, 9 * COMMAND_COST);

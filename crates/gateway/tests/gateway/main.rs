@@ -9,6 +9,7 @@ mod expired_messages;
 mod fair_shares;
 mod guards;
 mod harness;
+mod large_batches;
 mod limits;
 mod message_metrics;
 mod messages;

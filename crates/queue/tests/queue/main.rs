@@ -12,6 +12,7 @@ mod fair;
 mod fifo;
 mod forced;
 mod formats;
+mod large_batches;
 mod memory;
 mod model;
 mod moves;

@@ -202,7 +202,7 @@ impl Log {
         });
         let names = (0..).map(|ordinal| Name { index, ordinal });
         self.bodies.extend(names.zip(bodies));
-        let level = Feature::Restore.level();
+        let level = Feature::LargeBatches.level();
         let head = encode_head_with_level(self.now, self.day_offset_ms, level, commands);
         let outcomes = self.partition.apply_entry(index, &head).unwrap();
         self.partition.validate();

@@ -14,6 +14,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
+use crate::model::ONE_SIZE_BYTES;
 use crate::support::{FIFO, HOUR, MINUTE, SECOND, descriptor};
 
 /// Where scripts are played.
@@ -289,7 +290,8 @@ impl Script {
                 timeout,
                 attempt,
             } => Operation::Receive {
-                max: *max,
+                // The model does not estimate mixed sizes, on which the end of a large receive depends.
+                max: if self.one_size { *max } else { 10.min(*max) },
                 visibility_timeout_ms: *timeout,
                 attempt_id: attempt.map(|attempt| format!("attempt {attempt}")),
             },
@@ -529,7 +531,7 @@ impl Script {
         SendMessage {
             id: MessageId(id),
             size_bytes: match self.one_size {
-                true => 333,
+                true => ONE_SIZE_BYTES,
                 false => [5, 70_000, 3_000, 1 << 20, 250_000][self.messages as usize % 5],
             },
             delay_ms: sending.delay,

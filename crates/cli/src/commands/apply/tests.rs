@@ -54,6 +54,7 @@ const ATTRIBUTES: &[(&str, &str)] = &[
     ("Hikyaku.MaximumDelaySeconds", "31622400"),
     ("Hikyaku.Backoff", r#"{"maxSeconds": "9", "minSeconds": 1}"#),
     ("Hikyaku.HistorySeconds", "60"),
+    ("Hikyaku.MaximumBatchSize", "1000"),
 ];
 
 /// Small, so that most listings have several pages.

@@ -20,6 +20,8 @@ use flights::{Fair, MINUTE};
 
 const SECOND: u64 = 1_000;
 const HOUR: u64 = 60 * MINUTE;
+/// The size of the messages in scripts where all are equally large.
+pub const ONE_SIZE_BYTES: u32 = 70_333;
 const WINDOW: u64 = 5 * MINUTE;
 const IDLE: u64 = 10 * MINUTE;
 const PRIORITIES: usize = 4;

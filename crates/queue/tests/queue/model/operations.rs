@@ -40,7 +40,13 @@ impl Queue {
                 let timeout =
                     visibility_timeout_ms.unwrap_or(self.descriptor.visibility_timeout_ms);
                 let max = self.options().maximum_batch_size.unwrap_or(10).min(*max);
-                self.receive(now, usize::from(max), now + timeout, attempt_id.as_deref())
+                let fitting = (1_usize << 20).div_ceil(super::ONE_SIZE_BYTES as usize);
+                self.receive(
+                    now,
+                    fitting.min(max.into()),
+                    now + timeout,
+                    attempt_id.as_deref(),
+                )
             }
             Operation::Delete { handles } => Reply::Deleted(
                 handles
