@@ -85,6 +85,8 @@ pub struct MetadataMachine(pub Metadata);
 impl Machine for MetadataMachine {
     type Reply = Vec<hikyaku_metadata::Outcome>;
 
+    const IS_READ_ON_FOLLOWERS: bool = true;
+
     fn apply(&mut self, index: u64, head: &[u8]) -> Result<Self::Reply, MachineError> {
         self.0.apply_entry(index, head).map_err(unreadable)
     }

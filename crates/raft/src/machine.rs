@@ -9,6 +9,9 @@ pub trait Machine: Send + 'static {
     /// The answer to one entry.
     type Reply: Send + Sync + 'static;
 
+    /// Whether requests wait for followers to apply entries. If not, the followers of a busy group apply them in batches.
+    const IS_READ_ON_FOLLOWERS: bool = false;
+
     /// Applies the entry at `index`. An error means the entry cannot be understood: the group stops
     /// rather than guess, since replicas that skip different entries diverge.
     fn apply(&mut self, index: u64, head: &[u8]) -> Result<Self::Reply, MachineError>;

@@ -41,6 +41,8 @@ pub struct Link {
     pub for_heartbeats: bool,
     /// Deadline of a request.
     pub rpc_timeout: Duration,
+    /// Whether the target may apply entries late under load, because no request reads its state.
+    pub may_lag: bool,
 }
 
 impl Link {

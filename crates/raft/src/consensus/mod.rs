@@ -2,6 +2,7 @@
 
 pub mod append_check;
 pub mod codec;
+mod commit_steps;
 pub mod election_hold;
 pub mod history;
 pub mod leaders;

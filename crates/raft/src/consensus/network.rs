@@ -55,6 +55,7 @@ pub struct Links {
     pub space: Arc<GroupSpace>,
     pub election_hold: ElectionHold,
     pub rpc_timeout: Duration,
+    pub may_lag: bool,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Links {
@@ -75,6 +76,7 @@ impl RaftNetworkFactory<TypeConfig> for Links {
             election_hold: self.election_hold.clone(),
             for_heartbeats: false,
             rpc_timeout: self.rpc_timeout,
+            may_lag: self.may_lag,
         }
     }
 

@@ -15,12 +15,14 @@
 //! What openraft has to send is taken only while it waits for answers, and only here: in 0.10.0-alpha.37
 //! two sessions share it, and one that went on after its end would take entries from the next.
 //!
-//! Entries for a follower that commits do not wait for are gathered for a moment (`spacing`).
+//! Entries for a follower that commits do not wait for are gathered for a moment (`spacing`). Under load, the commit
+//! index advances in steps (`commit_steps`).
 //!
 //! Entries for a replica whose disk is full are held back as long as the group can do without it
 //! (`members::space`); heartbeats reach it.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::Stream;
@@ -38,6 +40,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use crate::consensus::codec;
+use crate::consensus::commit_steps::CommitSteps;
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
 use crate::consensus::spacing::Spacing;
 use crate::consensus::types::{LogId, TypeConfig};
@@ -83,7 +86,7 @@ type Sent = Result<UnderWay, RPCError<TypeConfig>>;
 
 /// One session of replication, from openraft's first request to its last.
 pub struct Pipeline<S> {
-    link: Link,
+    link: Arc<Link>,
     input: S,
     ended: bool,
     /// A request that waits for room; the next one is not taken before it has some.
@@ -96,6 +99,7 @@ pub struct Pipeline<S> {
     /// Entries for a replica that is paused, and since when they wait.
     held: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
     spacing: Spacing,
+    commit_steps: CommitSteps<Option<LogId>>,
 }
 
 impl<S> Pipeline<S>
@@ -104,7 +108,7 @@ where
 {
     pub fn new(link: Link, input: S) -> Self {
         Self {
-            link,
+            link: Arc::new(link),
             input,
             ended: false,
             entering: None,
@@ -114,6 +118,7 @@ where
             started: false,
             held: None,
             spacing: Spacing::default(),
+            commit_steps: CommitSteps::default(),
         }
     }
 
@@ -173,7 +178,10 @@ where
                     None => self.ended = true,
                 },
                 () = tokio::time::sleep(PAUSED_CHECK_INTERVAL), if self.held.is_some() => {}
-                () = lingered(spaced_until), if spaced_until.is_some() => {}
+                () = lingered(spaced_until), if spaced_until.is_some() => {
+                    let committed = self.link.log.state().committed;
+                    self.spacing.extend(committed.map_or(0, |id| id.index), Instant::now());
+                }
                 () = lingered(linger_until), if enters && linger_until.is_some() => {
                     if let Some((request, _)) = self.commit.take() {
                         self.enter(request);
@@ -212,15 +220,22 @@ where
         }
     }
 
-    fn enter(&mut self, request: AppendEntriesRequest<TypeConfig>) {
+    fn enter(&mut self, mut request: AppendEntriesRequest<TypeConfig>) {
         let first = !self.started && self.under_way.is_empty();
         let control = first && request.entries.is_empty();
         // From the first request with entries on, requests need not wait for each other.
         self.started |= !control;
         if !request.entries.is_empty() {
             let bytes = request.entries.iter().map(cost).sum();
-            self.spacing
-                .sent(request.entries.len(), bytes, Instant::now());
+            let now = Instant::now();
+            self.spacing.sent(request.entries.len(), bytes, now);
+            if self.link.may_lag {
+                if request.entries.len() > 1 {
+                    let committed = request.leader_commit.map_or(0, |id| id.index());
+                    self.spacing.allow_extension(committed, now);
+                }
+                request.leader_commit = self.commit_steps.next(request.leader_commit, now);
+            }
         }
         self.entering = Some(Box::pin(self.link.clone().send_append(request, control)));
     }
@@ -313,7 +328,11 @@ impl Link {
     }
 
     /// Waits for room and hands the request to its stream.
-    async fn send_append(self, request: AppendEntriesRequest<TypeConfig>, control: bool) -> Sent {
+    async fn send_append(
+        self: Arc<Self>,
+        request: AppendEntriesRequest<TypeConfig>,
+        control: bool,
+    ) -> Sent {
         let began = Instant::now();
         let bytes: usize = request.entries.iter().map(cost).sum();
         let prev = request.prev_log_id;
@@ -321,7 +340,7 @@ impl Link {
             .entries
             .last()
             .map_or(prev, |entry| Some(entry.log_id));
-        let session = self.session.clone();
+        let session = &self.session;
         let sending = async {
             let permit = if bytes == 0 {
                 None

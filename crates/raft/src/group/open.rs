@@ -149,6 +149,7 @@ impl Hosting {
         let space = Arc::default();
         let parts = Parts {
             spec,
+            may_lag: !M::IS_READ_ON_FOLLOWERS,
             log,
             machine,
             participation,
@@ -284,6 +285,7 @@ pub struct Opener {
 /// What a group is opened from.
 struct Parts {
     spec: GroupSpec,
+    may_lag: bool,
     log: hikyaku_storage::GroupLog,
     machine: Arc<dyn AnyMachine>,
     participation: Participation,
@@ -338,6 +340,7 @@ impl Opener {
             sessions: self.sessions.clone(),
             snapshots: self.snapshots.clone(),
             stall_timeout: STALL_TIMEOUT,
+            may_lag: parts.may_lag,
             clock: Arc::clone(&parts.spec.clock),
             space: Arc::clone(&parts.space),
             election_hold: parts.election_hold.clone(),

@@ -12,7 +12,7 @@ use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
 use hikyaku_proto::node::peer_server::{Peer, PeerServer};
-use openraft::raft::AppendEntriesRequest;
+use openraft::{EntryPayload, RaftNetworkFactory, raft::AppendEntriesRequest};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
@@ -33,7 +33,6 @@ use crate::consensus::types::{
 use crate::machine::{DatedTime, FollowerClock, GroupClock};
 use crate::snapshot::send::Sender;
 use hikyaku_storage::{GroupId, Log, LogConfig, SimDisk, Work};
-use openraft::{EntryPayload, RaftNetworkFactory};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -270,6 +269,7 @@ async fn link(sessions: &Sessions, group: u64) -> Link {
         snapshots: Sender::new(sessions.peers().clone(), Work::Task, &RaftConfig::default()),
         clock: Arc::new(Still),
         rpc_timeout: TIMEOUT,
+        may_lag: true,
     };
     links.new_client(2, &Placement { node: 2 }).await
 }
