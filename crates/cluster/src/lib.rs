@@ -62,6 +62,7 @@ pub use founding::{
     KnownCluster, MemberAddress, find_cluster,
 };
 pub use health::{Condition, ConditionKind, Conditions};
+pub use hikyaku_raft::when_woken;
 pub use ids::{draw_uuid, draw_uuids};
 pub use journal::restore::{JournalSource, RestoredEntry};
 pub use journal::{

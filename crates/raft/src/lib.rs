@@ -30,6 +30,7 @@ mod recovery;
 mod snapshot;
 mod tick;
 mod transport;
+mod when_woken;
 
 pub use blocking::DropInBackground;
 pub use config::RaftConfig;
@@ -57,3 +58,4 @@ pub use transport::processes::OtherProcess;
 pub use transport::space::{space_from_wire, space_to_wire};
 pub use transport::stats::{StreamStats, TransportStats};
 pub use transport::tls::{Credentials, CredentialsError, SecureNet};
+pub use when_woken::when_woken;

@@ -19,7 +19,7 @@ use futures_util::{FutureExt, StreamExt};
 use hikyaku_queue::{
     Command, Descriptor, Feature, FormatLevel, Operation, Outcome, PartitionId, QueueId, RequestId,
 };
-use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick};
+use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick, when_woken};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
@@ -248,9 +248,13 @@ impl LeaderTask {
         let mut arrived = Vec::with_capacity(CALLS_AT_ONCE);
         self.report_memory();
         self.observe_leadership();
-        let mut stopped = pin!(stop.wait_for(|stop| *stop).map(drop));
+        let mut stopped = when_woken(stop.wait_for(|stop| *stop).map(drop));
+        let mut timer = pin!(tokio::time::sleep_until(self.housekeeping_at));
         loop {
             let wake_at = self.wake_at();
+            if timer.deadline() != wake_at {
+                timer.as_mut().reset(wake_at);
+            }
             // Every branch only takes something out of a queue that this task owns, so a branch that is
             // dropped loses nothing.
             tokio::select! {
@@ -272,7 +276,7 @@ impl LeaderTask {
                     }
                     self.observe_leadership();
                 }
-                () = tokio::time::sleep_until(wake_at) => self.on_timer(),
+                () = &mut timer => self.on_timer(),
             }
             if self.serving {
                 self.propose().await;

@@ -354,6 +354,7 @@ impl Router {
                 // The connection to a leader that has died may stay open. So the attempt also ends when
                 // another node leads. It may have had its effect.
                 tokio::select! {
+                    biased;
                     attempt = attempt => attempt,
                     () = leader_is_another(route, leader) => Attempt::Again { no_effect: false },
                 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use hikyaku_cluster::when_woken;
 use http::request::Parts;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -140,7 +141,7 @@ impl Gateway {
         let phase = Phase::new(&self.limiter.pre_auth_memory);
         tokio::select! {
             biased;
-            () = until_evicted(&admitted, &phase, stop) => {
+            () = when_woken(until_evicted(&admitted, &phase, stop)) => {
                 tracing::debug!("evicted connection closed: its request is incomplete");
             }
             () = self.handshake_and_serve(io, address, &phase, &admitted) => {}

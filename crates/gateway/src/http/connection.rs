@@ -7,6 +7,7 @@ use std::future::Future;
 use std::pin::pin;
 
 use bytes::{Bytes, BytesMut};
+use hikyaku_cluster::when_woken;
 use http::header::{CONNECTION, HeaderValue};
 use http::request::Parts;
 use http_body_util::{BodyExt, Full};
@@ -192,7 +193,7 @@ where
     let outcome = tokio::select! {
         outcome = connection.as_mut() => Some(outcome),
         // An error means that the sender is gone, which is taken as a request to stop.
-        _ = stop.wait_for(|stop| *stop) => None,
+        _ = when_woken(stop.wait_for(|stop| *stop)) => None,
     };
     let outcome = match outcome {
         Some(outcome) => outcome,

@@ -34,7 +34,7 @@ use super::progress::Progress;
 use super::send_window::SendWindow;
 use super::space::space_from_wire;
 use super::stats::StreamCounters;
-use crate::tick::until_tick;
+use crate::{until_tick, when_woken};
 
 /// Requests that wait to be gathered; more wait outside.
 const QUEUE: usize = 1_024;
@@ -273,7 +273,7 @@ impl Task {
                     if self.kind == StreamKind::Control {
                         self.destination.reached();
                     }
-                    let removal = self.destination.removal();
+                    let removal = when_woken(self.destination.removal());
                     let conversation = Conversation::new(&self, began.elapsed());
                     // Dropping the conversation ends it: requests that wait for an answer fail.
                     let ended = tokio::select! {

@@ -26,6 +26,7 @@ use crate::transport::net::BoxedStream;
 use crate::transport::peers::Peers;
 use crate::transport::reachability::tunnel::Tunnel;
 use crate::transport::request_stream::IDLE_PROBE_INTERVAL;
+use crate::when_woken;
 
 /// How long a new connection may take to say what it is.
 const OPENING_LIMIT: Duration = Duration::from_secs(10);
@@ -99,7 +100,7 @@ impl PlainServer {
         tokio::select! {
             () = answering => {}
             // An error means that the node is gone, which is a stop as well.
-            _ = self.stop.wait_for(|stop| *stop) => {}
+            _ = when_woken(self.stop.wait_for(|stop| *stop)) => {}
         }
         None
     }
@@ -187,6 +188,6 @@ async fn answer(
     tokio::select! {
         // The peer tells the loss of a stream in its log.
         _ = pin!(answering) => {}
-        () = silence => tracing::info!("closing the stream of an unresponsive peer"),
+        () = when_woken(silence) => tracing::info!("closing the stream of an unresponsive peer"),
     }
 }
