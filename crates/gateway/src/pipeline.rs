@@ -494,7 +494,7 @@ impl Pipeline<'_> {
         } else {
             "http"
         };
-        Cow::Owned(format!("{scheme}://{}", host.unwrap_or(NO_HOST)))
+        Cow::Owned([scheme, "://", host.unwrap_or(NO_HOST)].concat())
     }
 
     fn header(&self, name: &str) -> Option<&str> {

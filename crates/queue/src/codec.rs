@@ -219,7 +219,12 @@ impl<'a> Reader<'a> {
         mut item: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
         let length = self.length(what)?;
-        (0..length).map(|_| item(self)).collect()
+        // The length is untrusted, so longer lists grow as they are read.
+        let mut items = Vec::with_capacity(length.min(64));
+        for _ in 0..length {
+            items.push(item(self)?);
+        }
+        Ok(items)
     }
 
     pub fn optional_number(&mut self, what: &'static str) -> Result<Option<u64>, DecodeError> {

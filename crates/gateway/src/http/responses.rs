@@ -8,11 +8,13 @@ use http_body_util::Full;
 
 use crate::http::connection::Response;
 
+const REQUEST_ID: http::HeaderName = http::HeaderName::from_static("x-amzn-requestid");
+
 /// The response of an action that succeeded, in the JSON protocol.
 pub(crate) fn success(request_id: &str, body: Bytes) -> Response {
     let mut response = Response::new(Full::new(body));
     let headers = response.headers_mut();
-    headers.insert("x-amzn-requestid", header_value(request_id));
+    headers.insert(REQUEST_ID, header_value(request_id));
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(JSON_CONTENT_TYPE));
     response
 }

@@ -178,6 +178,14 @@ impl Receive<'_> {
         if let [only] = partitions[..] {
             return self.receive_from_one(only).await;
         }
+        // Boxed, because it would enlarge the future that every receive copies.
+        Box::pin(self.receive_from_spread(partitions)).await
+    }
+
+    async fn receive_from_spread(
+        &self,
+        partitions: Vec<PartitionId>,
+    ) -> Result<Vec<Delivered>, ReceiveError> {
         if !self.wait_for_in_flight_room().await {
             return match self.queue.kind {
                 QueueKind::Standard => Err(ReceiveError::OverInFlightLimit),
