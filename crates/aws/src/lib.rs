@@ -18,5 +18,6 @@ pub mod hex;
 pub mod network;
 pub mod policy;
 pub mod protocol;
+pub mod scan;
 pub mod sigv4;
 mod timestamp;

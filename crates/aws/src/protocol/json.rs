@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::json_text::strings::skip_string;
 use super::members::{Integer, Text};
 use super::{Answer, Protocol, Reply, ServiceError};
 use crate::error::{AwsError, CommonCode};
@@ -101,23 +102,13 @@ fn json_extent(text: &[u8]) -> Extent {
             }
             b'}' | b']' => depth = depth.saturating_sub(1),
             b',' | b':' => marks += 1,
-            b'"' => skip_string(&mut bytes),
+            b'"' => bytes = skip_string(bytes.as_slice()).iter(),
             _ => {}
         }
     }
     Extent {
         depth: deepest,
         marks,
-    }
-}
-
-/// Moves past the closing quote of a JSON string.
-fn skip_string(bytes: &mut std::slice::Iter<'_, u8>) {
-    while let Some(byte) = bytes.find(|byte| matches!(byte, b'"' | b'\\')) {
-        if *byte == b'"' {
-            return;
-        }
-        bytes.next();
     }
 }
 

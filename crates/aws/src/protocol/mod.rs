@@ -4,6 +4,7 @@
 //! its own headers; the server adds only `Content-Length` and `Date`.
 
 pub mod json;
+mod json_text;
 mod kind;
 pub mod members;
 pub mod query;

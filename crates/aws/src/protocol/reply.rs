@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::json_text::write::to_vec;
 use super::kind::Protocol;
 use crate::error::{AwsError, ErrorShape};
 
@@ -17,7 +18,7 @@ pub trait Answer: Serialize {
 
 impl<T: Serialize> Answer for T {
     fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("answers have string keys and a Vec takes every byte")
+        to_vec(self).expect("answers have string keys and a Vec takes every byte")
     }
 }
 

@@ -1,5 +1,7 @@
 //! The body of a message: text of the characters that XML can carry.
 
+use hikyaku_aws::scan;
+
 use crate::error::{ErrorCode, SqsError};
 
 /// A valid body: at least one character, each of them allowed.
@@ -38,10 +40,12 @@ impl<'a> MessageBody<'a> {
 pub fn first_forbidden(text: &str) -> Option<char> {
     // Almost every text has none, and bytes are quicker to look at than characters: only control
     // characters and those that begin with 0xEF (where U+FFFE and U+FFFF are) need a closer look.
-    if !text.bytes().any(|byte| byte < 0x20 || byte == 0xEF) {
-        return None;
-    }
-    text.chars().find(|c| !is_allowed(*c))
+    let may_be_forbidden = |byte: u8| {
+        let is_space = (byte == b'\t') | (byte == b'\n') | (byte == b'\r');
+        ((byte < b' ') & !is_space) | (byte == 0xEF)
+    };
+    let found = scan::find_char(text, may_be_forbidden, |character| !is_allowed(character));
+    found.map(|(_, character)| character)
 }
 
 const fn is_allowed(c: char) -> bool {

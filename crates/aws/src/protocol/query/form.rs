@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use crate::action::ApiAction;
 use crate::error::{AwsError, CommonCode};
+use crate::scan;
 
 /// The most parameters of a request; ten messages with ten attributes each have some four hundred.
 const MAX_PARAMETERS: usize = 2_048;
@@ -35,8 +36,8 @@ impl<'a> Form<'a> {
         let limit = by_length.clamp(MAX_PARAMETERS, MAX_PARAMETERS_OF_BATCH);
         let mut parameters = Vec::new();
         let pairs = [query.as_bytes(), body].into_iter();
-        let pairs = pairs.flat_map(|form| form.split(|byte| *byte == b'&'));
-        for pair in pairs.filter(|pair| !pair.is_empty()) {
+        let pairs = pairs.flat_map(split_pairs);
+        for pair in pairs {
             if parameters.len() == limit {
                 let message = format!("The request has more than {limit} parameters.");
                 return Err(AwsError::new(CommonCode::InvalidParameterValue, message));
@@ -113,7 +114,7 @@ fn parse_pair(pair: &[u8]) -> Result<Parameter<'_>, AwsError> {
 /// The text that a form-encoded one stands for: `+` is a space, `%` and two hex digits a byte, and a
 /// `%` before anything else itself.
 fn decode(encoded: &[u8]) -> Option<Cow<'_, str>> {
-    if !encoded.iter().any(|byte| matches!(byte, b'%' | b'+')) {
+    if scan::position(encoded, |byte| (byte == b'%') | (byte == b'+')).is_none() {
         return std::str::from_utf8(encoded).ok().map(Cow::Borrowed);
     }
     let mut decoded = Vec::with_capacity(encoded.len());
@@ -133,6 +134,14 @@ fn decode(encoded: &[u8]) -> Option<Cow<'_, str>> {
         }
     }
     String::from_utf8(decoded).ok().map(Cow::Owned)
+}
+
+fn split_pairs(mut form: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        form = &form[form.iter().position(|byte| *byte != b'&')?..];
+        let end = scan::position(form, |byte| byte == b'&').unwrap_or(form.len());
+        form.split_off(..end)
+    })
 }
 
 fn hex_digit(digit: u8) -> Option<u8> {

@@ -10,6 +10,7 @@ use serde::ser::{Impossible, Serialize, SerializeMap, SerializeSeq, SerializeStr
 
 use super::names::{QueryName, Shape};
 use crate::action::ApiAction;
+use crate::scan;
 
 /// The XML of an action's answer inside `<XResponse>`: `<XResult>` with what the answer has.
 pub(crate) fn to_xml(action: impl ApiAction, answer: &impl Serialize, out: &mut Vec<u8>) {
@@ -55,7 +56,7 @@ pub(super) fn close(name: &str, begun: usize, out: &mut Vec<u8>) {
 /// would be read as a line feed.
 pub(super) fn escape(text: &str, out: &mut Vec<u8>) {
     let mut rest = text;
-    while let Some(position) = rest.find(is_special) {
+    while let Some(position) = find_special(rest) {
         let (plain, special) = rest.split_at(position);
         out.extend_from_slice(plain.as_bytes());
         let mut characters = special.chars();
@@ -71,6 +72,14 @@ pub(super) fn escape(text: &str, out: &mut Vec<u8>) {
         rest = characters.as_str();
     }
     out.extend_from_slice(rest.as_bytes());
+}
+
+fn find_special(text: &str) -> Option<usize> {
+    let may_be_special = |byte: u8| {
+        let is_markup = (byte == b'&') | (byte == b'<') | (byte == b'>') | (byte == b'"');
+        is_markup | (byte < b' ') | (byte == 0xEF)
+    };
+    scan::find_char(text, may_be_special, is_special).map(|(index, _)| index)
 }
 
 fn is_special(character: char) -> bool {
