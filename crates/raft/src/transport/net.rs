@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
 use futures_util::stream::BoxStream;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::time::Instant;
 use tonic::transport::Endpoint;
 use tonic::transport::server::Connected;
@@ -25,6 +25,9 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reading this many bytes counts as progress; keep-alive messages alone do not.
 const PROGRESS_BYTES: usize = 16 << 10;
+
+/// One read of a TLS connection: two full records.
+const TLS_READ_BYTES: usize = 33 << 10;
 
 /// Opens and accepts byte streams between nodes.
 pub trait Net: Send + Sync + 'static {
@@ -121,6 +124,11 @@ impl BoxedStream {
     pub(crate) fn recording(mut self, progress: Option<Progress>) -> Self {
         self.progress = progress.map(|progress| (progress, 0));
         self
+    }
+
+    /// Buffers the reads of rustls, which would make a system call for every 4 KiB.
+    pub(super) fn buffered(self) -> BufReader<Self> {
+        BufReader::with_capacity(TLS_READ_BYTES, self)
     }
 
     /// Takes back the first bytes that were read from it.

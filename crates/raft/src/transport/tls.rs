@@ -182,7 +182,8 @@ impl Handshakes {
         })?;
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let client = Arc::clone(&self.credentials.borrow_and_update().client);
-        let stream = limited(TlsConnector::from(client).connect(name.clone(), stream)).await;
+        let stream =
+            limited(TlsConnector::from(client).connect(name.clone(), stream.buffered())).await;
         let stream = stream.inspect_err(|error| self.mismatches.record(&address, error))?;
         let shown = stream.get_ref().1.peer_certificates();
         let certificate = self.check(shown)?;
@@ -197,7 +198,7 @@ impl Handshakes {
 
     async fn accept(mut self, stream: BoxedStream) -> io::Result<BoxedStream> {
         let server = Arc::clone(&self.credentials.borrow_and_update().server);
-        let stream = limited(TlsAcceptor::from(server).accept(stream)).await?;
+        let stream = limited(TlsAcceptor::from(server).accept(stream.buffered())).await?;
         let shown = stream.get_ref().1.peer_certificates();
         let certificate = self.check(shown)?;
         let revoked = revocation(self.credentials, shown.unwrap_or_default().to_vec(), None);

@@ -4,15 +4,22 @@ use std::io;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
 use tokio::time::Instant;
 use tokio_util::codec::{Decoder, Encoder};
 
 const LENGTH_BYTES: usize = 4;
 
-/// A larger buffer is let go when it is empty: there are as many as streams.
+/// The read buffer. A frame that exceeds it is read into an allocation of its own size, and smaller ones are copied out.
+/// Either way, a body that stays in a cache holds no memory but that of its frame.
+const READ_BUFFER_BYTES: usize = 16 << 10;
+
+/// A larger write buffer is kept only while it is needed: there are as many as streams.
 const BUFFER_BYTES_KEPT: usize = 64 << 10;
+
+/// How long a large write buffer outlasts its use. On an idle stream, the next probe frees it.
+const LARGE_BUFFER_LIFETIME: Duration = Duration::from_secs(1);
 
 /// How often an incomplete message is reported while its bytes arrive: well within the timeout of a probe.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -23,6 +30,8 @@ pub struct FrameCodec<Received> {
     reports_progress: bool,
     /// When the incomplete message began to arrive, or was last reported.
     reported_at: Option<Instant>,
+    /// When the write buffer last had to be large; `None` once it is small again.
+    large_at: Option<Instant>,
     received: PhantomData<fn() -> Received>,
 }
 
@@ -33,6 +42,7 @@ impl<Received> FrameCodec<Received> {
             bytes_max,
             reports_progress: false,
             reported_at: None,
+            large_at: None,
             received: PhantomData,
         }
     }
@@ -53,6 +63,15 @@ impl<Received> FrameCodec<Received> {
         is_due
     }
 
+    fn shrink_unless_needed(&mut self, buffer: &mut BytesMut, message_bytes: usize) {
+        let has_expired = |at: &mut Instant| at.elapsed() >= LARGE_BUFFER_LIFETIME;
+        if buffer.len() + message_bytes > BUFFER_BYTES_KEPT {
+            self.large_at = Some(Instant::now());
+        } else if self.large_at.take_if(has_expired).is_some() {
+            reallocate(buffer, 0);
+        }
+    }
+
     fn too_large(&self, bytes: usize, kind: io::ErrorKind) -> io::Error {
         let text = format!(
             "a message of {bytes} bytes exceeds the limit of {}",
@@ -68,7 +87,7 @@ impl<Received: Message + Default> Decoder for FrameCodec<Received> {
 
     fn decode(&mut self, buffer: &mut BytesMut) -> io::Result<Option<Received>> {
         let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else {
-            release(buffer);
+            make_room(buffer, LENGTH_BYTES);
             return Ok(None);
         };
         let length = u32::from_be_bytes(*length) as usize;
@@ -77,15 +96,11 @@ impl<Received: Message + Default> Decoder for FrameCodec<Received> {
         }
         let end = LENGTH_BYTES + length;
         if buffer.len() < end {
-            buffer.reserve(end - buffer.len());
+            make_room(buffer, end);
             return Ok(self.is_report_due().then(Received::default));
         }
         self.reported_at = None;
-        buffer.advance(LENGTH_BYTES);
-        // Bodies stay where they are, and are not copied.
-        let message = buffer.split_to(length).freeze();
-        let message = Received::decode(message);
-        message
+        Received::decode(take_frame(buffer, end))
             .map(Some)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
@@ -102,22 +117,41 @@ impl<Sent: Message, Received> Encoder<Sent> for FrameCodec<Received> {
         else {
             return Err(self.too_large(length, io::ErrorKind::InvalidInput));
         };
-        release(buffer);
+        self.shrink_unless_needed(buffer, length);
         buffer.reserve(LENGTH_BYTES + length);
         buffer.put_u32(told);
         message.encode(buffer).map_err(io::Error::other)
     }
 }
 
-fn release(buffer: &mut BytesMut) {
-    if buffer.is_empty() && buffer.capacity() > BUFFER_BYTES_KEPT {
-        *buffer = BytesMut::new();
+/// Moves the bytes to a new allocation of exactly this capacity; `reserve` might double it.
+fn reallocate(buffer: &mut BytesMut, capacity: usize) {
+    let old = std::mem::replace(buffer, BytesMut::with_capacity(capacity));
+    buffer.extend_from_slice(&old);
+}
+
+/// Makes room for the rest of a frame of so many bytes.
+fn make_room(buffer: &mut BytesMut, frame_bytes: usize) {
+    let capacity = frame_bytes.max(READ_BUFFER_BYTES);
+    if !buffer.try_reclaim(capacity - buffer.len()) {
+        reallocate(buffer, capacity);
     }
+}
+
+/// Removes a complete frame of so many bytes, and returns its message.
+fn take_frame(buffer: &mut BytesMut, frame_bytes: usize) -> Bytes {
+    if frame_bytes <= READ_BUFFER_BYTES {
+        let message = Bytes::copy_from_slice(&buffer[LENGTH_BYTES..frame_bytes]);
+        buffer.advance(frame_bytes);
+        return message;
+    }
+    let frame = buffer.split_to(frame_bytes).freeze();
+    reallocate(buffer, READ_BUFFER_BYTES);
+    frame.slice(LENGTH_BYTES..)
 }
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use hikyaku_proto::node as wire;
 
     use super::*;
@@ -166,6 +200,29 @@ mod tests {
         codec().encode(body(100), &mut buffer).expect("small");
         let mut small = FrameCodec::<wire::SnapshotBody>::up_to(50);
         assert!(small.decode(&mut buffer).is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_write_buffer_is_kept_only_while_it_is_needed() {
+        let (mut codec, mut buffer) = (codec(), BytesMut::new());
+        let mut capacity_after = |bytes| {
+            codec.encode(body(bytes), &mut buffer).expect("small");
+            buffer.clear();
+            buffer.capacity()
+        };
+        assert_eq!(capacity_after(1 << 20), capacity_after(1));
+        tokio::time::advance(LARGE_BUFFER_LIFETIME).await;
+        assert!(capacity_after(1) <= BUFFER_BYTES_KEPT);
+    }
+
+    #[test]
+    fn a_body_shares_no_memory_with_the_read_buffer() {
+        for bytes in [10, 1 << 20] {
+            let mut buffer = BytesMut::new();
+            codec().encode(body(bytes), &mut buffer).expect("small");
+            let message = codec().decode(&mut buffer).expect("valid").expect("whole");
+            assert!(message.body.is_unique());
+        }
     }
 
     #[test]
