@@ -349,6 +349,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let reply = apply_or_fail(&*self.machine, self.generation, &entry)?;
             if let Some(responder) = responder {
                 responder.send(reply);
+            } else if matches!(&entry.payload, EntryPayload::Normal(data) if !data.bodies.is_empty())
+            {
+                // Another replica proposed it, and serves the receives.
+                self.log.release_cached(entry.log_id.index());
             }
             // After a start there may be hundreds of thousands; other groups have to be heard meanwhile.
             consume_budget().await;

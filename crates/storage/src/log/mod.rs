@@ -302,6 +302,11 @@ impl GroupLog {
             .all(|index| state.cache.get(self.id, index).is_some())
     }
 
+    /// Frees the memory of the entries before an index. They can still be read from the disk.
+    pub fn release_cached(&self, before: u64) {
+        self.shared().state().cache.release(self.id, before);
+    }
+
     /// Reads one body of the entry that this leader wrote at this index, purged or not.
     pub fn read_body(&self, entry: LogId, ordinal: u32) -> Result<Bytes, ReadError> {
         self.shared().read_body(self.id, entry, ordinal)

@@ -11,6 +11,9 @@ use std::collections::{BTreeMap, VecDeque};
 /// Entries are numbered in the order in which they were submitted.
 pub(crate) type Sequence = u64;
 
+/// Fewer places of released entries are not worth a pass over the ring.
+const RELEASED_PLACES_MIN: usize = 256;
+
 struct CachedAt {
     sequence: Sequence,
     group: GroupId,
@@ -23,6 +26,8 @@ pub(crate) struct TailCache {
     tails: BTreeMap<GroupId, VecDeque<(Sequence, Entry)>>,
     /// In the order of submission; may name entries that were truncated since.
     ring: VecDeque<CachedAt>,
+    /// How many entries were released since the ring was last cleared of them.
+    released: usize,
     next: Sequence,
     /// Entries before this one are on disk.
     published: Sequence,
@@ -35,6 +40,7 @@ impl TailCache {
             bytes: 0,
             tails: BTreeMap::new(),
             ring: VecDeque::new(),
+            released: 0,
             next: 0,
             published: 0,
         }
@@ -73,6 +79,27 @@ impl TailCache {
         };
         while let Some((_, entry)) = tail.pop_back_if(|(_, entry)| entry.id.index >= from) {
             self.bytes -= entry.weight();
+        }
+    }
+
+    /// Evicts a group's entries before an index, as far as they are on disk.
+    pub(crate) fn release(&mut self, group: GroupId, before: u64) {
+        let Some(tail) = self.tails.get_mut(&group) else {
+            return;
+        };
+        while let Some((_, entry)) = tail
+            .pop_front_if(|(sequence, entry)| *sequence < self.published && entry.id.index < before)
+        {
+            self.bytes -= entry.weight();
+            self.released += 1;
+        }
+        // Their places would pile up behind an entry of another group.
+        if self.released > RELEASED_PLACES_MIN.max(self.ring.len() / 2) {
+            self.released = 0;
+            self.ring.retain(|place| {
+                let first = self.tails.get(&place.group).and_then(VecDeque::front);
+                first.is_some_and(|(sequence, _)| *sequence <= place.sequence)
+            });
         }
     }
 
@@ -204,6 +231,22 @@ mod tests {
         assert_eq!(cache.evict_before(4, 2).len(), 2);
         assert_eq!(cache.evict_before(4, 2).len(), 1);
         assert!(cache.get(GROUP, 3).is_some());
+    }
+
+    #[test]
+    fn releases_only_what_is_on_disk_and_keeps_the_ring_short() {
+        let mut cache = TailCache::new(10_000);
+        cache.push(GroupId(2), entry(1, 0, 10));
+        for index in 0..1_000 {
+            cache.push(GROUP, entry(1, index, 10));
+            cache.release(GROUP, index + 1);
+            assert!(cache.get(GROUP, index).is_some());
+            cache.publish(cache.next_sequence());
+            cache.release(GROUP, index + 1);
+            assert!(cache.get(GROUP, index).is_none());
+        }
+        assert_eq!(cache.bytes(), entry(1, 0, 10).weight());
+        assert!(cache.ring.len() <= RELEASED_PLACES_MIN + 1);
     }
 
     #[test]
