@@ -15,6 +15,7 @@ mod audit;
 mod clock;
 mod consumer;
 mod controller;
+mod digest_prefix;
 mod encryption;
 mod formats;
 mod founding;

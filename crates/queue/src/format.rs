@@ -78,6 +78,7 @@ features! {
     11 TenantLineage: "A restored tenant records the clusters that it came from, and the keys and policies that it was given.",
     11 ConditionalChanges: "Tenants, keys, plans and tokens can be changed conditionally, and the metadata stores idempotency keys.",
     12 LargeBatches: "A queue can accept batches of more than ten messages.",
+    12 StoredDigests: "A sent body of 1 KiB or more is stored with its MD5 digest.",
 }
 
 impl FormatLevel {

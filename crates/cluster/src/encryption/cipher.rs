@@ -83,17 +83,24 @@ impl DataKey {
         }
     }
 
-    /// Encrypts a body. The nonce must be random.
-    pub fn seal(&self, plaintext: &[u8], wall_ms: u64, nonce: [u8; NONCE_LEN]) -> Vec<u8> {
+    /// Appends the ciphertext to `body`. The nonce must be random.
+    pub fn seal(
+        &self,
+        mut body: Vec<u8>,
+        plaintext: &[u8],
+        wall_ms: u64,
+        nonce: [u8; NONCE_LEN],
+    ) -> Vec<u8> {
         let hour = (wall_ms / HOUR_MS) as u32;
-        let mut body = Vec::with_capacity(HEADER_BYTES + plaintext.len() + TAG_BYTES);
+        let start = body.len();
+        body.reserve_exact(HEADER_BYTES + plaintext.len() + TAG_BYTES);
         body.push(VERSION);
         body.extend_from_slice(&self.tenant.number().to_be_bytes());
         body.extend_from_slice(&self.id.to_be_bytes());
         body.extend_from_slice(&hour.to_be_bytes());
         body.extend_from_slice(&nonce);
         body.extend_from_slice(plaintext);
-        let (header, text) = body.split_at_mut(HEADER_BYTES);
+        let (header, text) = body[start..].split_at_mut(HEADER_BYTES);
         let (key, nonce) = (self.of_hour(hour), Nonce::assume_unique_for_key(nonce));
         let tag = key.seal_in_place_separate_tag(nonce, Aad::from(&*header), text);
         body.extend_from_slice(tag.expect("a body is far below AES-GCM's limit").as_ref());
@@ -166,7 +173,7 @@ mod tests {
     proptest! {
         #[test]
         fn only_its_own_key_opens_a_body(text in any::<Vec<u8>>(), wall_ms in any::<u64>()) {
-            let body = key(1).seal(&text, wall_ms, [3; NONCE_LEN]);
+            let body = key(1).seal(Vec::new(), &text, wall_ms, [3; NONCE_LEN]);
             assert_eq!(open(&key(1), &body), Some(text));
             assert_eq!(open(&key(2), &body), None);
         }
@@ -174,7 +181,7 @@ mod tests {
 
     #[test]
     fn an_altered_or_truncated_body_does_not_open() {
-        let (key, body) = (key(1), key(1).seal(b"text", 0, [3; NONCE_LEN]));
+        let (key, body) = (key(1), key(1).seal(Vec::new(), b"text", 0, [3; NONCE_LEN]));
         for at in 0..body.len() {
             let mut altered = body.clone();
             altered[at] ^= 1;
@@ -191,14 +198,14 @@ mod tests {
     fn hours_that_share_a_cache_slot_keep_their_own_keys() {
         let writer = key(1);
         for hour in [1, 1 + HOURS_CACHED as u64, 1] {
-            let body = writer.seal(b"text", hour * HOUR_MS, [3; NONCE_LEN]);
+            let body = writer.seal(Vec::new(), b"text", hour * HOUR_MS, [3; NONCE_LEN]);
             assert_eq!(open(&key(1), &body).unwrap(), b"text");
         }
     }
 
     #[test]
     fn the_bytes_of_version_0_9_0_stay() {
-        let body = key(1).seal(b"text", 2 * HOUR_MS, [3; NONCE_LEN]);
+        let body = key(1).seal(Vec::new(), b"text", 2 * HOUR_MS, [3; NONCE_LEN]);
         let hex: Vec<String> = body.iter().map(|it| format!("{it:02x}")).collect();
         let header = "e10000000000000005000000000000000700000002030303030303030303030303";
         assert_eq!(

@@ -21,6 +21,7 @@ use super::cipher::{DATA_KEY_BYTES, DataKey, Header, is_ciphertext};
 use super::error::KeyError;
 use super::tenant_keys::TenantKeys;
 use super::wrapping::{KeyBytes, WrappingKeys};
+use crate::digest_prefix;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::ports::{Clock, Entropy};
@@ -116,7 +117,10 @@ impl DataKeys {
             sealer.hash(queue, id)?;
         }
         for body in bodies {
-            *body = sealer.seal(body);
+            // A readable digest would confirm a guess of the body.
+            let digest = digest_prefix::take(body).map(|digest| sealer.seal(&digest));
+            let prefix = digest.as_deref().map(digest_prefix::encode);
+            *body = sealer.seal_after(prefix.unwrap_or_default(), body);
         }
         Ok(())
     }
@@ -394,10 +398,14 @@ impl Slot {
 
 impl Sealer<'_> {
     pub fn seal(&self, plaintext: &[u8]) -> Bytes {
+        self.seal_after(Vec::new(), plaintext)
+    }
+
+    fn seal_after(&self, prefix: Vec<u8>, plaintext: &[u8]) -> Bytes {
         let mut nonce = [0; 12];
         self.owner.entropy.fill(&mut nonce);
         self.current
-            .seal(plaintext, self.owner.clock.wall_ms(), nonce)
+            .seal(prefix, plaintext, self.owner.clock.wall_ms(), nonce)
             .into()
     }
 

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use hikyaku_metadata::{self as metadata, Envelope, FormatLevel, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Command, Delivery, Descriptor, Feature};
+use hikyaku_queue::{Command, Descriptor, Feature};
 
+use crate::digest_prefix;
 use crate::encryption::cipher::is_ciphertext;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlUnavailable;
-use crate::partition::PartitionHandle;
+use crate::partition::{Delivered, PartitionHandle};
 
 /// Delays the rejection of a 0.1.0 node, which retries at once. Shorter than its timeout.
 const REJECTION_DELAY: Duration = Duration::from_secs(3);
@@ -69,8 +70,11 @@ fn supports_encryption(known_formats: u32) -> bool {
 }
 
 /// Removes from a delivery what its router cannot decode. A dead-letter queue needs no options to get expired messages.
-pub fn downgrade_delivery(delivery: &mut Delivery, known_formats: u32) {
-    if let Some(origin) = &mut delivery.origin {
+pub fn downgrade_delivery(delivered: &mut Delivered, known_formats: u32) {
+    if !sender_level(known_formats).supports(Feature::StoredDigests) {
+        digest_prefix::take(&mut delivered.body);
+    }
+    if let Some(origin) = &mut delivered.delivery.origin {
         origin.is_expired &= sender_level(known_formats).supports(Feature::QueueOptions);
     }
 }

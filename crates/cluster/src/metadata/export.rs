@@ -7,7 +7,7 @@ use hikyaku_raft::{DropInBackground, ReadError};
 
 use super::cluster_view::ClusterView;
 use super::inventory::INVENTORY_LIMIT;
-use crate::partition::up_to;
+use crate::partition::{up_to, without_digest};
 use crate::state_machines::group_of;
 
 /// About the most bytes in one response. Small ones delay other traffic less.
@@ -75,7 +75,7 @@ impl ClusterView {
             .read_bodies_while(&names, up_to(self.page_bytes()));
         for (position, body) in (0..).zip(read.await.bodies) {
             response.bodies.push(match body {
-                Ok((body, ())) => body,
+                Ok((body, ())) => without_digest(body),
                 Err(ReadError::Gone { .. }) => Bytes::new(),
                 Err(error) => {
                     tracing::error!(partition = request.partition, %error, "failed to read a message body");

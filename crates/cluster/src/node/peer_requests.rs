@@ -114,20 +114,22 @@ impl PeerRequestHandler {
                         Ok(bytes) => bytes,
                     };
                     let most_bytes = most_bytes.min(self.view.peers.message_bytes_max() / 2);
-                    let read = match handle.read_bodies(unconfirmed, memory, most_bytes).await {
+                    let mut read = match handle.read_bodies(unconfirmed, memory, most_bytes).await {
                         Ok(read) => read,
                         Err(NoRoom { bytes }) => {
                             return refused(wire::Reason::Overloaded, bytes as u64);
                         }
                     };
+                    for delivered in &mut read {
+                        downgrade_delivery(delivered, known_formats);
+                    }
                     // Its long poll began before encryption was enabled.
                     if !can_read(known_formats, read.iter().map(|it| &*it.body)) {
                         self.view.router.return_unread(unread);
                         return refused(wire::Reason::Unspecified, 0);
                     }
                     let mut kept = Vec::with_capacity(read.len());
-                    for mut delivered in read {
-                        downgrade_delivery(&mut delivered.delivery, known_formats);
+                    for delivered in read {
                         kept.push(delivered.delivery);
                         sent_at_ms.push(delivered.sent_at_ms);
                         bodies.push(Bytes::from_owner(CountedBody {

@@ -7,6 +7,7 @@ use hikyaku_queue::{
 
 use super::call::Call;
 use super::waiting_calls::WaitingCalls;
+use crate::digest_prefix;
 
 /// Most commands in one entry, by [`Call::weight`], so that applying it stays short.
 pub const COMMANDS_MAX: usize = 256;
@@ -110,8 +111,25 @@ pub fn stamp(body: &[u8], sent_at_ms: u64) -> Bytes {
     stored.freeze()
 }
 
-/// The parts of a stored body: the time of day of its send, and the caller's bytes.
-pub fn unstamp(mut stored: Bytes) -> Option<(u64, Bytes)> {
+/// The parts of a stored body: the time of day of its send, and the message.
+pub fn unstamp(stored: Bytes) -> Option<(u64, Bytes)> {
+    let (sent_at_ms, mut body) = unstamp_with_digest(stored)?;
+    digest_prefix::take(&mut body);
+    Some((sent_at_ms, body))
+}
+
+/// A stored body without its digest prefix.
+pub fn without_digest(stored: Bytes) -> Bytes {
+    match unstamp(stored.clone()) {
+        Some((sent_at_ms, body)) if SENT_AT_BYTES + body.len() < stored.len() => {
+            stamp(&body, sent_at_ms)
+        }
+        Some(_) | None => stored,
+    }
+}
+
+/// Like [`unstamp`], but the message keeps its digest prefix.
+pub fn unstamp_with_digest(mut stored: Bytes) -> Option<(u64, Bytes)> {
     let sent_at: [u8; SENT_AT_BYTES] = stored.get(..SENT_AT_BYTES)?.try_into().ok()?;
     let body = stored.split_off(SENT_AT_BYTES);
     Some((u64::from_be_bytes(sent_at), body))

@@ -10,7 +10,7 @@ use hikyaku_raft::{Group, Leadership, ReadError};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::batch::unstamp;
+use super::batch::{unstamp, unstamp_with_digest};
 use super::call::{Answered, Call, SubmitError};
 use super::holders::Holders;
 use super::message_rates::{LatestRates, MessageRates};
@@ -42,6 +42,8 @@ pub struct Delivered {
     pub sent_at_ms: u64,
     /// The bytes that the sender gave.
     pub body: Bytes,
+    /// The digest, once the router has taken it off the body.
+    pub digest: Option<Bytes>,
     /// What the body takes of the node's memory for bodies.
     pub permit: BodyPermit,
 }
@@ -164,11 +166,12 @@ impl PartitionHandle {
         for ((delivery, body), dates) in deliveries.iter().zip(read.bodies).zip(dates) {
             let (moved_at_ms, first_received_at_ms) = dates;
             let name = delivery.name;
-            match body.map(|(body, permit)| Some((unstamp(body)?, permit))) {
+            match body.map(|(body, permit)| Some((unstamp_with_digest(body)?, permit))) {
                 Ok(Some(((sent_at_ms, body), permit))) => {
                     let mut delivery = delivery.clone();
                     delivery.first_received_at = first_received_at_ms;
                     delivered.push(Delivered {
+                        digest: None,
                         delivery,
                         sent_at_ms: moved_at_ms.unwrap_or(sent_at_ms),
                         body,

@@ -33,7 +33,7 @@ mod unconfirmed_deliveries;
 mod waiting_calls;
 
 pub use batch::DELIVERED_MAX;
-pub use batch::{SENT_AT_BYTES, stamp, unstamp};
+pub use batch::{SENT_AT_BYTES, stamp, unstamp, without_digest};
 pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};
 pub use charges::{StorageCharge, is_inherited};

@@ -542,6 +542,7 @@ fn remote_attempt(response: wire::SubmitResponse, memory: &BodyMemory) -> Attemp
         .zip(answer.sent_at_ms)
         .zip(answer.bodies)
         .map(|((delivery, sent_at_ms), body)| Delivered {
+            digest: None,
             delivery,
             sent_at_ms,
             // The body has arrived, so it is counted even without free memory. Leaders of earlier releases

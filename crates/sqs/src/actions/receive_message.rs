@@ -180,6 +180,16 @@ impl CheckedReceive<'_> {
     /// The message as this receive asked for it.
     #[must_use]
     pub fn present<'m>(&self, delivery: Delivery<'m>) -> ReceivedMessage<'m> {
+        self.present_with_digest(delivery, None)
+    }
+
+    /// Like [`Self::present`], with the digest of the body if it is known.
+    #[must_use]
+    pub fn present_with_digest<'m>(
+        &self,
+        delivery: Delivery<'m>,
+        digest: Option<Md5Hex>,
+    ) -> ReceivedMessage<'m> {
         let attributes = self
             .system_attributes
             .iter()
@@ -190,7 +200,7 @@ impl CheckedReceive<'_> {
         ReceivedMessage {
             message_id: stored.id,
             receipt_handle: delivery.receipt_handle,
-            md5_of_body: md5_of_body(&stored.body),
+            md5_of_body: digest.unwrap_or_else(|| md5_of_body(&stored.body)),
             body: stored.body,
             attributes,
             md5_of_message_attributes: md5_of_attributes(&message_attributes),

@@ -18,7 +18,7 @@ const BINARY_KIND: u8 = 2;
 
 /// A digest, shown as 32 lower-case hex digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Md5Hex([u8; 16]);
+pub struct Md5Hex(pub [u8; 16]);
 
 impl fmt::Display for Md5Hex {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -14,6 +14,8 @@ pub mod stored;
 pub mod trace;
 pub(crate) mod wire;
 
+use std::sync::OnceLock;
+
 use attributes::MessageAttributes;
 use body::MessageBody;
 use hikyaku_aws::error::AwsError;
@@ -76,6 +78,7 @@ pub struct CheckedMessage<'a> {
     pub deduplication_id: Option<DeduplicationId<'a>>,
     /// Its priority and time to live.
     pub options: MessageOptions,
+    md5_of_body: OnceLock<Md5Hex>,
     md5_of_system_attributes: Option<Md5Hex>,
 }
 
@@ -102,11 +105,19 @@ impl<'a> CheckedMessage<'a> {
         !u32::try_from(self.size_bytes()).is_ok_and(|size| size <= limit_bytes)
     }
 
+    /// The digest of the body, which is computed once.
+    #[must_use]
+    pub fn md5_of_body(&self) -> Md5Hex {
+        *self
+            .md5_of_body
+            .get_or_init(|| md5_of_body(self.body.as_str()))
+    }
+
     /// The digests to answer with.
     #[must_use]
     pub fn digests(&self) -> MessageDigests {
         MessageDigests {
-            body: md5_of_body(self.body.as_str()),
+            body: self.md5_of_body(),
             attributes: md5_of_attributes(self.attributes.iter()),
             system_attributes: self.md5_of_system_attributes,
         }
@@ -193,6 +204,7 @@ pub(crate) fn check_message<'a>(
         delay: check_delay(message, facts)?,
         message_group,
         deduplication_id,
+        md5_of_body: OnceLock::new(),
         md5_of_system_attributes,
     })
 }

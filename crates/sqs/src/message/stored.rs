@@ -100,7 +100,14 @@ impl<'a> StoredMessage<'a> {
     /// The bytes to store.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(self.encoded_len());
+        self.encode_after(Vec::new())
+    }
+
+    /// Appends the bytes to store to a prefix.
+    #[must_use]
+    pub fn encode_after(&self, mut out: Vec<u8>) -> Vec<u8> {
+        let start = out.len();
+        out.reserve_exact(self.encoded_len());
         out.push(VERSION);
         out.extend_from_slice(&self.id.0);
         out.push(self.flags());
@@ -123,7 +130,7 @@ impl<'a> StoredMessage<'a> {
             put(&mut out, attribute.value.as_bytes());
         }
         put(&mut out, self.body.as_bytes());
-        debug_assert_eq!(out.len(), self.encoded_len());
+        debug_assert_eq!(out.len() - start, self.encoded_len());
         out
     }
 

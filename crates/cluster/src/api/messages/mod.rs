@@ -25,7 +25,7 @@ use crate::router::{CallError, Request};
 pub struct Outgoing {
     /// The id that the client is told, unless the message is a duplicate.
     pub id: MessageId,
-    /// The stored bytes: body, attributes and all else that a receive returns.
+    /// The stored bytes: body, attributes and all else that a receive returns, optionally after a [`Node::digest_prefix`].
     pub body: Bytes,
     /// The size that counts for the owner's storage quota: body and attributes, as SQS measures a message.
     pub size_bytes: u32,
@@ -70,8 +70,10 @@ pub struct ReceiveRequest {
 pub struct Received {
     /// The sealed receipt handle.
     pub receipt_handle: String,
-    /// The bytes of [`Outgoing::body`].
+    /// The bytes of [`Outgoing::body`], without a digest prefix.
     pub body: Bytes,
+    /// The digest that was given to [`Node::digest_prefix`], if it was stored.
+    pub digest: Option<[u8; 16]>,
     /// The memory that the body takes. To be kept until the client has the body.
     pub permit: BodyPermit,
     /// The time of day of the send, in milliseconds since the epoch.

@@ -23,6 +23,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::pending_receive::{Batch, PartitionAnswer, PendingReceive};
 use super::{ReceiveError, ReceiveRequest, Received, Redriven, UNFOUNDED, unexpected};
+use crate::digest_prefix;
 use crate::encryption::cipher::is_ciphertext;
 use crate::limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 use crate::node::Node;
@@ -115,6 +116,9 @@ impl Node {
             Received {
                 receipt_handle: sealer.seal(&delivered.delivery.receipt),
                 body: delivered.body,
+                digest: delivered
+                    .digest
+                    .and_then(|digest| digest[..].try_into().ok()),
                 permit: delivered.permit,
                 sent_at_ms: delivered.sent_at_ms,
                 receive_count: delivered.delivery.receive_count,
@@ -413,6 +417,9 @@ impl Receive<'_> {
             Reply::Received(_) if routed.delivered.is_empty() => Ok(PartitionAnswer::Empty),
             Reply::Received(_) => {
                 let (receive, mut delivered) = (routed.receive, routed.delivered);
+                for message in &mut delivered {
+                    message.digest = digest_prefix::take(&mut message.body);
+                }
                 if delivered.iter().any(|it| is_ciphertext(&it.body)) {
                     self.decrypt(receive, &mut delivered).await?;
                 }
@@ -432,11 +439,13 @@ impl Receive<'_> {
     ) -> Result<(), CallError> {
         let guard = self.node.router().guard_unread(receive);
         for message in messages {
-            self.node
-                .view()
-                .keys
-                .open_unless_lost(&mut message.body)
-                .await?;
+            let is_encrypted = is_ciphertext(&message.body);
+            let keys = &self.node.view().keys;
+            keys.open_unless_lost(&mut message.body).await?;
+            // A plain digest may begin like a ciphertext.
+            if let Some(digest) = message.digest.as_mut().filter(|_| is_encrypted) {
+                keys.open_unless_lost(digest).await?;
+            }
         }
         guard.answered();
         Ok(())

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use hikyaku_metadata::{QueueRecord, message_group_partition};
-use hikyaku_queue::{Operation, PartitionId, Reply, SendError, SendMessage, Sent};
+use hikyaku_queue::{Feature, Operation, PartitionId, Reply, SendError, SendMessage, Sent};
 
 use super::{Outgoing, SendFailure, unexpected};
+use crate::digest_prefix;
 use crate::node::Node;
 use crate::router::{CallError, Request};
 
@@ -31,6 +32,16 @@ struct Part {
 }
 
 impl Node {
+    /// What to put before a message so that receives return the digest of its body. Empty if the body is short, or the
+    /// format level too low.
+    pub fn digest_prefix(&self, body_bytes: usize, digest: impl FnOnce() -> [u8; 16]) -> Vec<u8> {
+        let level = self.catalogue().formats();
+        if body_bytes < digest_prefix::BODY_BYTES_MIN || !level.supports(Feature::StoredDigests) {
+            return Vec::new();
+        }
+        digest_prefix::encode(&digest())
+    }
+
     /// Sends messages to a queue: one result each, in their order. The messages for one partition are one
     /// command, and the partitions are asked at the same time.
     pub async fn send(

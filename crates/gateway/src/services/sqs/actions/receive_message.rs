@@ -14,6 +14,7 @@ use hikyaku_sqs::actions::receive_message::{
 };
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::message::md5::Md5Hex;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_name::QueueName;
 
@@ -129,7 +130,7 @@ fn present<'m>(
         // Two moved messages with the same deduplication id must not look like duplicates of each other.
         stored.deduplication_id = Some(stored.id.to_string().into());
     }
-    Some(receive.present(Delivery {
+    let delivery = Delivery {
         receipt_handle: std::mem::take(&mut message.receipt_handle),
         stored,
         sent_ms: message.sent_at_ms,
@@ -138,5 +139,6 @@ fn present<'m>(
         sequence_number: message.sequence,
         dead_letter_source: source,
         is_expired: message.is_expired,
-    }))
+    };
+    Some(receive.present_with_digest(delivery, message.digest.map(Md5Hex)))
 }

@@ -49,9 +49,16 @@ pub(super) fn outgoing(
     let sender_id = call.tenant.principal.id();
     let message_group = message.message_group.as_ref();
     let deduplication_id = message.deduplication_id.as_ref();
+    let body_bytes = message.body.as_str().len();
+    let prefix = call
+        .node
+        .digest_prefix(body_bytes, || message.md5_of_body().0);
     Outgoing {
         id: queue::MessageId(id),
-        body: message.to_stored(MessageId(id), sender_id).encode().into(),
+        body: message
+            .to_stored(MessageId(id), sender_id)
+            .encode_after(prefix)
+            .into(),
         size_bytes: u32::try_from(stored_bytes).expect("a message is at most a few MiB"),
         delay_ms: message.delay.map(|delay| to_ms(delay.seconds())),
         message_group: message_group.map(|group| group.as_str().to_owned()),
