@@ -26,6 +26,7 @@
 
 mod check;
 mod consumer;
+mod filler;
 mod meter;
 mod options;
 mod pace;

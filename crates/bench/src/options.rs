@@ -66,6 +66,9 @@ pub struct Options {
     /// The size of each message body, in bytes.
     #[arg(long, default_value_t = 1_000, value_parser = bytes::<u32>)]
     pub(crate) body_bytes: u32,
+    /// The text that fills each body after its verification header.
+    #[arg(long, value_enum, value_name = "FORMAT", default_value_t = BodyFormat::Letters)]
+    pub(crate) body_format: BodyFormat,
     /// The number of connections that send messages.
     #[arg(long, default_value_t = 8)]
     pub(crate) producers: u32,
@@ -100,6 +103,15 @@ pub struct Options {
     /// Print the report as JSON.
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+/// The text that fills a body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum BodyFormat {
+    /// Random letters, which need no escaping.
+    Letters,
+    /// A stretch of JSON records, in which one byte in six needs escaping.
+    Json,
 }
 
 /// The workload to measure.

@@ -124,7 +124,7 @@ impl Producer {
 
     fn write_send(&self, queue: u32, begun: u64) -> (Api, Bytes) {
         let is_batch = self.keys.len() > 1;
-        let body_bytes = self.shared.options.body_bytes as usize;
+        let body_bytes = self.shared.bodies.encoded_len();
         let url = &self.shared.queues[queue as usize].url_json;
         let capacity = url.len() + self.keys.len() * (body_bytes + ENTRY_BYTES) + ENTRY_BYTES;
         let mut entries = Entries::new(url, is_batch, capacity);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use hikyaku_client::SqsConnector;
 
 use crate::check::Check;
+use crate::filler::Encoding;
 use crate::meter::{Clock, Meter, locked};
 use crate::options::Options;
 use crate::plan::Plan;
@@ -67,6 +68,7 @@ impl Shared {
         let visibility_timeout = options.visibility_timeout * 1_000_000_000;
         let consumers = options.consumers as usize;
         let copies = if topic.is_some() { options.queues } else { 1 };
+        let encoding = topic.as_ref().map_or(Encoding::Json, |_| Encoding::Form);
         let checked_streams = u32::try_from(plan.stream_queues.len()).expect("below the limit");
         let check = Check::new(
             plan.stream_queues,
@@ -78,7 +80,12 @@ impl Shared {
             groups: plan.groups,
             preload_batch,
             clock,
-            bodies: Bodies::new(plan.run, options.body_bytes as usize),
+            bodies: Bodies::new(
+                plan.run,
+                options.body_bytes as usize,
+                options.body_format,
+                encoding,
+            ),
             meter: Meter::new(),
             queues,
             topic,

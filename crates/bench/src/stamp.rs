@@ -4,6 +4,11 @@
 //! instant of its send, and a checksum of these. The rest is taken from one long text of the run, from
 //! a place that the stamp decides, so that each byte of a received body is known beforehand.
 
+use std::ops::Range;
+
+use crate::filler::{Encoding, Filler};
+use crate::options::BodyFormat;
+
 /// Begins every body: the program that sent it, and the stamp's version.
 const MARK: &[u8; 4] = b"hkb1";
 
@@ -58,28 +63,25 @@ pub(crate) enum BodyFault {
 pub(crate) struct Bodies {
     run: u64,
     length: usize,
-    text: Vec<u8>,
+    text: Filler,
 }
 
 impl Bodies {
     /// All bodies have this length, in bytes.
-    pub(crate) fn new(run: u64, length: usize) -> Self {
+    pub(crate) fn new(run: u64, length: usize, format: BodyFormat, encoding: Encoding) -> Self {
         assert!(run < RUN_LIMIT, "a run's number fits its digits");
         assert!(length >= STAMP_BYTES, "a body has room for its stamp");
         let places = usize::try_from(PLACES).expect("a small number");
-        let mut state = run | 1;
-        let letter = |_| {
-            // Xorshift: cheap, and does not compress.
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            b'a' + u8::try_from((state >> 32) % 26).expect("below 26")
-        };
-        let text = (0..length - STAMP_BYTES + places).map(letter).collect();
+        let text = Filler::new(run, length - STAMP_BYTES + places, format, encoding);
         Self { run, length, text }
     }
 
-    /// Appends the body of the message with this stamp: letters and digits alone.
+    /// About how many bytes a body takes in a request.
+    pub(crate) fn encoded_len(&self) -> usize {
+        STAMP_BYTES + self.text.encoded(0..self.length - STAMP_BYTES).len()
+    }
+
+    /// Appends the body of the message with this stamp, encoded for a request.
     pub(crate) fn write(&self, stamp: &Stamp, out: &mut Vec<u8>) {
         let begin = out.len();
         out.extend_from_slice(MARK);
@@ -89,7 +91,7 @@ impl Bodies {
         put_hex(out, stamp.sent_at, INSTANT_DIGITS);
         let checksum = checksum(&out[begin..]);
         put_hex(out, checksum.into(), CHECKSUM_DIGITS);
-        out.extend_from_slice(self.rest(stamp));
+        out.extend_from_slice(self.text.encoded(self.rest(stamp)));
     }
 
     /// Reads the stamp of a body and compares the rest.
@@ -111,17 +113,17 @@ impl Bodies {
             sequence,
             sent_at,
         };
-        if rest == self.rest(&stamp) {
+        if rest == self.text.plain(self.rest(&stamp)) {
             Ok(stamp)
         } else {
             Err(BodyFault::Rest)
         }
     }
 
-    fn rest(&self, stamp: &Stamp) -> &[u8] {
+    fn rest(&self, stamp: &Stamp) -> Range<usize> {
         let place = (u64::from(stamp.stream) * 31 + stamp.sequence * 7) % PLACES;
         let begin = usize::try_from(place).expect("a small number");
-        &self.text[begin..begin + self.length - STAMP_BYTES]
+        begin..begin + self.length - STAMP_BYTES
     }
 }
 
@@ -165,6 +167,10 @@ mod tests {
         sent_at: 98_765_432_100,
     };
 
+    fn letters(run: u64, length: usize) -> Bodies {
+        Bodies::new(run, length, BodyFormat::Letters, Encoding::Json)
+    }
+
     fn body(bodies: &Bodies) -> Vec<u8> {
         let mut body = Vec::new();
         bodies.write(&STAMP, &mut body);
@@ -173,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_change_of_any_byte_is_seen() {
-        let bodies = Bodies::new(42, 120);
+        let bodies = letters(42, 120);
         let body = body(&bodies);
         assert_eq!(body.len(), 120);
         assert_eq!(bodies.read(&body), Ok(STAMP));
@@ -190,17 +196,14 @@ mod tests {
 
     #[test]
     fn another_run_is_a_stranger() {
-        let body = body(&Bodies::new(42, 100));
-        assert_eq!(Bodies::new(43, 100).read(&body), Err(BodyFault::Stranger));
-        assert_eq!(
-            Bodies::new(43, 100).read(b"hello"),
-            Err(BodyFault::Stranger)
-        );
+        let body = body(&letters(42, 100));
+        assert_eq!(letters(43, 100).read(&body), Err(BodyFault::Stranger));
+        assert_eq!(letters(43, 100).read(b"hello"), Err(BodyFault::Stranger));
     }
 
     #[test]
     fn the_rest_of_one_message_is_not_that_of_the_next() {
-        let bodies = Bodies::new(42, 100);
+        let bodies = letters(42, 100);
         let next = Stamp {
             sequence: STAMP.sequence + 1,
             ..STAMP
@@ -220,7 +223,7 @@ mod tests {
             sent_at in 0..1_u64 << 56,
             length in STAMP_BYTES..2_000,
         ) {
-            let bodies = Bodies::new(run, length);
+            let bodies = letters(run, length);
             let stamp = Stamp { stream, sequence, sent_at };
             let mut body = Vec::new();
             bodies.write(&stamp, &mut body);
