@@ -21,6 +21,7 @@ use hikyaku_queue::{Command, Operation, RequestId};
 use hikyaku_storage::SimDisk;
 use tokio::time::sleep;
 
+use super::digests::{DIGEST, message_with_digest};
 use super::formats::cluster_and_outsider;
 use super::waits::until;
 use super::{
@@ -370,4 +371,19 @@ async fn processes_that_cannot_encrypt_store_no_plaintext() {
         try_send(node, &orders, vec![message(1)]).await,
         Err(SendFailure::Call(UNAVAILABLE))
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_digest_is_encrypted() {
+    let disk = Arc::new(SimDisk::new(1));
+    let node = start(&disk, &Arc::default()).await;
+    let orders = queue(&node, "orders", false).await;
+    send(&node, &orders, vec![message_with_digest(&node)]).await;
+    let received = node.received(&orders, up_to(1)).await;
+    assert_eq!(received[0].digest, Some(DIGEST));
+    assert_eq!(received[0].body, message(1).body);
+    for path in disk.files() {
+        let content = disk.content(&path).expect("listed");
+        assert!(content.windows(DIGEST.len()).all(|bytes| bytes != DIGEST));
+    }
 }

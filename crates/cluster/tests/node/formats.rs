@@ -102,6 +102,7 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let checked = late.finalize(true).await.expect("has a leader");
     assert_eq!((checked.level, checked.blockers), (held, vec![]));
     assert!(level_after_send(&nodes[0]).await <= held);
+    assert!(late.digest_prefix(1 << 20, || [1; 16]).is_empty());
 
     // Rejected before it is logged: the state machine would report the missing queue.
     let tag = ExtensionTag::new(Feature::Extensions, 1);

@@ -306,3 +306,20 @@ async fn an_overloaded_node_throttles_sends_and_still_hands_out() {
     assert!(ready.body.contains("limits.memory_bytes"), "{ready:?}");
     assert_eq!(client.receive(&url).await.len(), 10);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_body_has_its_digest_whether_that_is_stored_or_not() {
+    let server = TestServer::start().await;
+    let (mut client, url) = server.client_with_queue().await;
+    for (length, digest) in [
+        (1023, "e3e210ff5dfc9da789cdbee262348db6"),
+        (1024, "c9a34cfc85d982698c6ac89f76071abd"),
+    ] {
+        let body = "a".repeat(length);
+        let sent = send(&mut client, &url, &body).await;
+        assert_eq!(sent["MD5OfMessageBody"], digest);
+        let received = client.receive(&url).await;
+        assert_eq!(received[0]["MD5OfBody"], digest);
+        assert_eq!(received[0]["Body"], body);
+    }
+}

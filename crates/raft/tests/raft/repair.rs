@@ -278,3 +278,23 @@ fn header_of(disk: &SimDisk, body: &[u8]) -> (String, u64) {
     let (path, at) = found.expect("it is on the disk");
     (path, at as u64)
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_the_leader_caches_applied_bodies() {
+    let setup = Setup::default();
+    let (members, indexes) = filled(&setup, &disks()).await;
+    let (leader, recent) = (leader_of(&members, 0).await, MESSAGES - 5);
+    let index = indexes[recent as usize];
+    // A follower may apply an entry before its own flush. It then frees it with the next one.
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    let added = add_with(&members[leader].groups[0], 1, body(MESSAGES)).await;
+    added.expect("applied");
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    for (place, member) in members.iter().enumerate() {
+        assert_eq!(
+            member.log.group(GroupId(1)).body_cached(index),
+            place == leader
+        );
+        assert_eq!(read(member, index).await, Some(body(recent)));
+    }
+}
