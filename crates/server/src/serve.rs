@@ -4,7 +4,7 @@
 //! writes are on disk. After SIGHUP a daemon reads its files again; a process in a terminal stops, unless it was started
 //! with SIGHUP ignored, as `nohup` does.
 
-use crate::config::{ConfigError, Limits, Loaded, Origin, TopicsConfig};
+use crate::config::{Config, ConfigError, Limits, Loaded, Origin, TopicsConfig};
 use crate::error::RunError;
 use crate::fault_signals;
 use crate::open_files::{self, Descriptors};
@@ -62,6 +62,8 @@ pub fn serve_with(
 ) -> Result<(), ServeError> {
     loaded.check_servable()?;
     telemetry::start(&loaded.config.log)?;
+    // First, because the image's default command runs this way.
+    warn_if_unauthenticated(&loaded.config);
     for warning in &loaded.warnings {
         warn!(warning, "configuration warning");
     }
@@ -103,6 +105,18 @@ pub fn serve_with(
         faults.inspect(JoinHandle::abort);
         Ok(result?)
     })
+}
+
+/// Warns if other machines can use the client port without credentials.
+fn warn_if_unauthenticated(config: &Config) {
+    let listen = config.listen;
+    if config.auth.accept_any_credentials && !listen.ip().is_loopback() {
+        warn!(
+            %listen,
+            all_addresses = listen.ip().is_unspecified(),
+            "authentication is disabled: any client that can reach the client port has full access"
+        );
+    }
 }
 
 /// How many threads run the node; `None` if tokio is to read its own variable.

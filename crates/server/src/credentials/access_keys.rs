@@ -102,12 +102,6 @@ fn of(
 ) -> Result<Access, AccessError> {
     let auth = &config.auth;
     if auth.accept_any_credentials {
-        if !config.listen.ip().is_loopback() {
-            tracing::warn!(
-                listen = %config.listen,
-                "authentication is disabled: any client that can reach the client port has full access"
-            );
-        }
         return Ok(Access::anyone_as(auth.default_tenant()));
     }
     let mut keys = Vec::new();
