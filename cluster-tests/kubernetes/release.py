@@ -1,0 +1,157 @@
+"""Packages a release, publishes it to a registry on loopback, and runs the image from there: release.py BINARY
+
+Needs an amd64 machine, root, apt, Helm, skopeo, jq and binutils for arm64. Nothing is compiled: the arm64 binary is a
+single instruction. `gh` is a script that records its arguments. Servers run in a network namespace of their own.
+"""
+
+import filecmp
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import yaml
+
+from processes import expect, run, running, sqs
+
+HELM = Path(__file__).resolve().parents[2] / "helm"
+RELEASE, PUBLISH = HELM / "image/release", HELM / "image/publish"
+VERSION = yaml.safe_load((HELM / "hikyaku/Chart.yaml").read_text())["version"]
+REGISTRY = "127.0.0.1:5000"
+IMAGE = f"{REGISTRY}/owner/hikyaku:{VERSION}"
+ARCHITECTURES = ("amd64", "arm64")
+# The password is `secret`.
+HTPASSWD = "user:$2b$04$a4UWdEpUZm1IOf5eEps9m.oEJpin3ez3a/c6Kg.8./x8eBASVoFSm\n"
+FAKE_GH = """#!/bin/sh
+case $2 in
+    view) test -e "$0.arguments" ;;
+    create) echo "$@" >"$0.arguments" && cat >"$0.notes" ;;
+esac
+"""
+
+
+def rejected(reason: str, *command: str | Path) -> None:
+    """Runs a command that has to fail with this message."""
+    done = subprocess.run(command, capture_output=True, text=True, timeout=90, check=False)
+    assert done.returncode != 0 and reason in done.stderr, f"{command}: {done.stderr}"
+
+
+def check_files(binary: str) -> None:
+    """Builds the release in `out`."""
+    rejected("the tag is v0.0.1", RELEASE, "--binary", binary, "--tag", "v0.0.1", "out")
+    rejected("HOST[/OWNER]", RELEASE, "--binary", binary, "--registry", f"http://{REGISTRY}", "out")
+    rejected("given twice", RELEASE, "--binary", binary, "--binary", binary, "out")
+    rejected("amd64 or arm64", RELEASE, "--architecture", "mips", "out")
+    rejected("has version", RELEASE, "--binary", "/bin/true", "out")
+
+    Path("arm64.s").write_text(".global _start\n_start: ret\n")
+    run("aarch64-linux-gnu-as", "-o", "arm64.o", "arm64.s")
+    run("aarch64-linux-gnu-ld", "-o", "arm64", "arm64.o")
+    Path("out/hikyaku-0.0.1.tgz").write_text("left by an earlier release")
+    flags = ["--binary", binary, "--binary", "arm64", "--tag", f"v{VERSION}", "--registry", f"{REGISTRY}/Owner"]
+    run("env", "DPKG_DEB_COMPRESSOR_TYPE=none", RELEASE, *flags, "out")
+    assert yaml.safe_load(Path("out/compose.yaml").read_text())["services"]["router"]["image"] == IMAGE
+    assert all(Path("out", link).exists() for link in ("hikyaku", "hikyaku.deb", "hikyaku-image.tar"))
+    for architecture in ARCHITECTURES:
+        package = f"out/hikyaku_{VERSION}_{architecture}.deb"
+        assert run("dpkg-deb", "--field", package, "Architecture").strip() == architecture
+        sbom = json.loads(Path(f"out/hikyaku-linux-{architecture}.cdx.json").read_text())
+        digest = sbom["metadata"]["component"]["hashes"][0]["content"]
+        assert f"{digest}  hikyaku-linux-{architecture}\n" in Path("out/SHA256SUMS").read_text()
+        names = {component["name"] for component in sbom["components"]}
+        assert names >= {"glibc", "openraft", "rustls"} and not names & {"turmoil", "serde_derive", "cc"}
+    print("ok    each architecture has its package and its bill of materials")
+
+
+def check_publishing() -> None:
+    """Publishing needs the password, TLS or its waiver, and unaltered files."""
+    Path("bin").mkdir()
+    Path("bin/gh").write_text(FAKE_GH)
+    Path("bin/gh").chmod(0o755)
+    os.environ.update(PATH=f"{Path.cwd()}/bin:{os.environ['PATH']}", REGISTRY_USER="user", REGISTRY_PASSWORD="secret")
+    publish = [PUBLISH, "--plain-http", "--github", "Owner/fork", "out"]
+    rejected("invalid username/password", "env", "REGISTRY_PASSWORD=wrong", *publish)
+    rejected("HTTPS", PUBLISH, "out")
+    run(*publish)
+    rejected("already has the release", *publish)
+    Path("out/compose.yaml").write_text("altered")
+    rejected("do not match their checksums", *publish)
+
+    expected = {"SHA256SUMS", "compose.yaml", "hikyaku.service", f"hikyaku-{VERSION}.tgz"}
+    for name in ("hikyaku-linux-*", "hikyaku-linux-*.cdx.json", "hikyaku-image-*.tar", f"hikyaku_{VERSION}_*.deb"):
+        expected |= {name.replace("*", architecture) for architecture in ARCHITECTURES}
+    command, files = Path("bin/gh.arguments").read_text().split(" --notes-file - ")
+    assert command.startswith(f"release create v{VERSION} --repo Owner/fork ") and set(files.split()) == expected
+    print("ok    a release is published once, with all of its files")
+
+
+def check_pulling() -> None:
+    """Unpacks each image into root-ARCHITECTURE."""
+    arguments = re.findall(r"`helm install (queues oci:.*) --wait`", Path("bin/gh.notes").read_text())[-1].split()
+    manifests = run("helm", "template", *arguments, "--plain-http", "--registry-config=credentials.json")
+    assert set(re.findall(r" image: (\S+)", manifests)) == {IMAGE}
+    for architecture in ARCHITECTURES:
+        pulled, root = Path(f"pulled-{architecture}"), Path(f"root-{architecture}")
+        flags = ["--src-tls-verify=false", "--authfile=credentials.json"]
+        run("skopeo", f"--override-arch={architecture}", "copy", *flags, f"docker://{IMAGE}", f"dir:{pulled}")
+        image = json.loads(run("skopeo", "inspect", f"dir:{pulled}"))
+        assert image["Architecture"] == architecture
+        root.mkdir()
+        run("tar", "-C", root, "-xf", pulled / image["Layers"][0].removeprefix("sha256:"))
+        assert filecmp.cmp(root / "usr/bin/hikyaku", f"out/hikyaku-linux-{architecture}", shallow=False)
+    print("ok    the published chart names the published image, which has both architectures")
+
+
+def check_default_command() -> None:
+    """Runs the pulled image as a container engine would without arguments."""
+    config = json.loads(run("skopeo", "inspect", "--config", "dir:pulled-amd64"))["config"]
+    # The low limit causes another warning, which must not come first.
+    container = ["prlimit", "--nofile=4096", "chroot", f"--userspec={config['User']}", "root-amd64"]
+    log = Path("image.log")
+    with running([*container, *config["Entrypoint"], *config["Cmd"]], log, {"PATH": os.environ["PATH"]}):
+        expect("the image starts", lambda: "serving" in log.read_text())
+        assert sqs("http://127.0.0.2:9324").create_queue(QueueName="orders")["QueueUrl"].endswith("/orders")
+        first = log.read_text().splitlines()[0]
+        assert "authentication is disabled" in first and "0.0.0.0:9324 all_addresses=true" in first, first
+    print("ok    its first log line says that it serves all addresses without authentication")
+
+
+def check_with_registry() -> None:
+    """The checks that run in the network namespace."""
+    run("ip", "link", "set", "lo", "up")
+    Path("htpasswd").write_text(HTPASSWD)
+    config = {
+        "version": "0.1",
+        "http": {"addr": REGISTRY},
+        "storage": {"filesystem": {"rootdirectory": str(Path.cwd() / "storage")}},
+        "auth": {"htpasswd": {"realm": "test", "path": "htpasswd"}},
+    }
+    Path("registry.yaml").write_text(yaml.safe_dump(config))
+    with running(["registry/usr/bin/docker-registry", "serve", "registry.yaml"], Path("registry.log")):
+        flags = ["--tls-verify=false", "--authfile=credentials.json", "--username=user", "--password=secret"]
+        expect("the registry starts", lambda: bool(run("skopeo", "login", *flags, REGISTRY)))
+        check_publishing()
+        check_pulling()
+    check_default_command()
+
+
+def main(binary: str) -> None:
+    """Packages outside the namespace, where Cargo can download the crates of arm64."""
+    with tempfile.TemporaryDirectory() as work:
+        os.chdir(work)
+        # Installing the package would start a registry on all addresses of this machine.
+        download = "apt-get download docker-registry"
+        subprocess.run(["sh", "-c", f"{download} || (apt-get update && {download})"], check=True)
+        run("dpkg-deb", "--extract", next(Path().glob("*.deb")), "registry")
+        check_files(binary)
+        subprocess.run(["unshare", "--net", sys.executable, __file__, "--in-namespace"], check=True)
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "--in-namespace":
+        check_with_registry()
+    else:
+        main(str(Path(sys.argv[1]).resolve()))
