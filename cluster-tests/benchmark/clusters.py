@@ -1,18 +1,29 @@
-"""The two systems under test: how each is started on loopback, and the command of its load generator."""
+"""What a system under test provides, and how Hikyaku and RabbitMQ and their load generators run on loopback."""
 
 import http.client
 import json
 import secrets
-import socket
 import subprocess
 import time
 from abc import ABC, abstractmethod
+from collections.abc import Generator
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
 from loads import Load
-from processes import BenchmarkError, Command, Server, free_ports, require, run_tool, spawn, wait_until
+from processes import (
+    BenchmarkError,
+    Command,
+    Server,
+    are_listening,
+    free_ports,
+    read_lines,
+    require,
+    run_tool,
+    spawn,
+    wait_until,
+)
 
 NODES = 3
 SYSTEM_PATH = "/usr/bin:/bin"
@@ -26,6 +37,7 @@ class Tools:
     rabbitmq_prefix: Path
     amqp_client: Path
     flush_library: Path
+    kafka_class_path: str = ""
 
 
 def build_flush_library(library: Path) -> None:
@@ -37,7 +49,8 @@ class Cluster(ABC):
     """Servers that run until `stack` is closed. The first `NODES` of them store messages."""
 
     name: str
-    supports_fifo: bool
+    speaks_sqs: bool
+    waits_for_flush = True
 
     def __init__(self, stack: ExitStack, tools: Tools, directory: Path, flush_delay_ms: int) -> None:
         self.stack = stack
@@ -51,8 +64,8 @@ class Cluster(ABC):
         """Starts the servers, waits until they are ready, and returns their version."""
 
     @abstractmethod
-    def generator(self, load: Load) -> Command:
-        """The load generator, without the flags that both generators share."""
+    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str, None, None]:
+        """Runs the load generator with the flags that all generators share, and yields its output."""
 
     @abstractmethod
     def delete_queues(self) -> None:
@@ -73,31 +86,48 @@ class Cluster(ABC):
 
 class Hikyaku(Cluster):
     name = "Hikyaku"
-    supports_fifo = True
+    speaks_sqs = True
 
     def start(self) -> str:
         self.router_port, admin_port, *ports = free_ports(2 + 2 * NODES)
         self.admin = admin = f"127.0.0.1:{admin_port}"
         peers = [f"127.0.0.1:{port}" for port in ports[NODES:]]
         common: Command = [self.tools.hikyaku, "server", "--cluster-peers", ",".join(peers)]
-        common = [*common, "--auth-accept-any-credentials", "true"]
         for node, peer in enumerate(peers):
-            flags = ["--listen", f"127.0.0.1:{ports[node]}", "--cluster-peer-listen", peer]
+            flags = [
+                "--listen",
+                f"127.0.0.1:{ports[node]}",
+                "--cluster-peer-listen",
+                peer,
+                *self.security_flags(is_router=False),
+            ]
             flags += ["--admin-listen", admin] if node == 0 else []
             self.start_server(f"node{node}", [*common, *flags, "--data-dir", self.directory / f"node{node}"], {})
-        self.start_server("router", [*common, "--roles", "router", "--listen", f"127.0.0.1:{self.router_port}"], {})
+        flags = ["--roles", "router", "--listen", f"127.0.0.1:{self.router_port}", *self.security_flags(is_router=True)]
+        self.start_server("router", [*common, *flags], {})
         wait_until(self.is_ready, self.servers)
         time.sleep(LEADER_BALANCING_SECONDS)
-        query: Command = [self.tools.hikyaku, "version", "--admin", admin, "--output", "json"]
-        build = json.loads(subprocess.check_output(query, env={"HOME": str(self.directory)}))
+        build = json.loads(self.administer("version", "--output", "json"))
         return f"{build['version']} (commit `{build['commit'] or 'unknown'}`)"
 
-    def generator(self, load: Load) -> Command:
+    def security_flags(self, is_router: bool) -> Command:
+        return ["--auth-accept-any-credentials", "true"]
+
+    def client_flags(self) -> Command:
+        return f"--endpoint http://127.0.0.1:{self.router_port} --access-key-id any --secret-access-key any".split()
+
+    def administer(self, *arguments: str) -> str:
+        command: Command = [self.tools.hikyaku, *arguments, "--admin", self.admin]
+        return subprocess.check_output(command, env={"HOME": str(self.directory)}, text=True)
+
+    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str, None, None]:
+        flags += f" --fifo --groups {load.fifo_groups}" if load.fifo_groups else ""
+        flags += f" --topic {load.topic}" if load.topic else ""
+        flags += " --body-format json" if load.json_bodies else ""
         # With --keep, deleting the queues is not part of the measurement.
-        flags = f"--endpoint http://127.0.0.1:{self.router_port} --access-key-id any --secret-access-key any --keep"
-        fifo = ["--fifo", "--groups", str(load.fifo_groups)] if load.fifo_groups else []
-        topic = ["--topic", load.topic] if load.topic else []
-        return [self.tools.hikyaku, "bench", "--json", *flags.split(), *fifo, *topic]
+        command: Command = [self.tools.hikyaku, "bench", "--json", "--keep", *self.client_flags(), *flags.split()]
+        with spawn(command, subprocess.PIPE, {}) as generator:
+            yield from read_lines(generator, timeout_seconds)
 
     def delete_queues(self) -> None:
         for url in json.loads(self.call("ListQueues", {})).get("QueueUrls", []):
@@ -116,8 +146,11 @@ class Hikyaku(Cluster):
             raise BenchmarkError(f"{action} returned status {status}: {body}")
         return body
 
+    def connect(self) -> http.client.HTTPConnection:
+        return http.client.HTTPConnection("127.0.0.1", self.router_port, timeout=30)
+
     def request(self, method: str, path: str, body: str | None, headers: dict[str, str]) -> tuple[int, str]:
-        connection = http.client.HTTPConnection("127.0.0.1", self.router_port, timeout=30)
+        connection = self.connect()
         try:
             connection.request(method, path, body, headers)
             response = connection.getresponse()
@@ -128,7 +161,7 @@ class Hikyaku(Cluster):
 
 class RabbitMQ(Cluster):
     name = "RabbitMQ"
-    supports_fifo = False
+    speaks_sqs = False
 
     def start(self) -> str:
         prefix = self.tools.rabbitmq_prefix
@@ -182,18 +215,17 @@ class RabbitMQ(Cluster):
         script = self.tools.rabbitmq_prefix / "lib/rabbitmq/sbin/rabbitmq-server"
         self.start_server(f"rabbit{node}", [script], self.environment | environment)
 
-    def generator(self, load: Load) -> Command:
+    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str, None, None]:
         nodes = ",".join(f"127.0.0.1:{port}" for port in self.amqp_ports)
-        return [self.tools.amqp_client, "--nodes", nodes, "--prefetch", str(load.prefetch)]
+        command: Command = [self.tools.amqp_client, "--nodes", nodes, "--prefetch", str(load.prefetch), *flags.split()]
+        with spawn(command, subprocess.PIPE, {}) as generator:
+            yield from read_lines(generator, timeout_seconds)
 
     def delete_queues(self) -> None:
         """The load generator deletes them itself, to verify that they are empty."""
 
     def is_ready(self) -> bool:
-        try:
-            for port in self.amqp_ports:
-                socket.create_connection(("127.0.0.1", port), timeout=1).close()
-        except OSError:
+        if not are_listening(self.amqp_ports):
             return False
         return all(self.evaluate(node, "rabbit_nodes list_serving").count("@") == NODES for node in range(NODES))
 

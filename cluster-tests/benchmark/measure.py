@@ -1,19 +1,19 @@
-"""Measures a running cluster. The same code times both load generators, by their progress notes."""
+"""Measures a running cluster. The same code times all load generators, by their progress notes."""
 
 import json
 import os
 import platform
 import re
 import subprocess
-import threading
 import time
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from clusters import NODES, Cluster
 from loads import LOADS, Load
-from processes import BenchmarkError, spawn
+from processes import BenchmarkError
 
 # A load generator is killed if it runs this much longer than planned.
 OVERRUN_SECONDS = 180
@@ -33,6 +33,8 @@ class Figures:
     """One load on one system: first at maximum throughput, then the latencies at the fixed rate."""
 
     messages_per_second: float
+    # The throughput of each round. The other figures are those of the median round.
+    rounds: list[float]
     cpu_seconds_per_100k: float
     flushes_per_message: float
     memory_mib: float
@@ -59,6 +61,10 @@ class Phase:
     cpu_seconds: float
     flushes: int
     memory_mib: float
+
+    @property
+    def messages_per_second(self) -> float:
+        return float(self.report["check"]["deleted"] / self.seconds)
 
 
 def describe_machine(work: Path) -> str:
@@ -88,12 +94,8 @@ def run_phase(cluster: Cluster, load: Load, seconds: int, rate: int | None = Non
     lines: list[str] = []
     marks: dict[str, Counters] = {}
     memory = 0.0
-    with spawn([*cluster.generator(load), *flags.split()], subprocess.PIPE, {}) as generator:
-        assert generator.stdout is not None
-        watchdog = threading.Timer(2 * seconds + OVERRUN_SECONDS, generator.kill)
-        watchdog.daemon = True
-        watchdog.start()
-        for line in generator.stdout:
+    with closing(cluster.generate(load, flags, 2 * seconds + OVERRUN_SECONDS)) as output:
+        for line in output:
             lines.append(line)
             for server in cluster.servers:
                 server.check_running()
@@ -104,10 +106,8 @@ def run_phase(cluster: Cluster, load: Load, seconds: int, rate: int | None = Non
                 memory = memory_mib(cluster)
             elif line.startswith("{"):
                 marks["report"] = read_counters(cluster)
-        status = generator.wait()
-        watchdog.cancel()
-    if status != 0 or len(marks) != 3:
-        raise BenchmarkError(f"{load.name} on {cluster.name} failed with status {status}:\n{''.join(lines)}")
+    if len(marks) != 3:
+        raise BenchmarkError(f"{load.name} on {cluster.name} has incomplete output:\n{''.join(lines)}")
     cluster.delete_queues()
 
     report = json.loads("".join(line for line in lines if not line.startswith("bench: ")))
@@ -118,7 +118,7 @@ def run_phase(cluster: Cluster, load: Load, seconds: int, rate: int | None = Non
         raise BenchmarkError(f"{load.name} on {cluster.name} had failed calls: {errors}")
     first, last = marks["measuring"], marks["report"]
     flushes = [after - before for before, after in zip(first.flushes, last.flushes, strict=True)]
-    if not all(flushes):
+    if cluster.waits_for_flush and not all(flushes):
         raise BenchmarkError(f"{load.name} on {cluster.name}: not every node flushed through flushes.c: {flushes}")
     elapsed = marks["draining"].time - first.time + report["drain_seconds"]
     return Phase(report, elapsed, last.cpu_seconds - first.cpu_seconds, sum(flushes), memory)
@@ -136,21 +136,23 @@ def measure_idle(cluster: Cluster, seconds: int) -> Idle:
     return Idle((after.cpu_seconds - before.cpu_seconds) / (after.time - before.time), memory_mib(cluster))
 
 
-def measure_load(cluster: Cluster, load: Load, seconds: int) -> Figures:
+def measure_load(cluster: Cluster, load: Load, seconds: int, rounds: int) -> Figures:
     paced = run_phase(cluster, load, seconds, load.rate)
     send, end_to_end = paced.report["send"]["latency_ms"], paced.report["end_to_end"]["latency_ms"]
     if not send or not end_to_end:
         raise BenchmarkError(f"{load.name} on {cluster.name} completed no send at the fixed rate")
-    if send["p50"] < cluster.flush_delay_ms:
+    if cluster.waits_for_flush and send["p50"] < cluster.flush_delay_ms:
         raise BenchmarkError(f"{cluster.name} confirms sends in {send['p50']} ms, so it does not wait for the flush")
     sustained = (
         end_to_end["samples"] >= SUSTAINED_PART * load.rate * seconds - load.batch
         and paced.seconds <= seconds + SUSTAINED_DELAY_SECONDS
     )
-    saturated = run_phase(cluster, load, seconds)
+    phases = [run_phase(cluster, load, seconds) for _ in range(rounds)]
+    saturated = sorted(phases, key=lambda phase: phase.messages_per_second)[rounds // 2]
     messages = saturated.report["check"]["deleted"]
     return Figures(
-        messages_per_second=messages / saturated.seconds,
+        messages_per_second=saturated.messages_per_second,
+        rounds=[phase.messages_per_second for phase in phases],
         cpu_seconds_per_100k=saturated.cpu_seconds / messages * 100_000,
         flushes_per_message=saturated.flushes / messages,
         memory_mib=saturated.memory_mib,

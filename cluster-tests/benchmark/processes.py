@@ -6,8 +6,9 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,7 +19,7 @@ Command = Sequence[str | Path]
 
 # Below Linux's ephemeral ports, so that no outgoing connection takes one before its server listens.
 PORTS = range(21000, 22000)
-START_TIMEOUT_SECONDS = 90
+START_TIMEOUT_SECONDS = 180
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -46,12 +47,16 @@ def require(program: str, purpose: str) -> str:
 
 @contextmanager
 def spawn(
-    command: Command, output: IO[bytes] | int, environment: Mapping[str, str] | None, directory: Path | None = None
+    command: Command,
+    output: IO[bytes] | int,
+    environment: Mapping[str, str] | None,
+    directory: Path | None = None,
+    stdin: int = subprocess.DEVNULL,
 ) -> Iterator[subprocess.Popen[str]]:
     """Runs a command in its own process group, which Ctrl-C does not reach, and kills the group afterwards."""
     with subprocess.Popen(
         command,
-        stdin=subprocess.DEVNULL,
+        stdin=stdin,
         stdout=output,
         stderr=subprocess.STDOUT,
         env=environment,
@@ -66,6 +71,25 @@ def spawn(
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
+
+
+def read_lines(process: subprocess.Popen[str], timeout_seconds: int, last: str = "") -> Generator[str, None, None]:
+    """Yields a load generator's output until the line `last` or a successful exit. Kills it after the timeout."""
+    assert process.stdout is not None
+    watchdog = threading.Timer(timeout_seconds, process.kill)
+    watchdog.daemon = True
+    watchdog.start()
+    output = ""
+    try:
+        for line in process.stdout:
+            if line == last:
+                return
+            output += line
+            yield line
+        if process.wait() != 0:
+            raise BenchmarkError(f"the load generator failed with status {process.returncode}:\n{output}")
+    finally:
+        watchdog.cancel()
 
 
 def run_tool(command: Command, directory: Path | None = None) -> None:
@@ -86,6 +110,22 @@ def free_ports(count: int) -> list[int]:
     raise BenchmarkError(f"fewer than {count} ports are free from {PORTS.start} to {PORTS.stop - 1}")
 
 
+def are_listening(ports: Sequence[int]) -> bool:
+    try:
+        for port in ports:
+            socket.create_connection(("127.0.0.1", port), timeout=1).close()
+    except OSError:
+        return False
+    return True
+
+
+def cpu_seconds(task: Path) -> float:
+    """The CPU time of the process or thread with this directory in /proc."""
+    # The name of the program, in parentheses, may contain spaces.
+    fields = (task / "stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
 @dataclass(frozen=True)
 class Server:
     """A server process, with its log and the counter that flushes.c maintains."""
@@ -102,9 +142,7 @@ class Server:
         return "\n".join(self.log.read_text(errors="replace").splitlines()[-20:])
 
     def cpu_seconds(self) -> float:
-        # The name of the program, in parentheses, may contain spaces.
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        return cpu_seconds(Path(f"/proc/{self.process.pid}"))
 
     def memory_bytes(self) -> int:
         """The proportional set size, whose sum over processes counts shared pages once."""
