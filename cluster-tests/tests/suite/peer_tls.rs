@@ -239,3 +239,37 @@ async fn a_node_moves_with_a_certificate_for_its_old_name_too() -> anyhow::Resul
     moved.create_queue("served", &[]).await?;
     Ok(())
 }
+
+/// Waits until the first node's status has `text`.
+async fn status_has(servers: &[Server], text: &str) -> anyhow::Result<()> {
+    let deadline = Instant::now() + DEADLINE;
+    loop {
+        let status = operate(&[servers[0].admin()], &["cluster", "status"]).await?;
+        if status.shown.to_string().contains(text) {
+            return Ok(());
+        }
+        ensure!(Instant::now() < deadline, "no {text} in {status:?}");
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// Removing the old CA closes every peer connection, also between the two nodes that have new certificates.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_node_is_shut_out_and_named_once_its_ca_is_removed() -> anyhow::Result<()> {
+    let (old, new) = (Authority::new()?, Authority::new()?);
+    let (servers, files) = start(&old).await?;
+    known_as(&servers, &HOSTS).await?;
+    for (own, host) in files.iter().zip(HOSTS).take(2) {
+        own.show(&new, host)?;
+        own.trust(&[&new])?;
+    }
+    let address = servers[2].peer_address().context("it has peers")?;
+    let mismatch =
+        format!("certificate_mismatch ({address} has a certificate from an untrusted CA)");
+    status_has(&servers, &mismatch).await?;
+    status_has(&servers, &format!("{address} is unreachable")).await?;
+
+    files[2].show(&new, HOSTS[2])?;
+    files[2].trust(&[&new])?;
+    status_has(&servers, r#""troubles":[]"#).await
+}

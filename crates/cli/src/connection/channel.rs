@@ -216,3 +216,44 @@ fn tls(path: &Path) -> anyhow::Result<ClientTlsConfig> {
     let authorities = read_pem(path).with_context(read)?;
     Ok(ClientTlsConfig::new().ca_certificate(Certificate::from_pem(&*authorities)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rustls::crypto::ring;
+    use rustls::{ServerConfig, ServerConnection};
+    use std::fs;
+    use std::net::TcpListener;
+    use std::sync::Arc;
+
+    #[tokio::test]
+    async fn a_new_connection_trusts_the_current_contents_of_the_ca_file() {
+        let issue = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        let (old, new) = (issue(), issue());
+        let ca_file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&ca_file, old.cert.pem()).unwrap();
+        let chosen = Chosen {
+            ca_file: Some(ca_file.path().to_owned()),
+            ..Chosen::default()
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let endpoints = AdminEndpoint::all(&chosen, &[address]).unwrap();
+
+        fs::write(&ca_file, new.cert.pem()).unwrap();
+        let key = new.signing_key.serialize_der().try_into().unwrap();
+        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(vec![new.cert.der().clone()], key)
+            .unwrap();
+        let handshake = tokio::task::spawn_blocking(move || {
+            let mut server = ServerConnection::new(Arc::new(config)).unwrap();
+            server.complete_io(&mut listener.accept().unwrap().0).ok();
+            !server.is_handshaking()
+        });
+        let (completed, _) = tokio::join!(handshake, endpoints[0].connect());
+        assert!(completed.unwrap());
+    }
+}
