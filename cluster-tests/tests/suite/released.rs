@@ -18,6 +18,7 @@ use sha2::{Digest, Sha256};
 use queue_url::url;
 
 mod dead_letter_order;
+mod large_batches;
 mod options;
 mod queue_url;
 mod restored;
@@ -293,10 +294,22 @@ async fn a_cluster_of_format_level_10_opens_whole() -> anyhow::Result<()> {
 async fn a_cluster_of_format_level_11_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-11-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 11).await?;
+    check_features_up_to_level_11(&servers).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_12_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-12-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 12).await?;
+    large_batches::check(&servers[0]).await?;
+    check_features_up_to_level_11(&servers).await
+}
+
+async fn check_features_up_to_level_11(servers: &[Server]) -> anyhow::Result<()> {
     restored::check(&servers[0]).await?;
     topics::check(&servers[2]).await?;
     tenancy::check(&servers[1]).await?;
-    check_paused(&servers).await?;
+    check_paused(servers).await?;
     options::check(&servers[1]).await?;
     dead_letter_order::check(&servers[0]).await?;
     tenant_shares::check(&servers[2]).await
