@@ -13,7 +13,9 @@ metadata:
   name: {{ .name }}
   namespace: {{ $.Release.Namespace }}
   labels: {{- include "hikyaku.labels" (dict "root" $) | nindent 4 }}
-  {{- if eq $.Values.nodes.storage.whenDeleted "Retain" }}
+  {{- /* Helm 3 cannot roll back to a revision whose Secret was kept. The backup has the peer certificate. */}}
+  {{- $rotates := and (include "hikyaku.rotatesPeers" $) (eq .name (include "hikyaku.peersSecret" $)) }}
+  {{- if and (eq $.Values.nodes.storage.whenDeleted "Retain") (not $rotates) }}
   # Retained volumes need these keys.
   annotations:
     helm.sh/resource-policy: keep
