@@ -10,6 +10,7 @@ use md5::{Digest, Md5};
 use serde::{Serialize, Serializer};
 
 use super::attributes::{AttributeValue, MessageAttribute};
+use super::fast_md5;
 
 /// The kind of value of types `String` and `Number`.
 const TEXT_KIND: u8 = 1;
@@ -35,7 +36,7 @@ impl Serialize for Md5Hex {
 /// The digest of a body.
 #[must_use]
 pub fn md5_of_body(body: &str) -> Md5Hex {
-    Md5Hex(Md5::digest(body.as_bytes()).into())
+    Md5Hex(fast_md5::digest(body.as_bytes()))
 }
 
 /// The digest of attributes that come sorted by name; none of no attributes.

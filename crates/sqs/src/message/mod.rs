@@ -5,6 +5,7 @@
 
 pub mod attributes;
 pub mod body;
+mod fast_md5;
 pub mod ids;
 pub mod md5;
 mod number;
