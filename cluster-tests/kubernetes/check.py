@@ -123,6 +123,14 @@ class Check:
                 raise BrokenError(done.stdout + done.stderr)
         return "scripts typed and tidy"
 
+    def runbooks(self) -> str:
+        """A trial executes each command of the runbooks that changes the cluster."""
+        program = [sys.executable, str(HERE / "runbooks/manual.py")]
+        done = subprocess.run(program, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise BrokenError(done.stderr)
+        return done.stdout.strip()
+
     def refused(self) -> str:
         """What makes no sense is refused, and the reason is given."""
         for value, reason in REFUSED.items():
@@ -360,7 +368,7 @@ def main() -> int:
     checks: list[Callable[[], str]] = [
         check.scripts, check.lint, check.refused, check.schemas, check.custom, check.policies,
         check.secrets, check.config, check.network, check.backups, check.transit,
-        check.golden, check.alerts, check.metrics, check.settings, check.table,
+        check.golden, check.alerts, check.metrics, check.settings, check.table, check.runbooks,
     ]  # fmt: skip
     for one in checks:
         try:

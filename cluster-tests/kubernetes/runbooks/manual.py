@@ -14,7 +14,9 @@ HERE = Path(__file__).resolve().parent
 DOCS = HERE.parents[2] / "docs"
 PAGES = ["kubernetes.md", "alerts.md"]
 
-CODE = re.compile(r"^#+ (?P<heading>[^\n]+)|^ *```(?P<language>\w*)[^\n]*\n(?P<block>.*?)^ *```|`(?P<span>[^`]+)`", re.M | re.S)
+CODE = re.compile(
+    r"^#+ (?P<heading>[^\n]+)|^ *```(?P<language>\w*)[^\n]*\n(?P<block>.*?)^ *```|`(?P<span>[^`]+)`", re.M | re.S
+)
 COMMAND = re.compile(r"(?<![\w/.-])(?=((?:kubectl|helm|hikyaku) [^\n|;&)]+))")
 # Any other command counts as a change. `kubectl exec` is judged by the command that it runs.
 READ_ONLY = re.compile(

@@ -5,9 +5,11 @@
 has_node_pods() { [[ $(node_pods metadata.name | wc -w) -eq $1 ]]; }
 
 trial_scaling() {
-    install_release
-    store_backlog
+    write_values
+    runbook kubernetes.md#the-image 'helm install' registry.example.com/hikyaku=hikyaku 'helm/hikyaku=helm/hikyaku --values values.yaml'
+    expect "there are not three nodes" has_nodes 3 1
     begin_load
+    store_backlog
     runbook kubernetes.md#scaling 'nodes.replicas=5'
     expect "the last node gets no replicas" prints voter in_node 0 node show "$(node_address 4)"
     expect "there are not five nodes" has_nodes 5 1
