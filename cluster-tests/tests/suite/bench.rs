@@ -238,3 +238,12 @@ async fn bench_refuses_bad_flags_and_dead_endpoints() -> anyhow::Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn bench_enables_large_batches() -> anyhow::Result<()> {
+    let server = Server::start().await?;
+    let report = measured(&server, "--batch 100 --rate 200 --seconds 2").await?;
+    let messages = number(&report, "/send/messages");
+    assert_eq!(messages, 100.0 * number(&report, "/send/calls"));
+    Ok(())
+}

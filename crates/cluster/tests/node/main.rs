@@ -13,6 +13,7 @@ mod formats;
 mod full_disks;
 mod health;
 mod journals;
+mod large_batches;
 mod membership;
 mod memory;
 mod message_limit;
