@@ -15,6 +15,7 @@ trial_certificate_leak() {
     expect "the certificate is not switched" rotation_is switching-certificate
     # It returns with the new certificate, before the others have it.
     quietly kubectl delete pod "$release-1"
+    healthy
     runbook kubernetes.md#certificate-rotation 'kubectl wait'
     pods_use "$release-peers-tls" || fail "the rotation was complete before all pods had the certificate"
     healthy
