@@ -5,6 +5,7 @@ use crate::error::CheckpointError;
 use crate::integrity::damage::{Grade, Place};
 use crate::log::shared::{Shared, dead_error, dropped_error, lock};
 use crate::log::state::Group;
+use crate::reclaim::unlinked::UnlinkedFiles;
 use crate::types::{Checkpoint, GroupId, LogId};
 use std::io;
 
@@ -189,7 +190,7 @@ impl Shared {
     }
 
     /// Removes checkpoint files that nothing holds.
-    pub(crate) fn remove_obsolete(&self) -> io::Result<()> {
+    pub(crate) fn remove_obsolete(&self, unlinked: &mut UnlinkedFiles) -> io::Result<()> {
         // The reclaimer also prepares the writer's segments, and should not wait for a checkpoint without need.
         if self.state().obsolete.is_empty() {
             return Ok(());
@@ -204,7 +205,8 @@ impl Shared {
         });
         drop(state);
         for (group, id) in obsolete {
-            match self.disk().remove(&checkpoint::path(group, id)) {
+            let (dir, path) = (checkpoint::group_dir(group), checkpoint::path(group, id));
+            match unlinked.remove(self.disk(), &dir, &path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
