@@ -105,7 +105,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     pub fn range_from(&self, key: &K) -> Entries<'_, K, V> {
         let mut entries = self.root.descend(|children| child_for(children, key));
         let leaf = entries.leaf.as_slice();
-        entries.leaf = leaf[leaf.partition_point(|(other, _)| other < key)..].iter();
+        entries.leaf = leaf[count_before(leaf, key)..].iter();
         entries
     }
 
@@ -287,7 +287,21 @@ fn child_for<K: Borrow<Q>, V, Q: Ord + ?Sized>(children: &[Child<K, V>], key: &Q
 }
 
 fn position<K: Borrow<Q>, V, Q: Ord + ?Sized>(leaf: &[(K, V)], key: &Q) -> Result<usize, usize> {
-    leaf.binary_search_by(|(other, _)| other.borrow().cmp(key))
+    let at = count_before(leaf, key);
+    match leaf.get(at) {
+        Some((found, _)) if found.borrow() == key => Ok(at),
+        Some(_) | None => Err(at),
+    }
+}
+
+/// How many entries are below `key`. A leaf is rarely in the CPU's cache, and a binary search would wait for one miss after
+/// the other. The misses of these two linear searches overlap.
+fn count_before<K: Borrow<Q>, V, Q: Ord + ?Sized>(leaf: &[(K, V)], key: &Q) -> usize {
+    const STRIDE: usize = 4;
+    let is_before = |(other, _): &&(K, V)| other.borrow() < key;
+    let samples = leaf.iter().skip(STRIDE - 1).step_by(STRIDE);
+    let skipped = samples.take_while(is_before).count() * STRIDE;
+    skipped + leaf[skipped..].iter().take_while(is_before).count()
 }
 
 impl<'a, K: Ord + Clone, V: Clone> Iterator for Entries<'a, K, V> {
