@@ -231,7 +231,7 @@ spec:
                 defaultMode: 0440
                 sources:
                   - secret: {name: queues-admin, optional: false, items: [{key: token, path: admin.token}]}
-                  - secret: {name: queues-peers-tls, optional: false, items: [{key: ca.crt, path: ca.crt}]}
+                  - secret: {name: queues-peers-active, optional: false, items: [{key: ca.crt, path: ca.crt}]}
             - {name: store, secret: {secretName: "store-ca", items: [{key: ca.crt, path: ca.crt}]}}
             - name: sealing
               secret:

@@ -20,7 +20,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # Jobs are immutable, so each change needs a new name.
-  name: queues-restore-4a646bd0
+  name: queues-restore-88a48e85
   namespace: letters
   labels:
     app.kubernetes.io/name: hikyaku
@@ -111,7 +111,7 @@ spec:
             defaultMode: 0440
             sources:
               - secret: {name: queues-admin, optional: false, items: [{key: token, path: admin.token}]}
-              - secret: {name: queues-peers-tls, optional: false, items: [{key: ca.crt, path: ca.crt}]}
+              - secret: {name: queues-peers-active, optional: false, items: [{key: ca.crt, path: ca.crt}]}
         - {name: backups, persistentVolumeClaim: {claimName: "backups"}}
 
 ---
@@ -264,5 +264,5 @@ spec:
                 defaultMode: 0440
                 sources:
                   - secret: {name: queues-admin, optional: false, items: [{key: token, path: admin.token}]}
-                  - secret: {name: queues-peers-tls, optional: false, items: [{key: ca.crt, path: ca.crt}]}
+                  - secret: {name: queues-peers-active, optional: false, items: [{key: ca.crt, path: ca.crt}]}
             - {name: backups, persistentVolumeClaim: {claimName: "backups"}}
