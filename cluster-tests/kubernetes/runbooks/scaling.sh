@@ -3,6 +3,7 @@
 : "${release:?}"
 
 has_node_pods() { [[ $(node_pods metadata.name | wc -w) -eq $1 ]]; }
+no_node_is_terminating() { [[ -z $(node_pods metadata.deletionTimestamp) ]]; }
 
 trial_scaling() {
     write_values
@@ -37,7 +38,7 @@ trial_single_node() {
 
 # Without Helm's hooks, a scale-in that cannot finish leaves pods terminating.
 trial_rendered() {
-    local key
+    local key pods
     write_values
     runbook kubernetes.md#argo-cd-flux-and-other-renderers 'helm template'
     rolled_out
@@ -46,14 +47,17 @@ trial_rendered() {
     key=$(secret_value "$release-sealing-key" sealing.key)
     quietly kubectl scale "statefulset/$release" --replicas=1
     expect "no event gives the reason" has_event ScaleInBlocked "replication factor is 3"
-    runbook kubernetes.md#scaling '--grace-period=1' "POD=$release-2"
-    has_node_pods 2 || fail "not exactly one pod was killed"
     write_values 'queues: {declared: {}}'
     runbook kubernetes.md#argo-cd-flux-and-other-renderers 'helm template'
     expect "the declared queue is missing" in_node 0 queue show declared
+    expect "the removed pods do not restart" no_node_is_terminating
     rolled_out
     expect "there are not three nodes" has_nodes 3 1
     [[ $(secret_value "$release-sealing-key" sealing.key) == "$key" ]] || fail "a second render changed the key"
-    end_load "a blocked scale-in was reverted"
+    pods=$(node_pods metadata.uid)
+    runbook kubernetes.md#scaling '--grace-period=1' "POD=$release-2"
+    rolled_out
+    [[ $(node_pods metadata.uid) != "$pods" ]] || fail "the pod was not replaced"
+    end_load "a blocked scale-in was reverted, and a pod killed"
     check_backlog
 }

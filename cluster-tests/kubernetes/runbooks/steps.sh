@@ -14,7 +14,7 @@ try_runbook() {
     local commands
     commands=$(snippet "$@") || fail "the manual lacks a command"
     say "$1: $2"
-    bash -euo pipefail -c "$commands" >"$work/output" 2>&1 </dev/null
+    timeout --foreground 15m bash -euo pipefail -c "$commands" >"$work/output" 2>&1 </dev/null
 }
 
 # Writes values.yaml for a small release, merged with the given documents: write_values [YAML...]
