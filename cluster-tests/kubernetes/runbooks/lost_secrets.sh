@@ -11,6 +11,7 @@ trial_dropped_secret_values() {
     quietly kubectl create secret generic other-key --from-literal="sealing.key=$(openssl rand -hex 64)"
     write_values "$own"
     quietly helm install "$release" helm/hikyaku --values values.yaml --wait
+    healthy
     AWS_SECRET_ACCESS_KEY=$(cat access.secret)
     export AWS_SECRET_ACCESS_KEY AWS_ACCESS_KEY_ID=AKIDHIKYAKU AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
     expect "clients cannot connect" client queue list
@@ -26,6 +27,7 @@ trial_dropped_secret_values() {
     quietly apply_rendered
     expect "no event names the values" has_event SecretsIncomplete "dropped auth.sealingKeySecret or auth.accessKeySecret"
     secrets_are_empty "$release"-{sealing-key,access-key} || fail "a key was generated"
+    expect "no pod waits for the keys" prints ContainerCreating kubectl get pod "$release-2"
     quietly apply_rendered "$own"
     rolled_out
     say "the values were put back"
