@@ -5,7 +5,7 @@ use hikyaku_chaos::client::Connection;
 use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};
 
-use super::url;
+use super::queue_url::url;
 
 const QUEUE: &str = "old-batches.fifo";
 
