@@ -72,7 +72,7 @@ def check_publishing() -> None:
     Path("bin/gh").write_text(FAKE_GH)
     Path("bin/gh").chmod(0o755)
     os.environ.update(PATH=f"{Path.cwd()}/bin:{os.environ['PATH']}", REGISTRY_USER="user", REGISTRY_PASSWORD="secret")
-    publish = [PUBLISH, "--plain-http", "--github", "Owner/fork", "out"]
+    publish = [str(PUBLISH), "--plain-http", "--github", "Owner/fork", "out"]
     rejected("invalid username/password", "env", "REGISTRY_PASSWORD=wrong", *publish)
     rejected("HTTPS", PUBLISH, "out")
     run(*publish)
