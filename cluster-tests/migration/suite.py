@@ -144,6 +144,17 @@ class BetweenClusters(Case):
             self.assertIn('requests_total{action="SendMessageBatch",code="OK"} 3\n', page.read().decode())
         self.check(sent, new.drain("plain"))
 
+    def test_a_fifo_source_is_read_ten_messages_at_a_time(self):
+        old, new = self.clusters()
+        for server in (old, new):
+            server.create_queue("orders.fifo", **{"Hikyaku.MaximumBatchSize": "1000"})
+        sent = ledger("orders.fifo", 30, groups=1)
+        old.send("orders.fifo", sent)
+        self.workspace.run(*shovel(old, new, "orders.fifo"), *UNTIL_EMPTY)
+        with urlopen(f"{old.url}/metrics", timeout=30) as page:
+            self.assertIn('requests_total{action="DeleteMessageBatch",code="OK"} 3\n', page.read().decode())
+        self.check(sent, new.drain("orders.fifo"))
+
     def test_nothing_more_is_received_while_the_destination_is_down(self):
         old, new = self.clusters()
         for server in (old, new):

@@ -23,6 +23,9 @@ const POLL_SECONDS: u64 = 2;
 /// The number of rejected messages at which the shovel stops: it has to extend the lease of each.
 const REJECTED_MAX: usize = 1_000;
 
+/// The messages of a group are sent one at a time and deleted together, which must not outlast the deduplication window.
+const FIFO_BATCH_SIZE: usize = 10;
+
 /// The pauses before entries that failed are sent again.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
 
@@ -87,7 +90,12 @@ impl<'a> Transfer<'a> {
     }
 
     async fn move_batch(&self) -> Result<(), ShovelError> {
-        let count = self.pace.batch_size(self.destination.settings().batch_size);
+        let largest = if self.source.is_fifo() {
+            FIFO_BATCH_SIZE
+        } else {
+            self.destination.settings().batch_size
+        };
+        let count = self.pace.batch_size(largest);
         let receive = self.leases.receive(count, POLL_SECONDS);
         let Some(received) = self.shutdown.until(Phase::Forced, receive).await else {
             return Ok(());
