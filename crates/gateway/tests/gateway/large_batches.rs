@@ -152,6 +152,19 @@ async fn the_other_rules_of_a_batch_hold() {
         .header("X-Amzn-Trace-Id", "x".repeat(1_049));
     let response = client.send(traced, numbered(&url, 1_000).to_string()).await;
     assert!(response.body.contains("longer than 1048 bytes"));
+    let header = json!({ "DataType": "String", "StringValue": "x".repeat(10_486) });
+    let traced = batch(
+        &url,
+        100,
+        |_| json!({ "MessageBody": "m", "MessageSystemAttributes": { "AWSTraceHeader": header } }),
+    );
+    assert!(
+        client
+            .refused(SEND, traced)
+            .await
+            .1
+            .ends_with("BatchRequestTooLong")
+    );
 }
 
 #[tokio::test(start_paused = true)]

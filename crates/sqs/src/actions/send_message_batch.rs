@@ -86,15 +86,23 @@ impl SendMessageBatch<'_> {
         Err(SqsError::new(ErrorCode::BatchRequestTooLong, message))
     }
 
-    /// Each message stores a copy of the request's trace header, so a long one could exceed the size of a log entry.
+    /// Each message stores its own trace header or the request's, so a long one could exceed the size of a log entry.
     fn check_trace_header(&self) -> Result<(), SqsError> {
         let entries = self.members.entries.0.len();
         let longest = MAX_MESSAGE_BYTES as usize / entries;
-        if entries <= MAX_ENTRIES || self.trace_header.map_or(0, str::len) <= longest {
+        let mut headers = self
+            .members
+            .entries
+            .0
+            .iter()
+            .flat_map(|entry| &entry.message_system_attributes.0)
+            .filter_map(|(_, value)| value.string_value.as_deref())
+            .chain(self.trace_header);
+        if entries <= MAX_ENTRIES || headers.all(|header| header.len() <= longest) {
             return Ok(());
         }
         let message = format!(
-            "The X-Amzn-Trace-Id header of {entries} entries cannot be longer than {longest} bytes."
+            "A trace header in a batch of {entries} entries cannot be longer than {longest} bytes."
         );
         Err(SqsError::new(ErrorCode::BatchRequestTooLong, message))
     }
