@@ -131,6 +131,17 @@ class Check:
             raise BrokenError(done.stderr)
         return done.stdout.strip()
 
+    def rotation(self) -> str:
+        """Pods mount the controller's Secret only if its image and its Role let it fill that Secret."""
+        digest = f"image.digest=sha256:{'0' * 64}"
+        rotating = ["image.tag=0.100.0", f"{digest},image.tag=0.11.0", "rbac.create=false,rbac.allowsRotation=true"]
+        for values in (*rotating, "image.tag=0.10", "image.tag=v0.9.2", digest, "rbac.create=false"):
+            rendered = self.passing("helm4", "template", "queues", CHART, "--set", values)
+            if ("queues-peers-active" in rendered) != (values in rotating):
+                message = f"the wrong peer Secret is mounted with {values}"
+                raise BrokenError(message)
+        return "certificates rotate only where the controller can do so"
+
     def refused(self) -> str:
         """What makes no sense is refused, and the reason is given."""
         for value, reason in REFUSED.items():
@@ -367,7 +378,7 @@ def main() -> int:
     failed = 0
     checks: list[Callable[[], str]] = [
         check.scripts, check.lint, check.refused, check.schemas, check.custom, check.policies,
-        check.secrets, check.config, check.network, check.backups, check.transit,
+        check.secrets, check.config, check.network, check.backups, check.transit, check.rotation,
         check.golden, check.alerts, check.metrics, check.settings, check.table, check.runbooks,
     ]  # fmt: skip
     for one in checks:

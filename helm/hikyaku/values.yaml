@@ -93,6 +93,8 @@ controller:
 rbac:
   # If false, an administrator must create the roles and bindings in templates/rbac.yaml.
   create: true
+  # With `create: false`: whether those roles include the rules for rotating the peer certificate.
+  allowsRotation: false
 
 # The Service for SQS clients.
 service:

@@ -152,21 +152,6 @@ metadata:
 automountServiceAccountToken: false
 
 ---
-# Source: hikyaku/templates/peers.yaml
-apiVersion: v1
-kind: Secret
-metadata:
-  name: queues-peers-active
-  namespace: letters
-  labels:
-    app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/instance: queues
-    app.kubernetes.io/version: "0.11.0"
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: hikyaku-0.11.0
-type: Opaque
-
----
 # Source: hikyaku/templates/configmap.yaml
 apiVersion: v1
 kind: ConfigMap
@@ -238,9 +223,6 @@ rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [queues]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list]}
-  - {apiGroups: [""], resources: [secrets], verbs: [get], resourceNames: [peers]}
-  - {apiGroups: [""], resources: [secrets], verbs: [get, patch], resourceNames: [queues-peers-active]}
-  - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [apps], resources: [statefulsets/scale], verbs: [patch], resourceNames: [queues]}
   - {apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: [queues-1, queues-2, queues-3, queues-4, queues-5, queues-6, queues-7, queues-8, queues-9, queues-10, queues-11, queues-12, queues-13, queues-14, queues-15]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [patch, delete], resourceNames: [data-queues-1, data-queues-2, data-queues-3, data-queues-4, data-queues-5, data-queues-6, data-queues-7, data-queues-8, data-queues-9, data-queues-10, data-queues-11, data-queues-12, data-queues-13, data-queues-14, data-queues-15]}
@@ -414,7 +396,6 @@ spec:
             - --name=queues
             - controller
             - --instance=queues
-            - --peers={"active":"queues-peers-active","clusterName":"queues.letters.hikyaku","domain":"queues-nodes.letters.svc","instance":"queues","source":"peers","tokenFile":"/etc/hikyaku/admin.token"}
             - --keep=/api/v1/namespaces/letters/serviceaccounts/queues-node
             - --keep=/apis/rbac.authorization.k8s.io/v1/namespaces/letters/roles/queues-node
             - --keep=/apis/rbac.authorization.k8s.io/v1/namespaces/letters/rolebindings/queues-node
@@ -444,7 +425,7 @@ spec:
             defaultMode: 0440
             sources:
               - secret: {name: operators, optional: true, items: [{key: token, path: admin.token}]}
-              - secret: {name: queues-peers-active, optional: true, items: [{key: ca.crt, path: ca.crt}]}
+              - secret: {name: peers, optional: true, items: [{key: ca.crt, path: ca.crt}]}
 
 ---
 # Source: hikyaku/templates/routers.yaml
@@ -577,7 +558,7 @@ spec:
                   name: operators
                   items: [{key: token, path: admin.token}, {key: metrics-token, path: metrics.token}]
               - secret:
-                  name: queues-peers-active
+                  name: peers
                   items: [{key: tls.crt, path: peers.crt}, {key: tls.key, path: peers.key}, {key: ca.crt, path: ca.crt}]
 
 ---
@@ -745,7 +726,7 @@ spec:
                   name: operators
                   items: [{key: token, path: admin.token}, {key: metrics-token, path: metrics.token}]
               - secret:
-                  name: queues-peers-active
+                  name: peers
                   items: [{key: tls.crt, path: peers.crt}, {key: tls.key, path: peers.key}, {key: ca.crt, path: ca.crt}]
   # This field is immutable, so it must not contain a version label.
   volumeClaimTemplates:
@@ -794,18 +775,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: test
-      args:
-        - kubernetes
-        - --namespace=letters
-        - --name=queues
-        - test
-        - --endpoint-url=http://queues.letters.svc:9324
-      env:
-        - {name: AWS_REGION, value: "us-east-1"}
-        - name: AWS_ACCESS_KEY_ID
-          value: "AKIDHIKYAKU"
-        - name: AWS_SECRET_ACCESS_KEY
-          valueFrom: {secretKeyRef: {name: orders-key, key: AWS_SECRET_ACCESS_KEY}}
+      args: [cluster, status]
       image: hikyaku@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
       imagePullPolicy: IfNotPresent
       terminationMessagePolicy: FallbackToLogsOnError
@@ -816,4 +786,17 @@ spec:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
         capabilities: {drop: [ALL]}
+      env:
+        - {name: HIKYAKU_ADMIN_ADDRESS, value: "queues-0.queues-nodes.letters.svc:9326,queues-1.queues-nodes.letters.svc:9326,queues-2.queues-nodes.letters.svc:9326"}
+        - {name: HIKYAKU_ADMIN_TOKEN_FILE, value: /etc/hikyaku/admin.token}
+        - {name: HIKYAKU_ADMIN_CA_FILE, value: /etc/hikyaku/ca.crt}
+      volumeMounts:
+        - {name: operator, mountPath: /etc/hikyaku, readOnly: true}
+  volumes:
+    - name: operator
+      projected:
+        defaultMode: 0440
+        sources:
+          - secret: {name: operators, optional: false, items: [{key: token, path: admin.token}]}
+          - secret: {name: peers, optional: false, items: [{key: ca.crt, path: ca.crt}]}
 

@@ -41,8 +41,11 @@ helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version | replace "+" "_" }
 {{- define "hikyaku.peerNames" -}}
 {{- $admin := printf "%s-admin" (include "hikyaku.name" .) -}}
 {{- $qualified := print $admin "." .Release.Namespace -}}
-{{ list (include "hikyaku.cluster" .) (printf "*.%s" (include "hikyaku.domain" .)) "localhost"
-  $admin $qualified (print $qualified ".svc") (print $qualified ".svc.cluster.local") | toJson }}
+{{- $names := list (include "hikyaku.cluster" .) (printf "*.%s" (include "hikyaku.domain" .)) "localhost" -}}
+{{- if dig "service" "enabled" true .Values.admin -}}
+{{- $names = concat $names (list $admin $qualified (print $qualified ".svc") (print $qualified ".svc.cluster.local")) -}}
+{{- end -}}
+{{ toJson $names }}
 {{- end }}
 {{- define "hikyaku.clientNames" -}}
 {{- $name := include "hikyaku.name" . -}}

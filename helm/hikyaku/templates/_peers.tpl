@@ -1,6 +1,13 @@
-{{/* Not empty if the image's controller can rotate the peer certificate. */}}
+{{/* Not empty if the image may predate 0.11.0: its tag says so, or only a digest names it. */}}
+{{- define "hikyaku.imageBeforeRotation" -}}
+{{- $tag := .Values.image.tag | default "" -}}
+{{ if or (regexMatch "^v?0\\.([0-9]|10)([^0-9]|$)" $tag) (and .Values.image.digest (not $tag)) }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if the controller is able and permitted to rotate the peer certificate. */}}
 {{- define "hikyaku.rotatesPeers" -}}
-{{ if not (regexMatch "^v?0\\.([0-9]|10)\\.[0-9]" (.Values.image.tag | default "")) }}true{{ end }}
+{{- $permitted := or (include "hikyaku.createsRbac" .) (.Values.rbac).allowsRotation -}}
+{{ if and $permitted (not (include "hikyaku.imageBeforeRotation" .)) }}true{{ end }}
 {{- end }}
 
 {{/* The Secret with the peer certificate in use and all trusted CAs. The controller fills it from hikyaku.peersSecret. */}}

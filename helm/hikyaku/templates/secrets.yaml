@@ -15,10 +15,12 @@ metadata:
   labels: {{- include "hikyaku.labels" (dict "root" $) | nindent 4 }}
   {{- /* Helm 3 cannot roll back to a revision whose Secret was kept. The backup has the peer certificate. */}}
   {{- $rotates := and (include "hikyaku.rotatesPeers" $) (eq .name (include "hikyaku.peersSecret" $)) }}
-  {{- if and (eq $.Values.nodes.storage.whenDeleted "Retain") (not $rotates) }}
+  {{- if eq $.Values.nodes.storage.whenDeleted "Retain" }}
   # Retained volumes need these keys.
   annotations:
+    {{- if not $rotates }}
     helm.sh/resource-policy: keep
+    {{- end }}
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
   {{- end }}

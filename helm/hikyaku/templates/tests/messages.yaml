@@ -3,7 +3,7 @@
 Service, so the test then uses the admin port. Images before 0.11.0 lack the command.
 */}}
 {{- $name := include "hikyaku.name" . }}
-{{- $oldImage := not (include "hikyaku.rotatesPeers" .) }}
+{{- $oldImage := include "hikyaku.imageBeforeRotation" . }}
 {{- $clients := .Values.tls.clients }}
 {{- $pod := dict "root" . "component" "test" }}
 apiVersion: v1
