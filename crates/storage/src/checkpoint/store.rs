@@ -5,7 +5,6 @@ use crate::error::CheckpointError;
 use crate::integrity::damage::{Grade, Place};
 use crate::log::shared::{Shared, dead_error, dropped_error, lock};
 use crate::log::state::Group;
-use crate::reclaim::unlinked::UnlinkedFiles;
 use crate::types::{Checkpoint, GroupId, LogId};
 use std::io;
 
@@ -190,7 +189,7 @@ impl Shared {
     }
 
     /// Removes checkpoint files that nothing holds.
-    pub(crate) fn remove_obsolete(&self, unlinked: &mut UnlinkedFiles) -> io::Result<()> {
+    pub(crate) fn remove_obsolete(&self) -> io::Result<()> {
         // The reclaimer also prepares the writer's segments, and should not wait for a checkpoint without need.
         if self.state().obsolete.is_empty() {
             return Ok(());
@@ -205,8 +204,7 @@ impl Shared {
         });
         drop(state);
         for (group, id) in obsolete {
-            let (dir, path) = (checkpoint::group_dir(group), checkpoint::path(group, id));
-            match unlinked.remove(self.disk(), &dir, &path) {
+            match self.disk().remove(&checkpoint::path(group, id)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
