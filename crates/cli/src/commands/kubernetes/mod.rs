@@ -38,6 +38,7 @@ pub struct Kubernetes {
 }
 
 #[derive(Debug, Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a process has one")]
 enum Command {
     /// Maintain generated Secrets and the volume claims of removed nodes, until SIGTERM.
     Controller {

@@ -22,7 +22,7 @@ pub struct SmokeTest {
     endpoint_url: Option<String>,
 
     /// How long to retry. Helm waits five minutes by default.
-    #[arg(long, default_value_t = 180)]
+    #[arg(long, default_value_t = 180, value_parser = hikyaku_units::seconds::<u64>)]
     timeout_seconds: u64,
 }
 
