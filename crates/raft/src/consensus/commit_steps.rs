@@ -2,7 +2,7 @@
 //!
 //! Applying one entry after each request wakes several tasks, finds the processor's caches cold, and delays the flush that the
 //! leader waits for. An old commit index is always safe. Requests without entries carry the current one, so a follower
-//! catches up as soon as the load pauses.
+//! catches up by the next heartbeat when the load pauses.
 
 use std::time::Duration;
 
