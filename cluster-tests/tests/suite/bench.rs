@@ -226,9 +226,12 @@ async fn bench_refuses_bad_flags_and_dead_endpoints() -> anyhow::Result<()> {
             .await?;
         anyhow::Ok((output.status.code(), String::from_utf8(output.stderr)?))
     };
-    let (code, words) = run(&["--batch", "11"]).await?;
+    let (code, words) = run(&["--batch", "1001"]).await?;
     assert_eq!(code, Some(2), "{words}");
-    assert_eq!(words, "hikyaku: --batch must be between 1 and 10, got 11\n");
+    assert_eq!(
+        words,
+        "hikyaku: --batch must be between 1 and 1000, got 1001\n"
+    );
     // Nothing listens on the discard port.
     let (code, words) = run(&["--endpoint", "http://127.0.0.1:9"]).await?;
     assert_eq!(code, Some(1), "{words}");
