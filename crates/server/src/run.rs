@@ -265,13 +265,9 @@ async fn run_storage(
         }
     };
     set_members(raft.peers(), &found, &config);
-    if founding.founds_groups() {
-        let recorded = retry_while_full(|| membership.record_bootstrap_level()).await;
-        recorded.map_err(RunError::Membership)?;
-    }
     let settings = NodeSettings {
         bootstrapped_at_latest_level: membership
-            .bootstrapped_at_latest_level()
+            .resume_bootstrap(founding.founds_groups())
             .map_err(RunError::Membership)?,
         ..node_settings(&config, id, found.cluster, founding.founds_groups())
     };

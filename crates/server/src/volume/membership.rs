@@ -49,8 +49,19 @@ impl Membership {
         Self { disk }
     }
 
+    /// Whether this release bootstraps the cluster, now or before a restart. A full disk does not prevent the start.
+    pub fn resume_bootstrap(&self, is_bootstrapping: bool) -> io::Result<bool> {
+        if !is_bootstrapping {
+            return self.bootstrapped_at_latest_level();
+        }
+        match self.record_bootstrap_level() {
+            Err(error) if !is_full(&error) => Err(error),
+            _ => Ok(true),
+        }
+    }
+
     /// Records that this release bootstraps the cluster, so that a restart is not mistaken for an upgrade.
-    pub fn record_bootstrap_level(&self) -> io::Result<()> {
+    fn record_bootstrap_level(&self) -> io::Result<()> {
         small_file::replace(
             &*self.disk,
             BOOTSTRAP_FILE,
@@ -59,7 +70,7 @@ impl Membership {
     }
 
     /// Whether a release with the same format level as this one bootstrapped the cluster.
-    pub fn bootstrapped_at_latest_level(&self) -> io::Result<bool> {
+    fn bootstrapped_at_latest_level(&self) -> io::Result<bool> {
         let recorded = small_file::read(&*self.disk, BOOTSTRAP_FILE)?;
         Ok(recorded.is_some_and(|level| level.trim_end().parse() == Ok(FormatLevel::LATEST.0)))
     }
@@ -335,6 +346,16 @@ mod tests {
         assert!(volume.bootstrapped_at_latest_level().unwrap());
         small_file::replace(&*disk, BOOTSTRAP_FILE, "11\n").unwrap();
         assert!(!volume.bootstrapped_at_latest_level().unwrap());
+    }
+
+    #[test]
+    fn a_bootstrap_resumes_on_a_full_disk() {
+        let disk = Arc::new(SimDisk::new(1));
+        let volume = Membership::new(Arc::clone(&disk) as _);
+        assert!(volume.resume_bootstrap(true).unwrap());
+        disk.set_capacity(Some(disk.used_bytes()));
+        assert!(volume.resume_bootstrap(true).unwrap());
+        assert!(volume.resume_bootstrap(false).unwrap());
     }
 
     #[test]
