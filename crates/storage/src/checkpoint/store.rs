@@ -5,8 +5,13 @@ use crate::error::CheckpointError;
 use crate::integrity::damage::{Grade, Place};
 use crate::log::shared::{Shared, dead_error, dropped_error, lock};
 use crate::log::state::Group;
+use crate::reclaim::unlinked::UnlinkedFiles;
 use crate::types::{Checkpoint, GroupId, LogId};
 use std::io;
+use std::sync::TryLockError;
+
+/// How many obsolete files may accumulate while checkpoints are written without a break.
+const OBSOLETE_MAX: usize = 4;
 
 impl Shared {
     /// Writes a checkpoint durably and counts it as kept. An installed one replaces all others,
@@ -18,7 +23,7 @@ impl Shared {
         checkpoint: &Checkpoint,
         installed: bool,
     ) -> Result<(), CheckpointError> {
-        let _one_at_a_time = lock(&self.checkpointing);
+        let one_at_a_time = lock(&self.checkpointing);
         if self.is_dead() {
             return Err(dead_error().into());
         }
@@ -45,6 +50,7 @@ impl Shared {
         self.counters.checkpoints.add(1);
         self.keep(group, incarnation, checkpoint.id, installed)?;
         self.damage.checkpointed(group);
+        drop(one_at_a_time);
         self.reclaim_signal.raise();
         Ok(())
     }
@@ -189,13 +195,17 @@ impl Shared {
     }
 
     /// Removes checkpoint files that nothing holds.
-    pub(crate) fn remove_obsolete(&self) -> io::Result<()> {
-        // The reclaimer also prepares the writer's segments, and should not wait for a checkpoint without need.
-        if self.state().obsolete.is_empty() {
-            return Ok(());
-        }
+    pub(crate) fn remove_obsolete(&self, unlinked: &mut UnlinkedFiles) -> io::Result<()> {
         // A replica that comes after a dropped one may write a checkpoint of the same name.
-        let _one_at_a_time = lock(&self.checkpointing);
+        let _one_at_a_time = match self.checkpointing.try_lock() {
+            Ok(guard) => guard,
+            // The reclaimer also prepares the writer's segments, so it waits for a checkpoint only if it must free space.
+            Err(_) if self.has_room() && self.state().obsolete.len() < OBSOLETE_MAX => {
+                return Ok(());
+            }
+            Err(TryLockError::WouldBlock) => lock(&self.checkpointing),
+            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
+        };
         let mut state = self.state();
         let mut obsolete = std::mem::take(&mut state.obsolete);
         obsolete.retain(|(group, id)| {
@@ -204,7 +214,8 @@ impl Shared {
         });
         drop(state);
         for (group, id) in obsolete {
-            match self.disk().remove(&checkpoint::path(group, id)) {
+            let (dir, path) = (checkpoint::group_dir(group), checkpoint::path(group, id));
+            match unlinked.remove(self.disk(), &dir, &path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }

@@ -67,6 +67,10 @@ pub trait DiskFile: Send + Sync {
     fn is_copy_on_write(&self) -> io::Result<bool> {
         Ok(false)
     }
+    /// Whether the file is known to have no name left, not even a hard link outside the directory tree.
+    fn is_unlinked(&self) -> bool {
+        false
+    }
     /// Whether the file holds nothing.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)

@@ -8,7 +8,7 @@ use rustix::fs::{FallocateFlags, FlockOperation};
 use rustix::io::Errno;
 use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -173,6 +173,11 @@ impl DiskFile for RealFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.file(Access::Read)?.metadata()?.len())
+    }
+
+    fn is_unlinked(&self) -> bool {
+        let metadata = self.file(Access::Read).and_then(|file| file.metadata());
+        metadata.is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
     #[cfg(target_os = "linux")]

@@ -8,6 +8,7 @@
 //! group's floor moves; nothing is kept per message. Only the copying itself looks at every entry.
 
 pub(crate) mod compact;
+pub(crate) mod unlinked;
 
 use crate::checkpoint;
 use crate::checkpoint::live_bodies::LiveSet;
@@ -16,6 +17,7 @@ use crate::disk::space::SpaceLevel;
 use crate::log::shared::Shared;
 use crate::log::state::Draining;
 use crate::reclaim::compact::{CompactError, Policy};
+use crate::reclaim::unlinked::UnlinkedFiles;
 use crate::segment::files::Spare;
 use crate::segment::group_index::Span;
 use crate::segment::record::Tag;
@@ -62,6 +64,8 @@ pub(crate) struct Reclaimer {
     repaired: u64,
     /// Segments that turned out to be full of what is needed; until a floor moves in them.
     dense: BTreeSet<u64>,
+    /// Removed checkpoints whose blocks are not all freed yet.
+    unlinked: UnlinkedFiles,
 }
 
 impl Reclaimer {
@@ -83,6 +87,11 @@ impl Reclaimer {
         }
         shared.check_space();
         self.ask_for_checkpoints(shared);
+        // One step per run, so that other work does not wait for a whole file.
+        if let Some(bytes) = self.unlinked.free_step() {
+            pace(bytes);
+            shared.reclaim_signal.raise();
+        }
     }
 
     fn pass(&mut self, shared: &Shared, pace: &dyn Fn(u64)) -> io::Result<bool> {
@@ -90,7 +99,10 @@ impl Reclaimer {
         if !shared.has_room() {
             shared.drop_older_checkpoints()?;
         }
-        shared.remove_obsolete()?;
+        shared.remove_obsolete(&mut self.unlinked)?;
+        if !shared.has_room() {
+            self.unlinked = UnlinkedFiles::default();
+        }
         let (tag, segments) = self.renew_estimates(shared);
         let (dead, others) = segments
             .into_iter()
