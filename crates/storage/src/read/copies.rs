@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub(crate) struct Copy {
     pub(crate) tag: Tag,
     pub(crate) file: Arc<dyn DiskFile>,
-    pub(crate) at: EntryAt,
+    pub(crate) at: Arc<EntryAt>,
     /// The sealed segment it is in; holding it keeps the file from being reused.
     pub(crate) segment: Option<Arc<Segment>>,
 }
@@ -47,7 +47,7 @@ impl Shared {
                 .map(|entry| Copy {
                     tag: state.active.tag,
                     file: state.active.file.clone(),
-                    at: entry.clone(),
+                    at: Arc::new(entry.clone()),
                     segment: None,
                 })
                 .collect();
@@ -84,7 +84,7 @@ impl Shared {
         segment: &Arc<Segment>,
         group: GroupId,
         index: u64,
-    ) -> Result<Option<Vec<EntryAt>>, ReadError> {
+    ) -> Result<Option<Vec<Arc<EntryAt>>>, ReadError> {
         let Some(section) = self.section(segment, group)? else {
             return Ok(None);
         };

@@ -21,8 +21,12 @@ use bytes::Bytes;
 /// little enough that some dozen groups can read ahead at once.
 const RUN_BYTES: u64 = 256 << 10;
 
+/// An entry with this many bodies is read whole even if it is larger than a run, or in the active segment, because
+/// locating one body takes time in proportion to their number.
+const MANY_BODIES: usize = 256;
+
 impl Shared {
-    /// Reads the entry of a sealed copy and the ones behind it, keeps them, and returns the body.
+    /// Reads the entry of a copy and the ones behind it, keeps them, and returns the body.
     ///
     /// `None` leaves the body to a read of its own: the copy cannot be read ahead from, or what was
     /// read does not check out, which that read will find and report.
@@ -32,17 +36,7 @@ impl Shared {
         copy: &Copy,
         ordinal: u32,
     ) -> Result<Option<Bytes>, ReadError> {
-        let Some(segment) = &copy.segment else {
-            return Ok(None);
-        };
-        let Some(section) = self.section(segment, group)? else {
-            return Ok(None);
-        };
-        let Some(block) = section.block_of(copy.at.id.index) else {
-            return Ok(None);
-        };
-        let room = RUN_BYTES.min(self.config.read_ahead_bytes as u64 / 2);
-        let run = run(block, copy.at.id, room);
+        let run = self.run_from(group, copy)?;
         let (Some(first), Some(last)) = (run.first(), run.last()) else {
             return Ok(None);
         };
@@ -63,6 +57,24 @@ impl Shared {
             .and_then(|entry| entry.bodies.get(ordinal as usize).cloned());
         self.state().ahead.put(group, entries);
         Ok(body)
+    }
+
+    /// The entries that are worth reading together with a body of this copy.
+    fn run_from(&self, group: GroupId, copy: &Copy) -> Result<Vec<EntryAt>, ReadError> {
+        let (entry, bytes_max) = (&*copy.at, self.config.read_ahead_bytes as u64 / 2);
+        let (bytes, room) = (entry.record_len(), RUN_BYTES.min(bytes_max));
+        if !entry.whole || bytes > bytes_max {
+            return Ok(Vec::new());
+        }
+        match &copy.segment {
+            Some(segment) if bytes <= room => {
+                let section = self.section(segment, group)?;
+                let block = section.and_then(|section| section.block_of(entry.id.index));
+                Ok(run(block.unwrap_or_default(), entry.id, room))
+            }
+            _ if entry.bodies.len() >= MANY_BODIES => Ok(vec![entry.clone()]),
+            _ => Ok(Vec::new()),
+        }
     }
 }
 
@@ -148,6 +160,35 @@ mod tests {
         let mut back = block();
         back[2].offset = 100;
         assert_eq!(indexes(run(back, id(1), 5000)), [1, 2]);
+    }
+
+    #[test]
+    fn a_large_batch_is_read_whole() {
+        let config = LogConfig {
+            cache_bytes: 0,
+            ..LogConfig::default()
+        };
+        let log = Log::open(Arc::new(SimDisk::new(1)), config, Work::Thread).expect("opens");
+        let group = log.group(ONE);
+        let bodies: Vec<_> = (0..1000)
+            .map(|number| Bytes::from(format!("{number:500}")))
+            .collect();
+        let (sender, written) = std::sync::mpsc::channel();
+        let batch = Entry {
+            bodies: bodies.clone(),
+            ..entry(0)
+        };
+        group.append(
+            vec![batch, entry(1)],
+            Box::new(move |done| drop(sender.send(done))),
+        );
+        written.recv().expect("answered").expect("written");
+
+        for (ordinal, body) in (0..).zip(bodies) {
+            assert_eq!(group.read_body(id(0), ordinal).expect("it is live"), body);
+        }
+
+        assert_eq!(log.stats().cache_misses, 2);
     }
 
     #[test]

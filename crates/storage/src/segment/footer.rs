@@ -185,6 +185,7 @@ mod tests {
     use crate::segment::record::BodyLine;
     use crate::types::{LeaderId, LogId};
     use proptest::prelude::*;
+    use std::sync::Arc;
 
     fn entries() -> impl Strategy<Value = Vec<EntryAt>> {
         let line = (
@@ -262,9 +263,11 @@ mod tests {
             let section = footer.section(group, &bytes.slice(at as usize..at as usize + len)).unwrap();
             prop_assert_eq!(&section.all().unwrap(), &entries);
             for index in 0..=entries.last().unwrap().id.index + 1 {
-                let expected: Vec<EntryAt> =
-                    entries.iter().filter(|entry| entry.id.index == index).cloned().collect();
-                prop_assert_eq!(section.find(index).unwrap(), expected);
+                let expected: Vec<_> =
+                    entries.iter().filter(|entry| entry.id.index == index).cloned().map(Arc::new).collect();
+                let (found, again) = (section.find(index).unwrap(), section.find(index).unwrap());
+                prop_assert!(found.iter().map(Arc::as_ptr).eq(again.iter().map(Arc::as_ptr)), "decoded twice");
+                prop_assert_eq!(found, expected);
             }
         }
 

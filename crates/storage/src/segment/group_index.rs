@@ -14,6 +14,7 @@ use crate::codec::{Reader, put_leader, put_u32, put_varint};
 use crate::segment::record::{BodyLine, RECORD_HEADER, TABLE_LINE};
 use crate::types::{LeaderId, LogId};
 use bytes::Bytes;
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// A block is closed when it has grown to this many bytes.
 const BLOCK_BYTES: usize = 2048;
@@ -119,10 +120,12 @@ struct Block {
 }
 
 /// The lines of one group in one segment, ascending by index.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Section {
     blocks: Vec<Block>,
     lines: Bytes,
+    /// The result of the last lookup. An entry can have thousands of bodies, and each is looked up by itself.
+    last_found: Mutex<Vec<Arc<EntryAt>>>,
 }
 
 impl Section {
@@ -180,7 +183,11 @@ impl Section {
         blocks
             .iter()
             .all(|block| block.at <= lines.len())
-            .then_some(Section { blocks, lines })
+            .then_some(Section {
+                blocks,
+                lines,
+                last_found: Mutex::default(),
+            })
     }
 
     fn block(&self, number: usize) -> Option<Vec<EntryAt>> {
@@ -204,7 +211,21 @@ impl Section {
     }
 
     /// All lines of an index; `None` if the section makes no sense.
-    pub(crate) fn find(&self, index: u64) -> Option<Vec<EntryAt>> {
+    pub(crate) fn find(&self, index: u64) -> Option<Vec<Arc<EntryAt>>> {
+        let mut last_found = self
+            .last_found
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if last_found
+            .first()
+            .is_none_or(|entry| entry.id.index != index)
+        {
+            *last_found = self.decode(index)?.into_iter().map(Arc::new).collect();
+        }
+        Some(last_found.clone())
+    }
+
+    fn decode(&self, index: u64) -> Option<Vec<EntryAt>> {
         let mut found = Vec::new();
         let start = self.blocks.partition_point(|block| block.last < index);
         for number in start..self.blocks.len() {
