@@ -123,10 +123,12 @@ impl Sender {
         let pin = match data {
             SnapshotData::Pinned(pin) => {
                 let loaded = on_disk(self.work, move || pin.load()).await;
-                let loaded = loaded
-                    .map_err(SendError::from)
-                    .inspect_err(|error| self.report(manifest.group, node, error))?;
-                Some(Arc::new(DropInBackground::new(loaded)))
+                let loaded = loaded.map_err(SendError::from);
+                if let Err(error) = &loaded {
+                    self.report(manifest.group, node, error);
+                    tokio::time::sleep(PAUSE).await;
+                }
+                Some(Arc::new(DropInBackground::new(loaded?)))
             }
             SnapshotData::Empty => None,
             SnapshotData::Received(_) => return Err(SendError::NotOurs),
