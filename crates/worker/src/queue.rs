@@ -140,7 +140,7 @@ impl Queue {
     }
 
     /// Uses the batch size of SQS until the next refresh, because the queue's has been lowered.
-    fn reset_batch_size(&self) {
+    pub(crate) fn reset_batch_size(&self) {
         self.settings.set(Settings {
             batch_size: SQS_BATCH_SIZE,
             ..self.settings.get()
@@ -262,7 +262,8 @@ impl Queue {
         Request::new(action, json!({ "QueueUrl": self.url, "Entries": entries }))
     }
 
-    /// Like [`Sqs::retry`]. A batch that has become too large for the queue is sent in parts.
+    /// Like [`Sqs::retry`]. A batch that has become too large for the queue is sent in parts. Only for idempotent
+    /// actions, as an error does not say which parts succeeded.
     pub(crate) async fn retry_batch(
         &self,
         request: &Request,

@@ -1,7 +1,7 @@
 //! Sends received messages to the destination, and reads the result of each.
 
 use hikyaku_client::retry::is_rejection;
-use hikyaku_client::{BatchResult, CallError, SQS_BATCH_SIZE};
+use hikyaku_client::{BatchResult, CallError, SQS_BATCH_SIZE, TOO_MANY_ENTRIES};
 use serde_json::{Value, json};
 
 use crate::error::WorkerError;
@@ -43,10 +43,18 @@ pub(super) async fn send(
         let entries = batch.iter().map(|message| entry(message, queue.is_fifo()));
         let request = queue.batch("SendMessageBatch", entries);
         let mut is_tolerated = until_rejected();
-        let should_retry = |error: &CallError| !is_about_content(error) && is_tolerated(error);
-        match queue.retry_batch(&request, should_retry).await {
+        let is_too_many =
+            |error: &CallError| size > SQS_BATCH_SIZE && error.code().ends_with(TOO_MANY_ENTRIES);
+        let should_retry = |error: &CallError| {
+            !is_too_many(error) && !is_about_content(error) && is_tolerated(error)
+        };
+        match queue.sqs.retry(&request, should_retry).await {
             Ok(result) => {
                 outcomes.extend((0..size).map(|index| outcome(&result, &index.to_string())))
+            }
+            Err(error) if is_too_many(&error) => {
+                queue.reset_batch_size();
+                size_max = SQS_BATCH_SIZE;
             }
             Err(error) if !is_about_content(&error) => return Err(queue.rejected(&request, error)),
             Err(error) if size == 1 => outcomes.push(Outcome::Rejected(error)),
