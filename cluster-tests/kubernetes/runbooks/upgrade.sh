@@ -15,6 +15,16 @@ check_image() { # check_image TAG
     check_backlog
 }
 
+# Nodes of a release without rotation cannot follow a change of the CA.
+check_canary() {
+    local upgrade=(helm upgrade queues helm/hikyaku --reset-then-reuse-values)
+    quietly "${upgrade[@]}" --set nodes.updatePartition=2 --wait --timeout 15m
+    prints peers-active kubectl get pod queues-0 -o yaml ||
+        prints "would reject a new CA" "${upgrade[@]}" --set tls.peersSecret=other --dry-run=server ||
+        fail "a new CA is accepted during the canary"
+    quietly "${upgrade[@]}" --set nodes.updatePartition=0 --wait --timeout 15m
+}
+
 trial_upgrade() {
     "$root/helm/image/make" "${PREVIOUS_BINARY:-$binary}" "hikyaku:$image_tag-previous" previous.tar
     $LOAD_IMAGE "$work/previous.tar"
@@ -27,7 +37,7 @@ trial_upgrade() {
     check_image "$image_tag"
     runbook kubernetes.md#upgrades 'helm rollback'
     check_image "$image_tag-previous"
-    runbook kubernetes.md#upgrades 'helm upgrade'
+    check_canary
     check_image "$image_tag"
     [[ -z ${PREVIOUS_BINARY:-} ]] || prints finalize in_node 0 cluster status || fail "finalization is not pending"
     runbook kubernetes.md#upgrades 'cluster finalize'

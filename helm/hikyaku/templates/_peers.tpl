@@ -15,9 +15,17 @@
 {{ if include "hikyaku.rotatesPeers" . }}{{ include "hikyaku.name" . }}-peers-active{{ else }}{{ include "hikyaku.peersSecret" . }}{{ end }}
 {{- end }}
 
+{{/* The first installed node as JSON. It is replaced last, so it has the earlier Secrets during a canary or a stalled rollout. */}}
+{{- define "hikyaku.installedPod" -}}
+{{- $name := include "hikyaku.name" . }}
+{{- $pod := dig "spec" "template" dict (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- if $pod }}{{ $pod = lookup "v1" "Pod" .Release.Namespace (print $name "-0") | default $pod }}{{ end }}
+{{- toJson $pod }}
+{{- end }}
+
 {{/* The Secret from which the installed nodes read their certificate; empty where `lookup` finds none. */}}
 {{- define "hikyaku.installedPeersSecret" -}}
-{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace (include "hikyaku.name" .) | dig "spec" "template" "spec" "volumes" list }}
+{{- range include "hikyaku.installedPod" . | fromJson | dig "spec" "volumes" list }}
 {{- if eq .name "config" }}
 {{- range $source := dig "projected" "sources" list . }}
 {{- range dig "secret" "items" list $source }}

@@ -4,7 +4,6 @@ controller generates nothing and reports the Secrets instead.
 */}}
 {{- define "hikyaku.checkSecretChanges" -}}
 {{- $name := include "hikyaku.name" . }}
-{{- $namespace := .Release.Namespace }}
 {{- $generated := list }}
 {{- range include "hikyaku.generatedSecrets" . | fromYamlArray }}{{ $generated = append $generated .name }}{{ end }}
 {{- $wanted := dict
@@ -12,9 +11,7 @@ controller generates nothing and reports the Secrets instead.
   "access.secret" (dict "value" "auth.accessKeySecret" "name" (include "hikyaku.accessKeySecret" .))
   "admin.token" (dict "value" "admin.tokenSecret" "name" (include "hikyaku.adminSecret" .))
 }}
-{{- /* The first pod is replaced last, so it still has the working Secrets if a rollout has stalled. */}}
-{{- $pod := dig "spec" "template" dict (lookup "apps/v1" "StatefulSet" $namespace $name) }}
-{{- if $pod }}{{ $pod = lookup "v1" "Pod" $namespace (print $name "-0") | default $pod }}{{ end }}
+{{- $pod := include "hikyaku.installedPod" . | fromJson }}
 {{- $sources := list }}
 {{- range dig "spec" "volumes" list $pod }}
 {{- if eq .name "config" }}{{ $sources = dig "projected" "sources" list . }}{{ end }}

@@ -11,7 +11,7 @@ The Secret that the pods mount. It is neither kept nor backed up: a stale copy w
 {{- if and $installed (ne $installed $active) }}
 {{- $issued := lookup "v1" "Secret" .Release.Namespace $installed | dig "metadata" "annotations" "cert-manager.io/certificate-name" "" }}
 {{- if or (ne $installed $source) (and .Values.tls.certManager.enabled (not .Values.tls.peersSecret) (not $issued)) }}
-{{- fail (printf "the running pods read the Secret %s directly and would reject a new CA: upgrade with unchanged tls.peersSecret and tls.certManager first, then change them" $installed) }}
+{{- fail (printf "the running pods read the Secret %s directly and would reject a new CA: upgrade all of them with unchanged tls.peersSecret and tls.certManager first, then change them" $installed) }}
 {{- end }}
 {{- end }}
 apiVersion: v1
