@@ -25,8 +25,11 @@ const RUN_BYTES: u64 = 256 << 10;
 /// locating one body takes time in proportion to their number.
 const MANY_BODIES: usize = 256;
 
+/// Such an entry first needs one miss for every so many bodies, because a FIFO receive may take only one from each entry.
+const BODIES_PER_MISS: usize = 32;
+
 impl Shared {
-    /// Reads the entry of a copy and the ones behind it, keeps them, and returns the body.
+    /// Reads the entry of a copy and the ones behind it, keeps them, and returns the body in a buffer of its own.
     ///
     /// `None` leaves the body to a read of its own: the copy cannot be read ahead from, or what was
     /// read does not check out, which that read will find and report.
@@ -54,7 +57,8 @@ impl Shared {
         let body = entries
             .first()
             .filter(|entry| entry.id == copy.at.id)
-            .and_then(|entry| entry.bodies.get(ordinal as usize).cloned());
+            .and_then(|entry| entry.bodies.get(ordinal as usize))
+            .map(|body| Bytes::copy_from_slice(body));
         self.state().ahead.put(group, entries);
         Ok(body)
     }
@@ -66,13 +70,18 @@ impl Shared {
         if !entry.whole || bytes > bytes_max {
             return Ok(Vec::new());
         }
+        let has_many_bodies = entry.bodies.len() >= MANY_BODIES;
+        let (index, threshold) = (entry.id.index, entry.bodies.len() / BODIES_PER_MISS);
+        if has_many_bodies && !self.state().ahead.count_miss(group, index, threshold) {
+            return Ok(Vec::new());
+        }
         match &copy.segment {
             Some(segment) if bytes <= room => {
                 let section = self.section(segment, group)?;
-                let block = section.and_then(|section| section.block_of(entry.id.index));
+                let block = section.and_then(|section| section.block_of(index));
                 Ok(run(block.unwrap_or_default(), entry.id, room))
             }
-            _ if entry.bodies.len() >= MANY_BODIES => Ok(vec![entry.clone()]),
+            _ if has_many_bodies => Ok(vec![entry.clone()]),
             _ => Ok(Vec::new()),
         }
     }
@@ -162,33 +171,57 @@ mod tests {
         assert_eq!(indexes(run(back, id(1), 5000)), [1, 2]);
     }
 
-    #[test]
-    fn a_large_batch_is_read_whole() {
+    fn numbered_body(ordinal: u32) -> Bytes {
+        Bytes::from(format!("{ordinal:500}"))
+    }
+
+    /// A log whose first `count` entries have `size` bodies each, and are only on disk.
+    fn log_of_batches(count: u64, size: u32) -> Log {
         let config = LogConfig {
             cache_bytes: 0,
             ..LogConfig::default()
         };
         let log = Log::open(Arc::new(SimDisk::new(1)), config, Work::Thread).expect("opens");
-        let group = log.group(ONE);
-        let bodies: Vec<_> = (0..1000)
-            .map(|number| Bytes::from(format!("{number:500}")))
-            .collect();
         let (sender, written) = std::sync::mpsc::channel();
-        let batch = Entry {
-            bodies: bodies.clone(),
-            ..entry(0)
-        };
-        group.append(
-            vec![batch, entry(1)],
+        let batches = (0..count).map(|index| Entry {
+            bodies: (0..size).map(numbered_body).collect(),
+            ..entry(index)
+        });
+        log.group(ONE).append(
+            batches.chain([entry(count)]).collect::<Vec<_>>(),
             Box::new(move |done| drop(sender.send(done))),
         );
         written.recv().expect("answered").expect("written");
+        log
+    }
 
-        for (ordinal, body) in (0..).zip(bodies) {
-            assert_eq!(group.read_body(id(0), ordinal).expect("it is live"), body);
+    #[test]
+    fn a_large_batch_is_read_whole_and_no_body_retains_it() {
+        let log = log_of_batches(1, 1000);
+        let group = log.group(ONE);
+
+        for ordinal in 0..1000 {
+            let body = group.read_body(id(0), ordinal).expect("it is live");
+            assert_eq!(body, numbered_body(ordinal));
+            assert!(body.is_unique(), "{ordinal}");
         }
 
-        assert_eq!(log.stats().cache_misses, 2);
+        assert_eq!(log.stats().cache_misses, 32);
+    }
+
+    #[test]
+    fn one_body_from_each_large_batch_is_read_by_itself() {
+        let log = log_of_batches(20, 256);
+        let group = log.group(ONE);
+
+        for ordinal in 0..10 {
+            for index in 0..20 {
+                let body = group.read_body(id(index), ordinal).expect("it is live");
+                assert_eq!(body, numbered_body(ordinal));
+            }
+        }
+
+        assert_eq!(log.stats().cache_misses, 200);
     }
 
     #[test]

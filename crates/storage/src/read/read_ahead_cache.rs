@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 /// A miss at most so many indexes behind the last one of its group continues it.
 const NEAR: u64 = 64;
 
+/// For how many entries of a group misses are counted. Concurrent receives read different entries.
+const COUNTED_ENTRIES_MAX: usize = 16;
+
 /// The entries read ahead.
 pub(crate) struct ReadAheadCache {
     limit: usize,
@@ -17,6 +20,8 @@ pub(crate) struct ReadAheadCache {
     order: VecDeque<(GroupId, u64)>,
     /// Where each group missed last.
     missed: BTreeMap<GroupId, u64>,
+    /// Indexes with their numbers of misses, the most recent first.
+    miss_counts: BTreeMap<GroupId, VecDeque<(u64, usize)>>,
 }
 
 impl ReadAheadCache {
@@ -27,6 +32,7 @@ impl ReadAheadCache {
             entries: BTreeMap::new(),
             order: VecDeque::new(),
             missed: BTreeMap::new(),
+            miss_counts: BTreeMap::new(),
         }
     }
 
@@ -38,6 +44,19 @@ impl ReadAheadCache {
     pub(crate) fn miss(&mut self, group: GroupId, index: u64) -> bool {
         let last = self.missed.insert(group, index);
         last.is_some_and(|last| (last..=last.saturating_add(NEAR)).contains(&index))
+    }
+
+    /// Counts a miss in an entry. Returns whether it has reached `threshold` misses, which resets its count.
+    pub(crate) fn count_miss(&mut self, group: GroupId, index: u64, threshold: usize) -> bool {
+        let counts = self.miss_counts.entry(group).or_default();
+        let position = counts.iter().position(|(other, _)| *other == index);
+        let earlier = position.and_then(|position| counts.remove(position));
+        let count = earlier.map_or(1, |(_, count)| count + 1);
+        if count < threshold {
+            counts.push_front((index, count));
+            counts.truncate(COUNTED_ENTRIES_MAX);
+        }
+        count >= threshold
     }
 
     pub(crate) fn put(&mut self, group: GroupId, entries: Vec<Entry>) {
@@ -61,6 +80,7 @@ impl ReadAheadCache {
 
     pub(crate) fn forget(&mut self, group: GroupId) {
         self.missed.remove(&group);
+        self.miss_counts.remove(&group);
         let gone: Vec<_> = self
             .entries
             .range((group, 0)..=(group, u64::MAX))

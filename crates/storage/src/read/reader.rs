@@ -167,7 +167,13 @@ impl Shared {
             }
             if let Some(entry) = state.in_memory(group, id) {
                 self.counters.cache_hits.add(1);
-                return entry.bodies.get(ordinal as usize).cloned().ok_or(gone);
+                let body = entry.bodies.get(ordinal as usize).cloned().ok_or(gone)?;
+                if state.cache.get_by(group, id.index, id.leader).is_some() {
+                    return Ok(body);
+                }
+                drop(state);
+                // A slice would keep everything that was read ahead with it in memory.
+                return Ok(Bytes::copy_from_slice(&body));
             }
             state.ahead.miss(group, id.index)
         };
