@@ -12,6 +12,7 @@ use crate::message::{
     CheckedMessage, MessageDigests, QueueFacts, check_message, check_queue_needs,
     check_request_size,
 };
+use crate::queue_attributes::MAX_MESSAGE_BYTES;
 use crate::target::OnQueue;
 
 /// The request.
@@ -29,6 +30,14 @@ impl SendMessage<'_> {
                  bytes.",
                 facts.maximum_message_size
             );
+            return Err(SqsError::new(ErrorCode::InvalidParameterValue, message));
+        }
+        // It is stored with the message, which has to fit into a log entry.
+        if let Some(header) = &checked.trace_header
+            && header.as_str().len() > MAX_MESSAGE_BYTES as usize
+        {
+            let message =
+                format!("A trace header cannot be longer than {MAX_MESSAGE_BYTES} bytes.");
             return Err(SqsError::new(ErrorCode::InvalidParameterValue, message));
         }
         check_queue_needs(&self.members, facts)?;

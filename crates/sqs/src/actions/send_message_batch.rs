@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::send_message::SendMessageResponse;
 use crate::action::Action;
-use crate::batch::{BatchEntry, BatchEntryId, BatchResponse, MAX_ENTRIES, check_ids};
+use crate::batch::{BatchEntry, BatchEntryId, BatchResponse, check_ids};
 use crate::error::{ErrorCode, SqsError};
 use crate::message::stored::MessageId;
 use crate::message::wire::WireMessage;
@@ -98,7 +98,7 @@ impl SendMessageBatch<'_> {
             .flat_map(|entry| &entry.message_system_attributes.0)
             .filter_map(|(_, value)| value.string_value.as_deref())
             .chain(self.trace_header);
-        if entries <= MAX_ENTRIES || headers.all(|header| header.len() <= longest) {
+        if headers.all(|header| header.len() <= longest) {
             return Ok(());
         }
         let message = format!(

@@ -134,6 +134,26 @@ fn the_trace_of_the_request_is_taken_unless_the_message_has_its_own() {
 }
 
 #[test]
+fn the_trace_headers_of_a_send_share_a_mebibyte() {
+    let traced = |id: &str, bytes: usize| {
+        let root = "Root=1-5759e988-bd862e3fe1be46a994272793;";
+        let padding = "x".repeat(bytes - root.len());
+        format!(
+            r#"{{"Id":"{id}","MessageBody":"m","MessageSystemAttributes":
+            {{"AWSTraceHeader":{{"DataType":"String","StringValue":"{root}{padding}"}}}}}}"#
+        )
+    };
+    send(STANDARD, &traced("a", 1 << 20), |_| ()).unwrap();
+    let error = refusal(STANDARD, &traced("a", (1 << 20) + 1));
+    assert_eq!(error.code, ErrorCode::InvalidParameterValue);
+
+    let pair = |bytes: usize| format!("[{},{}]", traced("a", bytes), traced("b", bytes));
+    send_batch(STANDARD, &pair(1 << 19)).unwrap();
+    let error = send_batch(STANDARD, &pair((1 << 19) + 1)).unwrap_err();
+    assert_eq!(error.code, ErrorCode::BatchRequestTooLong);
+}
+
+#[test]
 fn the_queues_limit_counts_body_and_attributes_and_may_be_met_exactly() {
     let small = QueueFacts {
         maximum_message_size: 1_024,
