@@ -6,6 +6,7 @@ use hikyaku_queue::{self as queue, Item, MessageOptions, Purpose, SendMessage};
 use hikyaku_sns::publication::{Format, Publication, Recipient};
 use hikyaku_sqs::message::options::of_delivered;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
+use hikyaku_sqs::message::trace::counted_trace_bytes;
 
 /// The format of an item whose body is a message of a queue. No [`Format`] has this byte.
 pub(crate) const QUEUE_MESSAGE: u8 = u8::MAX;
@@ -88,5 +89,8 @@ pub fn outgoing(stored: &StoredMessage<'_>) -> Outgoing {
 
 /// The size that counts towards stored bytes.
 pub(crate) fn size_bytes(stored: &StoredMessage<'_>) -> u32 {
-    u32::try_from(stored.body.len() + stored.attributes.size_bytes()).unwrap_or(u32::MAX)
+    let trace_header = stored.trace_header.as_deref();
+    let trace_bytes = trace_header.map_or(0, counted_trace_bytes);
+    let bytes = stored.body.len() + stored.attributes.size_bytes() + trace_bytes;
+    u32::try_from(bytes).unwrap_or(u32::MAX)
 }

@@ -234,6 +234,24 @@ async fn the_lower_storage_limit_applies_and_ids_count_towards_a_tenants_own() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_long_trace_header_counts_towards_the_storage_limit() {
+    let server = server_with(GatewayLimits::default()).await;
+    let mut client = server.client().await;
+    let members = json!({ "QueueName": "traced" });
+    act(&mut client, ALICE, "CreateQueue", members).await;
+    set_limits(&server, &[(Limit::StoredBytes, 150)]).await;
+    let traced = |bytes: usize| {
+        let text = format!("{:x<bytes$}", "Root=1-5759e988-bd862e3fe1be46a994272793;");
+        let header = json!({ "DataType": "String", "StringValue": text });
+        json!({ "QueueUrl": "traced", "MessageBody": "x", "MessageSystemAttributes": { "AWSTraceHeader": header } })
+    };
+    act(&mut client, ALICE, "SendMessage", traced(356)).await;
+    act(&mut client, ALICE, "SendMessage", traced(256)).await;
+    let answer = ask(&mut client, ALICE, "SendMessage", traced(356)).await;
+    assert_rejected(&answer, "OverLimit", "stored_bytes = 150");
+}
+
+#[tokio::test(start_paused = true)]
 async fn parallel_creators_get_exactly_the_lower_queue_limit() {
     for (own, configured, limit) in [
         (100, 150, "queues = 100"),

@@ -17,6 +17,9 @@ pub(crate) const TRACE_HEADER: &str = "AWSTraceHeader";
 /// The length in hex digits of the two numbers in the id of a trace: a time and what is unique.
 const TRACE_ID_DIGITS: [usize; 2] = [8, 24];
 
+/// So much of a header is not part of its message's stored size. One with a root, a parent and a sampling flag has 74 bytes.
+const UNCOUNTED_BYTES: usize = 256;
+
 /// A trace header that is kept with its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceHeader<'a>(pub(crate) Cow<'a, str>);
@@ -70,6 +73,12 @@ impl<'a> SentTrace<'a> {
             AttributeValue::Text(_) | AttributeValue::Binary(_) => None,
         }
     }
+}
+
+/// The bytes of a trace header that count towards storage limits.
+#[must_use]
+pub const fn counted_trace_bytes(header: &str) -> usize {
+    header.len().saturating_sub(UNCOUNTED_BYTES)
 }
 
 fn attribute<'a>(value: &'a WireAttributeValue<'a>) -> Result<MessageAttribute<'a>, SqsError> {

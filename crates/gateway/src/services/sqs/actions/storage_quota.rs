@@ -2,6 +2,7 @@
 
 use hikyaku_metadata::{Limit, QueueRecord};
 use hikyaku_sqs::message::CheckedMessage;
+use hikyaku_sqs::message::trace::counted_trace_bytes;
 
 use crate::limits::quotas::{self, QuotaExceeded};
 use crate::services::sqs::call::Call;
@@ -12,7 +13,7 @@ pub(crate) fn size_bytes(message: &CheckedMessage<'_>) -> usize {
 }
 
 /// The bytes that a message counts while it is stored. Group and deduplication ids can be far longer than the body, so
-/// they count if the owner has a limit of its own. `limits.tenant_stored_bytes` alone measures messages as SQS does.
+/// they count if the owner has a limit of its own, not with `limits.tenant_stored_bytes` alone. A long trace header always counts.
 pub(crate) fn stored_bytes(
     call: &Call<'_>,
     queue: &QueueRecord,
@@ -23,7 +24,9 @@ pub(crate) fn stored_bytes(
     let id_bytes: usize = group.into_iter().chain(deduplication).map(str::len).sum();
     let limits = || call.node.catalogue().limits_of(queue.tenant);
     let counts_ids = id_bytes > 0 && limits().get(Limit::StoredBytes).is_some();
-    size_bytes(message) + if counts_ids { id_bytes } else { 0 }
+    let trace_header = message.trace_header.as_ref();
+    let trace_bytes = trace_header.map_or(0, |header| counted_trace_bytes(header.as_str()));
+    size_bytes(message) + trace_bytes + if counts_ids { id_bytes } else { 0 }
 }
 
 /// Checks the quota for each of these messages: one result for each, in their order.
