@@ -86,9 +86,8 @@ impl ClusterState {
             joining.max(leaving) + with(Role::Abandoned) <= 1,
             "a group makes one move at a time",
         )?;
-        // A leaving replica votes until its successor does.
         ensure(
-            with(Role::Voter) + with(Role::Damaged) + joining.min(leaving) > 0,
+            replicas.voters().next().is_some(),
             "a group has a replica that votes",
         )?;
         let mut nodes = BTreeSet::new();

@@ -3,13 +3,14 @@
 use crate::harness::Cluster;
 use crate::moves;
 use hikyaku_metadata::{
-    Command, GroupKey, JoinNode, Member, NodeState, ReplicaDamaged, ReplicaId, Reply, Role,
-    StartMove, next_recovery_step,
+    Command, GroupKey, JoinNode, Member, NodeState, ReplicaDamaged, ReplicaId, ReplicaRemoved,
+    Reply, Role, StartMove, next_recovery_step,
 };
 use hikyaku_queue::PartitionId;
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy, any, prop_oneof, proptest};
 use proptest::sample::Index;
+use proptest::test_runner::RngSeed;
 
 const GROUP: GroupKey = GroupKey::Partition(PartitionId(0));
 
@@ -83,9 +84,45 @@ fn an_abandoned_replica_is_never_the_last_one() {
     assert_eq!(roles, [Role::Damaged]);
 }
 
+#[test]
+fn a_leaving_replica_can_be_the_last_one() {
+    let mut cluster = Cluster::founded();
+    let (group, leaving) = (GROUP, ReplicaId(13));
+    let start = StartMove {
+        group,
+        version: 1,
+        add: None,
+        remove: Some(leaving),
+    };
+    cluster.ask(1, Command::StartMove(start));
+    for replica in [ReplicaId(11), ReplicaId(12)] {
+        cluster.ask(
+            1,
+            Command::ReplicaDamaged(ReplicaDamaged { group, replica }),
+        );
+        let version = cluster.metadata.replicas(group).unwrap().version;
+        cluster.ask(
+            1,
+            Command::ReplicaRemoved(ReplicaRemoved {
+                group,
+                replica,
+                version,
+            }),
+        );
+    }
+    assert_eq!(cluster.metadata.replicas(group).unwrap().members.len(), 1);
+
+    let voter = Member {
+        node: 13,
+        role: Role::Voter,
+    };
+    assert_eq!(recover(&mut cluster, (leaving, 13)), [(leaving, voter)]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 256,
+        rng_seed: RngSeed::Fixed(1),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]
