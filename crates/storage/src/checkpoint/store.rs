@@ -196,6 +196,9 @@ impl Shared {
 
     /// Removes checkpoint files that nothing holds.
     pub(crate) fn remove_obsolete(&self, unlinked: &mut UnlinkedFiles) -> io::Result<()> {
+        if self.state().obsolete.is_empty() {
+            return Ok(());
+        }
         // A replica that comes after a dropped one may write a checkpoint of the same name.
         let _one_at_a_time = match self.checkpointing.try_lock() {
             Ok(guard) => guard,
