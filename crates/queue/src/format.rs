@@ -79,6 +79,7 @@ features! {
     11 ConditionalChanges: "Tenants, keys, plans and tokens can be changed conditionally, and the metadata stores idempotency keys.",
     12 LargeBatches: "A queue can accept batches of more than ten messages.",
     12 StoredDigests: "A sent body of 1 KiB or more is stored with its MD5 digest.",
+    13 FlowControl: "Queues and message groups have caps and rates, and the deduplication window can be set, also on standard queues.",
 }
 
 impl FormatLevel {
@@ -109,6 +110,7 @@ impl FormatLevel {
             10 => Some("0.9.0"),
             11 => Some("0.10.0"),
             12 => Some("0.11.0"),
+            13 => Some("0.12.0"),
             _ => None,
         }
     }

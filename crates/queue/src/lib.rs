@@ -23,6 +23,7 @@ mod format;
 mod handle;
 mod holds;
 mod ids;
+mod limits;
 mod messages;
 mod operation;
 mod options;
@@ -50,6 +51,7 @@ pub use extensions::{ExtensionTag, Extensions};
 pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
+pub use limits::{DeliveryLimits, LIMITED_GROUPS_MAX, Limit, Rate};
 pub use messages::live_run::LiveRun;
 pub use options::{Backoff, MessageOptions, OnExpiry, Priority, QueueOptions, SHORT_DELAY_MAX_MS};
 pub use outbox::commands::{

@@ -9,6 +9,7 @@ use crate::coded::{Coded, fields};
 use crate::extensions::{ExtensionTag, Extensions};
 use crate::format::Feature;
 use crate::ids::{PackedName, mix};
+use crate::limits::{DeliveryLimits, Rate, positive};
 
 /// The longest delay that SQS allows, in ms. A message with a longer one is scheduled.
 pub const SHORT_DELAY_MAX_MS: u64 = 900_000;
@@ -28,6 +29,10 @@ pub struct QueueOptions {
     pub history_seconds: Option<u32>,
     /// See [`Self::batch_size`].
     pub maximum_batch_size: Option<u16>,
+    /// Its caps and rates.
+    pub limits: DeliveryLimits,
+    /// How long a deduplication id is remembered, in seconds. With it, a standard queue deduplicates too.
+    pub deduplication_seconds: Option<u32>,
 }
 
 /// What happens to a message at the end of its time to live.
@@ -72,6 +77,8 @@ impl QueueOptions {
         backoff: None,
         history_seconds: None,
         maximum_batch_size: None,
+        limits: DeliveryLimits::NONE,
+        deduplication_seconds: None,
     };
 
     /// `true`.
@@ -92,10 +99,21 @@ impl QueueOptions {
     pub const ARCHIVE_POLICY: ExtensionTag = ExtensionTag::new(Feature::QueueOptions, 8);
     /// A decimal number of messages.
     pub const MAXIMUM_BATCH_SIZE: ExtensionTag = ExtensionTag::new(Feature::LargeBatches, 1);
+    /// A decimal number of messages.
+    pub const MAX_IN_FLIGHT: ExtensionTag = ExtensionTag::new(Feature::FlowControl, 1);
+    /// A decimal number of messages.
+    pub const MAX_IN_FLIGHT_PER_GROUP: ExtensionTag = ExtensionTag::new(Feature::FlowControl, 2);
+    /// See [`Rate::parse`].
+    pub const RATE: ExtensionTag = ExtensionTag::new(Feature::FlowControl, 3);
+    /// See [`Rate::parse`].
+    pub const RATE_PER_GROUP: ExtensionTag = ExtensionTag::new(Feature::FlowControl, 4);
+    /// A decimal number of seconds.
+    pub const DEDUPLICATION: ExtensionTag = ExtensionTag::new(Feature::FlowControl, 5);
 
     /// The options in a descriptor's extension block.
     pub fn of(extensions: &Extensions) -> Self {
         let text = |tag| extensions.text(tag);
+        let number = |tag| positive(text(tag)?, u32::MAX);
         Self {
             priorities: text(Self::PRIORITIES) == Some("true"),
             on_expiry: match text(Self::ON_EXPIRY) {
@@ -107,6 +125,13 @@ impl QueueOptions {
             backoff: text(Self::BACKOFF).and_then(Backoff::from_stored),
             history_seconds: text(Self::HISTORY).and_then(|it| it.parse().ok()),
             maximum_batch_size: text(Self::MAXIMUM_BATCH_SIZE).and_then(|size| size.parse().ok()),
+            limits: DeliveryLimits {
+                max_in_flight: number(Self::MAX_IN_FLIGHT),
+                max_in_flight_per_group: number(Self::MAX_IN_FLIGHT_PER_GROUP),
+                rate: text(Self::RATE).and_then(Rate::parse),
+                rate_per_group: text(Self::RATE_PER_GROUP).and_then(Rate::parse),
+            },
+            deduplication_seconds: number(Self::DEDUPLICATION),
         }
     }
 

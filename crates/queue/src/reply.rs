@@ -133,7 +133,7 @@ pub enum Reply {
         /// How many of them it did not have before.
         inserted: u32,
     },
-    /// The queue is at the capacity that the delivery names: no effect.
+    /// The queue is at the capacity that the delivery names, or has no room for a new message group: no effect.
     AtCapacity,
     /// Items for a deleted queue were given up.
     Abandoned {
@@ -240,6 +240,9 @@ pub enum SendError {
     /// A FIFO queue without a maximum delay knows only its own.
     #[error("FIFO queues do not support per-message delays")]
     DelayOnFifo,
+    /// Its message group is new, and the queue has [`crate::LIMITED_GROUPS_MAX`] of them.
+    #[error("too many message groups")]
+    TooManyGroups,
 }
 
 /// Why a message was not deleted. Deleting a missing message succeeds.
@@ -268,6 +271,9 @@ pub enum ChangeVisibilityError {
     /// The message would be invisible for more than 12 hours since it was received.
     #[error("total visibility timeout exceeds 12 hours")]
     TotalTimeoutTooLong,
+    /// The message is no longer in flight, and hiding it again would exceed a cap.
+    #[error("message is not in flight")]
+    NotInFlight,
 }
 
 impl Reply {
@@ -426,11 +432,12 @@ fields! { Origin { body, sent_at, source, redriven; is_expired } }
 fields! { Delivery { name, receive_count, first_received_at, deadline, sequence, receipt; origin } }
 fields! { Sent { id, sequence, duplicate } }
 
-variants!(SendError { 1 => NoMessageGroup, 2 => NoDeduplicationId, 3 => DelayOnFifo, });
+variants!(SendError { 1 => NoMessageGroup, 2 => NoDeduplicationId, 3 => DelayOnFifo, 4 => TooManyGroups, });
 variants!(DeleteError { 1 => ForeignHandle, 2 => HandleExpired, });
 variants!(ChangeVisibilityError {
     1 => ForeignHandle,
     2 => HandleExpired,
     3 => NotAvailable,
     4 => TotalTimeoutTooLong,
+    5 => NotInFlight,
 });

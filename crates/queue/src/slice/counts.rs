@@ -13,6 +13,9 @@ pub(crate) const RECEIVES_OF_STUCK: u32 = 3;
 pub struct Counts {
     /// Visible messages, including those of a blocked message group.
     pub visible: u64,
+    /// The visible messages beyond those that caps and rates allow now. A message group that has a token counts as having
+    /// its whole burst. On a FIFO queue with a rate per group, this includes the messages of blocked groups.
+    pub held: u64,
     /// Messages received and not yet deleted or visible again.
     pub in_flight: u64,
     /// Messages that were never visible yet.
@@ -40,11 +43,17 @@ pub struct QuietCounts {
 }
 
 impl Counts {
+    /// The visible messages that no cap or rate holds.
+    pub fn receivable(&self) -> u64 {
+        self.visible.saturating_sub(self.held)
+    }
+
     /// Adds the counts of the same queue in another partition. Each partition decides for itself
     /// which groups are noisy.
     pub fn add(&mut self, more: Self) {
         let older = |one: Option<u64>, other: Option<u64>| one.into_iter().chain(other).min();
         self.visible += more.visible;
+        self.held += more.held;
         self.in_flight += more.in_flight;
         self.delayed += more.delayed;
         self.oldest_sent_at = older(self.oldest_sent_at, more.oldest_sent_at);

@@ -188,6 +188,7 @@ impl Messages {
         let visible = self.len() - in_flight - delayed;
         Counts {
             visible,
+            held: 0,
             in_flight,
             delayed,
             oldest_sent_at: oldest.map(|sent_at| sent_at.min(now)),

@@ -1,6 +1,7 @@
 //! Messages as they wait, for operators: nothing is handed out, and nothing changes.
 
 use crate::ids::{Name, PackedName};
+use crate::limits::Limit;
 use crate::messages::scheduled::Moment;
 use crate::reply::Origin;
 use crate::slice::{Messages, Slice};
@@ -23,6 +24,8 @@ pub enum WaitsFor {
     Resume,
     /// The end of its backoff.
     Backoff,
+    /// Room under a cap, or a token of a rate.
+    Limit(Limit),
 }
 
 /// What a message waits for, and the log time from which it is visible.
