@@ -140,6 +140,9 @@ pub struct Counts {
     /// Absent from nodes that know nothing of noisy groups.
     #[prost(message, optional, tag = "6")]
     pub quiet: ::core::option::Option<QuietCounts>,
+    /// the part of `visible` that a cap or rate holds
+    #[prost(uint64, tag = "7")]
+    pub held: u64,
 }
 /// The messages of a queue that are in no noisy group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -262,6 +265,9 @@ pub struct PeekedMessage {
     /// it is a dead letter because its time to live had ended
     #[prost(bool, tag = "15")]
     pub is_expired: bool,
+    /// with WAITS_FOR_RECEIVE, because older routers omit a message in an unknown state
+    #[prost(enumeration = "DeliveryLimit", tag = "16")]
+    pub held_by: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockedGroup {
@@ -1089,6 +1095,41 @@ impl WaitsFor {
             "WAITS_FOR_GROUP" => Some(Self::Group),
             "WAITS_FOR_RESUME" => Some(Self::Resume),
             "WAITS_FOR_BACKOFF" => Some(Self::Backoff),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum DeliveryLimit {
+    Unspecified = 0,
+    MaxInFlight = 1,
+    MaxInFlightPerGroup = 2,
+    Rate = 3,
+    RatePerGroup = 4,
+}
+impl DeliveryLimit {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DELIVERY_LIMIT_UNSPECIFIED",
+            Self::MaxInFlight => "DELIVERY_LIMIT_MAX_IN_FLIGHT",
+            Self::MaxInFlightPerGroup => "DELIVERY_LIMIT_MAX_IN_FLIGHT_PER_GROUP",
+            Self::Rate => "DELIVERY_LIMIT_RATE",
+            Self::RatePerGroup => "DELIVERY_LIMIT_RATE_PER_GROUP",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DELIVERY_LIMIT_UNSPECIFIED" => Some(Self::Unspecified),
+            "DELIVERY_LIMIT_MAX_IN_FLIGHT" => Some(Self::MaxInFlight),
+            "DELIVERY_LIMIT_MAX_IN_FLIGHT_PER_GROUP" => Some(Self::MaxInFlightPerGroup),
+            "DELIVERY_LIMIT_RATE" => Some(Self::Rate),
+            "DELIVERY_LIMIT_RATE_PER_GROUP" => Some(Self::RatePerGroup),
             _ => None,
         }
     }

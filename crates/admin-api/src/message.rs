@@ -27,6 +27,9 @@ pub struct Message {
     /// Its state; absent in a response of `ReceiveMessage`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<WaitsFor>,
+    /// The queue attribute of the cap or rate that holds it, although it is visible.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held_by: Option<String>,
     /// The rest of its delay, visibility timeout or backoff.
     pub visible_in_seconds: u64,
     /// The time until it expires, if it has a time to live.

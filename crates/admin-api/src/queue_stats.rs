@@ -15,8 +15,11 @@ pub struct QueueStats {
     pub name: String,
     /// Whether it is a FIFO queue.
     pub fifo: bool,
-    /// Messages that can be received.
+    /// Messages that are neither in flight nor delayed.
     pub visible: u64,
+    /// The visible messages that a cap or rate holds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub held: Option<u64>,
     /// Messages that were received and not yet deleted.
     pub in_flight: u64,
     /// Messages whose delay has not expired.

@@ -74,6 +74,7 @@ impl Filter {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Waiting {
     visible: u64,
+    held: u64,
     in_flight: u64,
     delayed: u64,
     oldest_ms: u64,
@@ -85,6 +86,7 @@ impl Waiting {
         let age = |sent_at: u64| now_ms.saturating_sub(sent_at);
         Self {
             visible: counts.visible,
+            held: counts.held,
             in_flight: counts.in_flight,
             delayed: counts.delayed,
             oldest_ms: counts.oldest_sent_at.map_or(0, age),
@@ -94,6 +96,7 @@ impl Waiting {
 
     fn add(&mut self, more: &Self) {
         self.visible += more.visible;
+        self.held += more.held;
         self.in_flight += more.in_flight;
         self.delayed += more.delayed;
         self.oldest_ms = self.oldest_ms.max(more.oldest_ms);
@@ -108,11 +111,16 @@ impl Waiting {
 /// A family of series: the end of its name, its help, and how its value is written.
 type Family = (&'static str, &'static str, fn(&Waiting) -> String);
 
-const FAMILIES: [Family; 5] = [
+const FAMILIES: [Family; 6] = [
     (
         "messages_visible",
         "Messages available to be received.",
         |it| it.visible.to_string(),
+    ),
+    (
+        "messages_held",
+        "Visible messages that a cap or rate of their queue holds.",
+        |waiting| waiting.held.to_string(),
     ),
     (
         "messages_in_flight",

@@ -30,8 +30,14 @@ pub struct Queue {
     pub name: String,
     /// Whether it is a FIFO queue.
     pub fifo: bool,
-    /// Messages that can be received.
+    /// Messages that are neither in flight nor delayed.
     pub visible: u64,
+    /// The visible messages that a cap or rate holds.
+    #[serde(default)]
+    pub held: u64,
+    /// The other visible messages, or 0 while the queue is paused.
+    #[serde(default)]
+    pub receivable: u64,
     /// Messages that were received and not yet deleted.
     pub in_flight: u64,
     /// Messages whose delay has not expired.

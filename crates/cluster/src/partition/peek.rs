@@ -1,7 +1,9 @@
 //! Messages as they wait in a partition, for operators.
 
 use bytes::Bytes;
-use hikyaku_queue::{BlockedGroup, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor};
+use hikyaku_queue::{
+    BlockedGroup, Limit, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor,
+};
 use hikyaku_raft::ReadError;
 
 use super::batch::unstamp;
@@ -52,6 +54,16 @@ pub struct PeekedMessage {
     pub group: Option<BlockedGroup>,
     /// The bytes that the sender gave.
     pub body: Bytes,
+}
+
+impl PeekedMessage {
+    /// The cap or rate that it waits for, if any.
+    pub fn held_by(&self) -> Option<Limit> {
+        let WaitsFor::Limit(limit) = self.waits_for else {
+            return None;
+        };
+        Some(limit)
+    }
 }
 
 impl PartitionHandle {
@@ -117,9 +129,12 @@ impl PartitionHandle {
                     WaitsFor::Deletion => {
                         holders.remove(&(message.place.name, message.receive_number))
                     }
-                    WaitsFor::Receive | WaitsFor::Delay | WaitsFor::Group | WaitsFor::Resume | WaitsFor::Backoff => {
-                        None
-                    }
+                    WaitsFor::Receive
+                    | WaitsFor::Delay
+                    | WaitsFor::Group
+                    | WaitsFor::Resume
+                    | WaitsFor::Backoff
+                    | WaitsFor::Limit(_) => None,
                 },
                 group: message.group,
                 body,

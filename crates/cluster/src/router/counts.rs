@@ -83,6 +83,7 @@ impl Router {
 pub fn counts_to_wire(counts: Counts) -> wire::Counts {
     wire::Counts {
         visible: counts.visible,
+        held: counts.held,
         in_flight: counts.in_flight,
         delayed: counts.delayed,
         oldest_sent_at_ms: counts.oldest_sent_at,
@@ -107,6 +108,7 @@ pub fn counts_from_wire(counts: wire::Counts) -> Counts {
     });
     Counts {
         visible: counts.visible,
+        held: counts.held,
         in_flight: counts.in_flight,
         delayed: counts.delayed,
         oldest_sent_at: counts.oldest_sent_at_ms,
@@ -125,7 +127,8 @@ mod tests {
     use super::{Counts, QuietCounts, counts_from_wire, counts_to_wire};
 
     const COUNTS: Counts = Counts {
-        visible: 1,
+        visible: 11,
+        held: 10,
         in_flight: 2,
         delayed: 3,
         oldest_sent_at: Some(4),

@@ -1,7 +1,9 @@
 //! Messages as they wait, asked of partition leaders for an operator.
 
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{BlockedGroup, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor};
+use hikyaku_queue::{
+    BlockedGroup, Limit, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor,
+};
 use tokio::time::Instant;
 
 use super::{ATTEMPT_LIMIT, BACKOFF, CallError, Router, wait_for_change};
@@ -115,6 +117,26 @@ fn filter_from_wire(filter: wire::PeekFilter) -> PeekFilter {
     }
 }
 
+pub(super) fn limit_to_wire(limit: Option<Limit>) -> wire::DeliveryLimit {
+    match limit {
+        None => wire::DeliveryLimit::Unspecified,
+        Some(Limit::MaxInFlight) => wire::DeliveryLimit::MaxInFlight,
+        Some(Limit::MaxInFlightPerGroup) => wire::DeliveryLimit::MaxInFlightPerGroup,
+        Some(Limit::Rate) => wire::DeliveryLimit::Rate,
+        Some(Limit::RatePerGroup) => wire::DeliveryLimit::RatePerGroup,
+    }
+}
+
+pub(super) fn limit_from_wire(limit: wire::DeliveryLimit) -> Option<Limit> {
+    match limit {
+        wire::DeliveryLimit::Unspecified => None,
+        wire::DeliveryLimit::MaxInFlight => Some(Limit::MaxInFlight),
+        wire::DeliveryLimit::MaxInFlightPerGroup => Some(Limit::MaxInFlightPerGroup),
+        wire::DeliveryLimit::Rate => Some(Limit::Rate),
+        wire::DeliveryLimit::RatePerGroup => Some(Limit::RatePerGroup),
+    }
+}
+
 fn place_to_wire(place: Place) -> wire::MessagePlace {
     wire::MessagePlace {
         head_index: place.head.index,
@@ -138,7 +160,7 @@ fn place_from_wire(place: wire::MessagePlace) -> Place {
 /// A message in a leader's answer.
 fn peeked_to_wire(message: PeekedMessage) -> wire::PeekedMessage {
     let waits_for = match message.waits_for {
-        WaitsFor::Receive => wire::WaitsFor::Receive,
+        WaitsFor::Receive | WaitsFor::Limit(_) => wire::WaitsFor::Receive,
         WaitsFor::Deletion => wire::WaitsFor::Deletion,
         WaitsFor::Delay => wire::WaitsFor::Delay,
         WaitsFor::Group => wire::WaitsFor::Group,
@@ -147,6 +169,7 @@ fn peeked_to_wire(message: PeekedMessage) -> wire::PeekedMessage {
     };
     wire::PeekedMessage {
         waits_for: waits_for.into(),
+        held_by: limit_to_wire(message.held_by()).into(),
         visible_in_ms: message.visible_in_ms,
         receive_count: message.receive_count,
         first_received_at_ms: message.first_received_at_ms.unwrap_or(0),
@@ -172,7 +195,9 @@ fn peeked_to_wire(message: PeekedMessage) -> wire::PeekedMessage {
 /// `None` for a message that waits for something that only later releases know.
 fn peeked_from_wire(partition: PartitionId, message: wire::PeekedMessage) -> Option<PeekedMessage> {
     let waits_for = match message.waits_for() {
-        wire::WaitsFor::Receive => WaitsFor::Receive,
+        wire::WaitsFor::Receive => {
+            limit_from_wire(message.held_by()).map_or(WaitsFor::Receive, WaitsFor::Limit)
+        }
         wire::WaitsFor::Deletion => WaitsFor::Deletion,
         wire::WaitsFor::Delay => WaitsFor::Delay,
         wire::WaitsFor::Group => WaitsFor::Group,
@@ -254,7 +279,19 @@ mod tests {
             group: None,
             ..dead_letter.clone()
         };
-        for message in [dead_letter, plain] {
+        let limits = [
+            Limit::MaxInFlight,
+            Limit::MaxInFlightPerGroup,
+            Limit::Rate,
+            Limit::RatePerGroup,
+        ];
+        let held = limits.map(|limit| PeekedMessage {
+            waits_for: WaitsFor::Limit(limit),
+            ..plain.clone()
+        });
+        let for_older_routers = peeked_to_wire(held[0].clone()).waits_for();
+        assert_eq!(for_older_routers, wire::WaitsFor::Receive);
+        for message in [dead_letter, plain].into_iter().chain(held) {
             let read = peeked_from_wire(message.partition, peeked_to_wire(message.clone()));
             assert_eq!(read, Some(message));
         }

@@ -69,7 +69,7 @@ const COUNTERS: [Family<Traffic>; 6] = [
     ),
     (
         "hikyaku_messages_deduplicated_total",
-        "Messages sent to FIFO queues and discarded as duplicates.",
+        "Messages sent and discarded as duplicates.",
         |traffic| traffic.deduplicated.load(Ordering::Relaxed),
     ),
     (
@@ -89,11 +89,16 @@ const COUNTERS: [Family<Traffic>; 6] = [
     ),
 ];
 
-const GAUGES: [Family<Stored>; 7] = [
+const GAUGES: [Family<Stored>; 8] = [
     (
         "hikyaku_messages_visible",
         "Messages available to receive.",
         |stored| stored.counts.visible,
+    ),
+    (
+        "hikyaku_messages_held",
+        "Visible messages that a cap or rate of their queue holds.",
+        |stored| stored.counts.held,
     ),
     (
         "hikyaku_messages_in_flight",

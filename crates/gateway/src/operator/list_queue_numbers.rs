@@ -40,6 +40,7 @@ impl Handler for ListQueueNumbers {
                 name: record.name.clone(),
                 fifo: record.is_fifo(),
                 visible: found.counts.visible,
+                held: Some(found.counts.held),
                 in_flight: found.counts.in_flight,
                 delayed: found.counts.delayed,
                 oldest_seconds: Some(found.oldest_ms as f64 / 1_000.0),

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use hikyaku_admin_api::{Consumer, Message, ScanProgress, Selection, SkippedMessage, WaitsFor};
 use hikyaku_cluster::{Page, PeekedMessage, Position};
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{ChosenMessage, Name, PartitionId, PeekFilter, Place};
+use hikyaku_queue::{ChosenMessage, Limit, Name, PartitionId, PeekFilter, Place};
 use hikyaku_sqs::actions::receive_message::{CheckedReceive, Delivery};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName;
 use hikyaku_sqs::queue_name::QueueName;
 
 use super::call::Call;
@@ -222,13 +223,14 @@ pub(super) fn decode(peeked: &PeekedMessage, call: &Call<'_>) -> Option<Message>
             .remove("ApproximateFirstReceiveTimestamp");
     }
     message.waits_for = Some(match peeked.waits_for {
-        hikyaku_queue::WaitsFor::Receive => WaitsFor::Receive,
+        hikyaku_queue::WaitsFor::Receive | hikyaku_queue::WaitsFor::Limit(_) => WaitsFor::Receive,
         hikyaku_queue::WaitsFor::Deletion => WaitsFor::Deletion,
         hikyaku_queue::WaitsFor::Delay => WaitsFor::Delay,
         hikyaku_queue::WaitsFor::Group => WaitsFor::Group,
         hikyaku_queue::WaitsFor::Resume => WaitsFor::Resume,
         hikyaku_queue::WaitsFor::Backoff => WaitsFor::Backoff,
     });
+    message.held_by = peeked.held_by().map(attribute_of);
     message.visible_in_seconds = peeked.visible_in_ms.div_ceil(1_000);
     message.expires_in_seconds = peeked.expires_in_ms.map(|it| it.div_ceil(1_000));
     let is_delivery = message.is_in_flight() && peeked.receive_number > 0;
@@ -239,6 +241,17 @@ pub(super) fn decode(peeked: &PeekedMessage, call: &Call<'_>) -> Option<Message>
         user_agent: consumer.user_agent().to_owned(),
     });
     Some(message)
+}
+
+/// The name of the queue attribute that sets a limit.
+pub(super) fn attribute_of(limit: Limit) -> String {
+    let attribute = match limit {
+        Limit::MaxInFlight => QueueAttributeName::MaxInFlight,
+        Limit::MaxInFlightPerGroup => QueueAttributeName::MaxInFlightPerGroup,
+        Limit::Rate => QueueAttributeName::Rate,
+        Limit::RatePerGroup => QueueAttributeName::RatePerGroup,
+    };
+    attribute.as_str().to_owned()
 }
 
 /// The text that clients give back: for each partition its number and the four numbers of a place.

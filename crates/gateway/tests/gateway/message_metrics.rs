@@ -47,7 +47,7 @@ async fn every_metric_of_the_table_is_exported() {
     let mut client = server.client().await;
     let page = client.get("/metrics").await.body;
     let documented = documented();
-    assert_eq!(documented.len(), 15);
+    assert_eq!(documented.len(), 16);
     for (cloudwatch, ours) in &documented {
         let series = format!("{ours}{{tenant=\"_other\",queue=\"_other\"}} ");
         assert!(

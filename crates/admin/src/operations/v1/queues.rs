@@ -30,6 +30,11 @@ pub(crate) async fn list(
             name: record.name.clone(),
             fifo: record.is_fifo(),
             visible: found.counts.visible,
+            held: found.counts.held,
+            receivable: match record.descriptor.paused.queue {
+                true => 0,
+                false => found.counts.receivable(),
+            },
             in_flight: found.counts.in_flight,
             delayed: found.counts.delayed,
             oldest_seconds: Some(found.oldest_ms as f64 / 1_000.0),

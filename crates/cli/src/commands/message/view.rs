@@ -120,7 +120,10 @@ fn table(messages: &[Message], options: &[OptionColumn], now_ms: u128) -> Table 
 pub fn state(message: &Message) -> String {
     let wait = wait(message.visible_in_seconds);
     match message.waits_for {
-        Some(WaitsFor::Receive) => "visible".to_owned(),
+        Some(WaitsFor::Receive) => match &message.held_by {
+            Some(limit) => format!("held by {limit}"),
+            None => "visible".to_owned(),
+        },
         Some(WaitsFor::Deletion) => match message.consumer.as_ref().map(consumer) {
             Some(consumer) => format!("in flight at {consumer}, visible in {wait}"),
             None => format!("in flight, visible in {wait}"),

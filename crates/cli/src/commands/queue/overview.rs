@@ -122,6 +122,7 @@ impl From<v1::Queue> for ListedQueue {
                 name: queue.name,
                 fifo: queue.fifo,
                 visible: queue.visible,
+                held: Some(queue.held),
                 in_flight: queue.in_flight,
                 delayed: queue.delayed,
                 oldest_seconds: queue.oldest_seconds,
