@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_queue::{Descriptor, Extensions, Feature, QueueId, QueueKind, QueueState};
+use hikyaku_queue::{
+    Descriptor, Extensions, Feature, QueueId, QueueKind, QueueOptions, QueueState,
+};
 
 use crate::command::Command;
 use crate::command::queue::accept_transfers::AcceptTransfers;
@@ -16,6 +18,7 @@ use crate::command::queue::set_attributes::SetAttributes;
 use crate::command::tenant::create_tenant::CreateTenant;
 use crate::command::tenant::set_tenant_state::SetTenantState;
 use crate::record::attributes::{Attributes, INTERNAL_VISIBILITY_TIMEOUT_MS};
+use crate::record::flow_control;
 use crate::record::hidden::{QueueRole, SUBSCRIPTIONS_REVISION};
 use crate::record::queue::QueueRecord;
 use crate::record::tenant::TenantState;
@@ -88,6 +91,7 @@ impl ClusterState {
                 options.set(tag, Some(value.to_vec()));
             }
         }
+        let options = self.with_flow_control(options, record, held);
         // Only a change raises the version, so the timeout alternates and ends at the held value.
         let changes = (held.version - known.version + 2).min(SKIPS_PER_ENTRY);
         let versions = (0..changes).rev().map(|remaining| {
@@ -95,12 +99,42 @@ impl ClusterState {
                 visibility_timeout_ms: Some(held.visibility_timeout_ms + remaining % 2),
                 delay_ms: Some(held.delay_ms),
                 retention_ms: Some(held.retention_ms.max(known.retention_ms)),
-                tagged: options.clone(),
-                ..Attributes::default()
+                ..options.clone()
             };
             Command::SetAttributes(SetAttributes { queue, attributes })
         });
         partitions.chain(versions).collect()
+    }
+
+    /// Adds the flow control of `held` to the options, and resets the older attributes of the record that exclude it.
+    fn with_flow_control(
+        &self,
+        options: Extensions,
+        record: &QueueRecord,
+        held: &Descriptor,
+    ) -> Attributes {
+        let mut attributes = Attributes {
+            tagged: options,
+            ..Attributes::default()
+        };
+        if !self.formats.supports(Feature::FlowControl) {
+            return attributes;
+        }
+        let held_options = QueueOptions::of(&held.extensions);
+        let priorities = held_options
+            .limits
+            .is_per_group()
+            .then_some(QueueOptions::PRIORITIES);
+        for tag in flow_control::TAGS.into_iter().chain(priorities) {
+            let value = held.extensions.get(tag).unwrap_or_default();
+            attributes.tagged.set(tag, Some(value.to_vec()));
+        }
+        if record.settings.spread_width > 1
+            && flow_control::needs_one_partition(&held_options, false)
+        {
+            attributes.spread_width = Some(0);
+        }
+        attributes
     }
 
     /// Uses up queue ids below `until`. No partition may have a slice of them: it would be dropped.

@@ -266,6 +266,14 @@ refusals! {
     invalid_option_value(name: &str, reason: &str) => InvalidAttributeValue
         "Invalid value for the parameter {name}. Reason: {reason}.";
 
+    /// A change of visibility would hide a message again, beyond a cap on messages in flight.
+    message_not_in_flight() => MessageNotInflight
+        "The message is no longer in flight, and its queue or message group is at its limit of messages in flight.";
+
+    /// A queue with a limit per message group cannot track another group.
+    too_many_message_groups() => RequestThrottled
+        "The queue has too many message groups. Receive and delete messages, or try again later.";
+
     /// An unsigned request sends to or receives from a queue with a KMS key. The odd wording is AWS's.
     kms_queue_needs_signature() => AccessDenied
         "Access to the resource The specified queue does not exist or you do not have access to it. is denied.";

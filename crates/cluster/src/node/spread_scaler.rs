@@ -85,11 +85,7 @@ impl SpreadScaler {
     }
 }
 
-/// FIFO queues never get more partitions, and neither do queues whose owner has set the number, or that have priorities.
 fn may_grow(record: &QueueRecord, partitions: u32) -> bool {
     let width = record.descriptor.spread.len() as u32;
-    !record.is_fifo()
-        && record.settings.spread_width == 0
-        && !record.options().priorities
-        && width < partitions.min(SPREAD_MAX)
+    record.spreads_automatically() && width < partitions.min(SPREAD_MAX)
 }

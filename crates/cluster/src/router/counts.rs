@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId, QuietCounts};
+use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId, QueueOptions, QuietCounts};
 use tokio::time::Instant;
 
 use super::{ATTEMPT_LIMIT, BACKOFF, CallError, Router, wait_for_change};
@@ -65,8 +65,11 @@ impl Router {
     }
 
     /// Whether the queue has as many messages in flight as it may, over all its partitions. Their counts are
-    /// up to a second old.
+    /// up to a second old. Never with a cap of its own, at which receives wait instead of failing.
     pub async fn is_over_in_flight_limit(&self, queue: &Descriptor) -> bool {
+        if queue.extensions.get(QueueOptions::MAX_IN_FLIGHT).is_some() {
+            return false;
+        }
         let limit = u64::from(queue.in_flight_limit);
         if let Some(known) = self.in_flight.known(queue.id, Instant::now()) {
             return known >= limit;

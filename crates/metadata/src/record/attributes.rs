@@ -99,6 +99,19 @@ pub enum AttributeError {
         "an attribute requires format level {0}: upgrade all nodes, then run `hikyaku cluster finalize`"
     )]
     RequiresLevel(FormatLevel),
+    /// Each priority tracks its message groups separately.
+    #[error(
+        "Hikyaku.MaxInFlightPerGroup and Hikyaku.RatePerGroup cannot be combined with Hikyaku.Priorities"
+    )]
+    GroupLimitWithPriorities,
+    /// A standard queue with flow control would have several partitions.
+    #[error("limits and deduplication cannot be combined with a Hikyaku.Spread above 1")]
+    FlowControlWithSpread,
+    /// The message groups of a FIFO queue cannot move to one partition.
+    #[error(
+        "Hikyaku.MaxInFlight and Hikyaku.Rate need one partition, and this FIFO queue has several; set them at creation"
+    )]
+    QueueLimitOnSpreadFifo,
 }
 
 impl AttributeName {
@@ -343,4 +356,7 @@ variants!(AttributeError, "attribute error", {
     3 => ThroughputLimitNeedsMessageGroupScope,
     4 => StandardOnly(name),
     5 => RequiresLevel(level),
+    6 => GroupLimitWithPriorities,
+    7 => FlowControlWithSpread,
+    8 => QueueLimitOnSpreadFifo,
 });

@@ -4,6 +4,7 @@ pub(crate) mod attributes;
 pub(crate) mod certificate;
 pub(crate) mod cluster;
 pub(crate) mod fingerprint;
+pub(crate) mod flow_control;
 pub(crate) mod hidden;
 pub(crate) mod key_ring;
 pub(crate) mod limits;

@@ -75,7 +75,7 @@ pub struct CheckedMessage<'a> {
     pub delay: Option<DelaySeconds>,
     /// The message group; always there on FIFO queues.
     pub message_group: Option<MessageGroupId<'a>>,
-    /// The deduplication id, given or derived; there exactly on FIFO queues.
+    /// The deduplication id, given or derived; always there on FIFO queues, and optional on others that deduplicate.
     pub deduplication_id: Option<DeduplicationId<'a>>,
     /// Its priority and time to live.
     pub options: MessageOptions,
@@ -180,7 +180,7 @@ pub(crate) fn check_message<'a>(
     let attributes = MessageAttributes::parse(&message.message_attributes)?;
     let own_trace = SentTrace::parse(&message.message_system_attributes)?;
     let deduplication_id = match &message.message_deduplication_id {
-        Some(id) if !facts.fifo => {
+        Some(id) if !facts.fifo && facts.options.deduplication_seconds.is_none() => {
             let parameter = "MessageDeduplicationId";
             return Err(SqsError::not_for_this_queue_type(parameter, &**id));
         }

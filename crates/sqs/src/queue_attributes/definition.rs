@@ -36,6 +36,8 @@ pub enum ValueType {
     RedriveAllowPolicy,
     /// The bounds of a backoff, as JSON.
     Backoff,
+    /// A delivery rate, as `COUNT/SECONDS[:BURST]`.
+    Rate,
 }
 
 /// The queues that have an attribute.

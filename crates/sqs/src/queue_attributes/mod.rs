@@ -6,7 +6,8 @@
 //!
 //! Invariants: a queue has FIFO attributes exactly if it is a FIFO queue; `perMessageGroupId` comes
 //! only with the deduplication scope `messageGroup`; a KMS key and SSE-SQS exclude each other; expired messages are
-//! dead letters only with a redrive policy.
+//! dead letters only with a redrive policy; flow control excludes a spread above 1, and its limits per group exclude
+//! priorities.
 
 mod backoff;
 pub mod changes;
@@ -90,8 +91,35 @@ impl QueueAttributes {
         match mentioned.find(|name| !name.definition().is_settable(fifo)) {
             Some(name) if fifo => Err(SqsError::attribute_is_for_standard(name.as_str())),
             Some(name) => Err(SqsError::attribute_is_for_fifo(name.as_str())),
-            None => changed.check_expiry().map(|()| changed),
+            None => {
+                changed.check_expiry()?;
+                changed.check_flow_control()?;
+                Ok(changed)
+            }
         }
+    }
+
+    fn check_flow_control(&self) -> Result<(), SqsError> {
+        let exclude = |names: &[Name], other: &str| {
+            let Some(name) = names.iter().find(|name| self.get(**name).is_some()) else {
+                return Ok(());
+            };
+            let reason = format!("it cannot be combined with {other}");
+            Err(SqsError::invalid_option_value(name.as_str(), &reason))
+        };
+        let per_group = [Name::MaxInFlightPerGroup, Name::RatePerGroup];
+        if self.boolean(Name::Priorities) == Some(true) {
+            exclude(&per_group, Name::Priorities.as_str())?;
+        }
+        if self.integer(Name::Spread).is_some_and(|width| width > 1) {
+            let spread = "a Hikyaku.Spread above 1";
+            exclude(&per_group, spread)?;
+            exclude(
+                &[Name::MaxInFlight, Name::Rate, Name::DeduplicationSeconds],
+                spread,
+            )?;
+        }
+        Ok(())
     }
 
     fn check_expiry(&self) -> Result<(), SqsError> {

@@ -11,6 +11,9 @@ pub const MAX_MESSAGE_BYTES: u32 = 1_048_576;
 /// The most partitions that the owner of a standard queue may ask for.
 pub const MAX_SPREAD: u32 = 32;
 
+/// The highest cap on messages in flight, which is the limit of SQS.
+pub const MAX_IN_FLIGHT: u32 = 120_000;
+
 /// The longest delay or history that a queue can have, in seconds: 366 days.
 pub const YEAR_SECONDS: u32 = 31_622_400;
 /// The longest retention period, in seconds: 14 days.
@@ -90,6 +93,11 @@ attributes! {
     Backoff as "Hikyaku.Backoff": Definition::of(ValueType::Backoff).stored_as(QueueOptions::BACKOFF),
     HistorySeconds as "Hikyaku.HistorySeconds": Definition::integer(1, YEAR_SECONDS).stored_as(QueueOptions::HISTORY),
     MaximumBatchSize as "Hikyaku.MaximumBatchSize": Definition::integer(SQS_BATCH_SIZE as u32, BATCH_SIZE_MAX as u32).stored_as(QueueOptions::MAXIMUM_BATCH_SIZE),
+    MaxInFlight as "Hikyaku.MaxInFlight": Definition::integer(1, MAX_IN_FLIGHT).stored_as(QueueOptions::MAX_IN_FLIGHT),
+    MaxInFlightPerGroup as "Hikyaku.MaxInFlightPerGroup": Definition::integer(1, MAX_IN_FLIGHT).standard_only().stored_as(QueueOptions::MAX_IN_FLIGHT_PER_GROUP),
+    Rate as "Hikyaku.Rate": Definition::of(ValueType::Rate).stored_as(QueueOptions::RATE),
+    RatePerGroup as "Hikyaku.RatePerGroup": Definition::of(ValueType::Rate).stored_as(QueueOptions::RATE_PER_GROUP),
+    DeduplicationSeconds as "Hikyaku.DeduplicationSeconds": Definition::integer(1, 86_400).stored_as(QueueOptions::DEDUPLICATION),
     QueueArn: Definition::READ_ONLY,
     CreatedTimestamp: Definition::READ_ONLY,
     LastModifiedTimestamp: Definition::READ_ONLY,

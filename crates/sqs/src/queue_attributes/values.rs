@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use hikyaku_queue::Rate;
+
 use super::backoff;
 use super::definition::ValueType;
 use super::redrive::{RedriveAllowPolicy, RedrivePolicy, policy_text};
@@ -65,6 +67,7 @@ impl Value {
                 return Err(not_one_of(strings));
             }
             ValueType::Backoff => Self::String(backoff::parse(text).map_err(invalid)?.to_string()),
+            ValueType::Rate => Self::String(rate_text(text).map_err(invalid)?),
             ValueType::OneOf(_) | ValueType::String => Self::String(text.to_owned()),
             ValueType::Policy => Self::String(policy_text(text)?),
             ValueType::RedrivePolicy => Self::RedrivePolicy(RedrivePolicy::parse(text)?),
@@ -158,4 +161,19 @@ impl Values {
             None => self.0.remove(&name),
         };
     }
+}
+
+/// A valid rate without leading zeros, which could make it arbitrarily long. The error is the reason for the client.
+fn rate_text(text: &str) -> Result<String, String> {
+    if Rate::parse(text).is_none() {
+        return Err(format!(
+            "expected COUNT/SECONDS or COUNT/SECONDS:BURST, with COUNT and BURST from 1 to {} and SECONDS from 1 to {}",
+            Rate::COUNT_MAX,
+            Rate::SECONDS_MAX
+        ));
+    }
+    let numbers = text.split_inclusive(['/', ':']);
+    Ok(numbers
+        .map(|number| number.trim_start_matches('0'))
+        .collect())
 }

@@ -316,7 +316,7 @@ impl Receive<'_> {
         Ok(partition)
     }
 
-    /// The partitions that have a visible message, in the same order. A leader that is slow to answer is
+    /// The partitions that have a receivable message, in the same order. A leader that is slow to answer is
     /// passed over. With `fills_up`, only a few leaders on other nodes are asked.
     pub(super) async fn with_messages(
         &self,
@@ -331,7 +331,7 @@ impl Receive<'_> {
         });
         let peeks = asked.map(|partition| async {
             let counts = router.peek_counts(*partition, self.queue.id).await?;
-            (counts.visible > 0).then_some(*partition)
+            (counts.receivable() > 0).then_some(*partition)
         });
         join_all(peeks).await.into_iter().flatten().collect()
     }

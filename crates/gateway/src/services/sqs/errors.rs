@@ -10,6 +10,7 @@
 //!   of a batch can have had an effect the whole request is refused, and the SDK does it.
 
 use hikyaku_cluster::{CallError, ControlUnavailable, HandleError, SendFailure};
+use hikyaku_queue::SendError;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 
 use crate::limits::quotas::QuotaExceeded;
@@ -55,6 +56,7 @@ pub(crate) fn of_control(unavailable: ControlUnavailable) -> SqsError {
 /// own result.
 pub(crate) fn of_sends<T>(results: &[Result<T, SendFailure>]) -> Option<SqsError> {
     of_batch(results.iter().map(|result| match result {
+        Err(SendFailure::Refused(SendError::TooManyGroups)) => Some(CallError::Overloaded),
         Ok(_) | Err(SendFailure::Refused(_)) => None,
         Err(SendFailure::Call(error)) => Some(*error),
     }))
@@ -101,6 +103,14 @@ pub(crate) fn of_entry_call(error: CallError) -> SqsError {
     }
 }
 
+/// An error as that of one entry. Throttling would set `SenderFault`, which applications take as permanent.
+pub(crate) fn of_entry(error: SqsError) -> SqsError {
+    match error.code {
+        ErrorCode::RequestThrottled => SqsError::new(ErrorCode::ServiceUnavailable, error.message),
+        _ => error,
+    }
+}
+
 fn memory_full() -> SqsError {
     let text = "The account's queues exceed their share of the memory for queue state (limits.memory_bytes). \
                 Receive and delete messages, or try again later.";
@@ -117,10 +127,10 @@ fn disk_full() -> SqsError {
 #[cfg(test)]
 mod tests {
     use hikyaku_cluster::{CallError, HandleError, SendFailure};
-    use hikyaku_queue::DeleteError;
-    use hikyaku_sqs::error::ErrorCode;
+    use hikyaku_queue::{DeleteError, SendError};
+    use hikyaku_sqs::error::{ErrorCode, SqsError};
 
-    use super::{of_call, of_entry_call, of_handles, of_sends};
+    use super::{of_call, of_entry, of_entry_call, of_handles, of_sends};
 
     #[test]
     fn a_batch_without_effect_is_refused_whole_so_that_sdks_retry_it() {
@@ -147,6 +157,18 @@ mod tests {
         let results = [Ok(()), Err(SendFailure::Call(failed))];
         assert_eq!(of_sends(&results), None);
         assert_eq!(of_entry_call(failed).code, ErrorCode::InternalError);
+    }
+
+    #[test]
+    fn sends_for_too_many_groups_can_be_retried() {
+        let rejected = || Err(SendFailure::Refused(SendError::TooManyGroups));
+        assert_eq!(of_sends(&[Ok(()), rejected()]), None);
+        assert_eq!(
+            of_sends(&[rejected(), rejected()]),
+            Some(SqsError::throttled())
+        );
+        let entry = of_entry(SqsError::too_many_message_groups());
+        assert_eq!(entry.code, ErrorCode::ServiceUnavailable);
     }
 
     #[test]

@@ -11,13 +11,14 @@ use crate::placement::rows::Rows;
 use crate::placement::spread::{first_width, spread_from};
 use crate::record::attributes::{AttributeError, AttributeName, Attributes};
 use crate::record::cluster::ClusterRecord;
+use crate::record::flow_control;
 use crate::record::limits::Limit;
 use crate::record::queue::{IN_FLIGHT_LIMIT, QueueRecord, Settings};
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
 use hikyaku_queue::{
     DeduplicationScope, Descriptor, Extensions, Feature, FormatLevel, PartitionId, Paused, QueueId,
-    QueueKind, QueueState,
+    QueueKind, QueueOptions, QueueState,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -140,6 +141,9 @@ impl CreateQueue {
     ) -> Result<Created, CreateQueueError> {
         self.attributes
             .check(self.fifo, &Settings::default(), state.formats)?;
+        let options = QueueOptions::of(&self.attributes.tagged);
+        let fixed_width = self.attributes.spread_width.unwrap_or(0);
+        flow_control::check(&options, self.fifo, fixed_width as usize)?;
         if !state.takes_queues(self.tenant) {
             return Err(CreateQueueError::TenantNotActive);
         }
@@ -226,6 +230,10 @@ impl CreateQueue {
     /// The number of partitions. Message groups need no more than there are nodes to lead them: each further partition
     /// makes the entries smaller, so that a message costs more.
     pub(crate) fn width(&self, cluster: &ClusterRecord, formats: FormatLevel) -> u32 {
+        let options = QueueOptions::of(&self.attributes.tagged);
+        if flow_control::needs_one_partition(&options, self.fifo) {
+            return 1;
+        }
         let asked = self.attributes.spread_width.unwrap_or(0);
         let width = first_width(self.kind(), asked);
         if !self.fifo || !formats.supports(Feature::FifoWidthByNodes) {

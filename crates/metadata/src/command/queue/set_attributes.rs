@@ -3,6 +3,8 @@
 use crate::coded::{fields, variants};
 use crate::placement::spread::first_width;
 use crate::record::attributes::{AttributeError, Attributes};
+use crate::record::flow_control;
+use crate::record::queue::QueueRecord;
 use crate::state::ClusterState;
 use hikyaku_queue::{QueueId, QueueOptions};
 
@@ -33,32 +35,47 @@ impl SetAttributes {
         let Some(record) = state.queue(self.queue) else {
             return Err(SetAttributesError::NoSuchQueue(self.queue));
         };
-        self.attributes
-            .check(record.is_fifo(), &record.settings, state.formats)?;
-        let now_ms = state.time_of_day();
-        let (history, history_start) = (
-            record.options().history_seconds,
-            record.history_start_ms(now_ms),
-        );
-        let mut record = record.clone();
-        self.attributes
-            .apply(&mut record.settings, &mut record.descriptor);
-        if let Some(asked) = self.attributes.spread_width {
-            let width = first_width(record.descriptor.kind, asked);
-            state.resize_spread(&mut record.descriptor, width);
-        }
-        let new_history = record.options().history_seconds;
-        if new_history != history {
-            let start =
-                new_history.map(|_| history_start.unwrap_or(now_ms).to_string().into_bytes());
-            record
-                .descriptor
-                .extensions
-                .set(QueueOptions::HISTORY_START, start);
-        }
-        record.modified_at_ms = now_ms;
-        Ok(state.change(record))
+        Ok(set(&self.attributes, record.clone(), state)?)
     }
+}
+
+/// Stores the record of a live queue with these attributes, and returns the version of its descriptor.
+pub(super) fn set(
+    attributes: &Attributes,
+    mut record: QueueRecord,
+    state: &mut ClusterState,
+) -> Result<u64, AttributeError> {
+    attributes.check(record.is_fifo(), &record.settings, state.formats)?;
+    let now_ms = state.time_of_day();
+    let (history, history_start) = (
+        record.options().history_seconds,
+        record.history_start_ms(now_ms),
+    );
+    attributes.apply(&mut record.settings, &mut record.descriptor);
+    let (options, fifo) = (record.options(), record.is_fifo());
+    let fixed_width = match fifo {
+        true => record.descriptor.spread.len(),
+        false => record.settings.spread_width as usize,
+    };
+    flow_control::check(&options, fifo, fixed_width)?;
+    if let Some(asked) = attributes.spread_width {
+        let width = first_width(record.descriptor.kind, asked);
+        state.resize_spread(&mut record.descriptor, width);
+    } else if record.descriptor.spread.len() > 1
+        && flow_control::needs_one_partition(&options, fifo)
+    {
+        state.resize_spread(&mut record.descriptor, 1);
+    }
+    let new_history = options.history_seconds;
+    if new_history != history {
+        let start = new_history.map(|_| history_start.unwrap_or(now_ms).to_string().into_bytes());
+        record
+            .descriptor
+            .extensions
+            .set(QueueOptions::HISTORY_START, start);
+    }
+    record.modified_at_ms = now_ms;
+    Ok(state.change(record))
 }
 
 fields! { SetAttributes { queue, attributes } }

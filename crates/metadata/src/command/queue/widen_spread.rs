@@ -3,11 +3,11 @@
 use crate::coded::fields;
 use crate::placement::spread::SPREAD_MAX;
 use crate::state::ClusterState;
-use hikyaku_queue::{QueueId, QueueKind};
+use hikyaku_queue::QueueId;
 
-/// Doubles the spread of a standard queue whose owner did not set a width, up to [`SPREAD_MAX`] and
+/// Doubles the spread of a queue that spreads automatically, up to [`SPREAD_MAX`] and
 /// the number of partitions. Several partitions may report the same overload: only the first report
-/// for a version takes effect. A queue with priorities is left as it is: they order the messages of one partition.
+/// for a version takes effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WidenSpread {
     /// The queue.
@@ -19,10 +19,7 @@ pub struct WidenSpread {
 impl WidenSpread {
     pub(crate) fn apply(self, state: &mut ClusterState) {
         let record = state.queue(self.queue).filter(|record| {
-            record.descriptor.version == self.version
-                && record.descriptor.kind == QueueKind::Standard
-                && record.settings.spread_width == 0
-                && !record.options().priorities
+            record.descriptor.version == self.version && record.spreads_automatically()
         });
         if let Some(record) = record {
             let mut record = record.clone();

@@ -184,6 +184,12 @@ pub(crate) fn refusal(error: AttributeError) -> SqsError {
         AttributeError::ThroughputLimitNeedsMessageGroupScope => {
             SqsError::throughput_limit_needs_message_group_scope()
         }
+        AttributeError::GroupLimitWithPriorities
+        | AttributeError::FlowControlWithSpread
+        | AttributeError::QueueLimitOnSpreadFifo => SqsError::new(
+            ErrorCode::InvalidAttributeValue,
+            format!("Invalid combination of attributes. Reason: {error}."),
+        ),
         AttributeError::RequiresLevel(level) => SqsError::new(
             ErrorCode::UnsupportedOperation,
             format!(

@@ -27,7 +27,7 @@ pub(super) async fn run(
 
 /// The SQS error for a visibility timeout that was not changed.
 ///
-/// `MessageNotInflight` is never returned: the AWS model has it, but every recorded answer of AWS for a message that
+/// `MessageNotInflight` is returned only at a cap: the AWS model has it, but every recorded answer of AWS for a message that
 /// is not in flight is the one below. For an expired handle of a FIFO queue there is no recorded answer; the error is
 /// that of a delete.
 pub(super) fn refusal(change: VisibilityChange<'_>, error: ChangeVisibilityError) -> SqsError {
@@ -36,6 +36,7 @@ pub(super) fn refusal(change: VisibilityChange<'_>, error: ChangeVisibilityError
         ChangeVisibilityError::ForeignHandle => SqsError::receipt_handle_is_invalid(),
         ChangeVisibilityError::HandleExpired => SqsError::receipt_handle_has_expired(handle),
         ChangeVisibilityError::NotAvailable => SqsError::message_does_not_exist(handle),
+        ChangeVisibilityError::NotInFlight => SqsError::message_not_in_flight(),
         ChangeVisibilityError::TotalTimeoutTooLong => {
             SqsError::total_visibility_timeout_beyond_limit(change.timeout.seconds())
         }

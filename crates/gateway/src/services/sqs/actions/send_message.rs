@@ -73,6 +73,7 @@ pub(super) fn refusal(message: &CheckedMessage<'_>, error: SendError) -> SqsErro
     match error {
         SendError::NoMessageGroup => SqsError::missing_parameter("MessageGroupId"),
         SendError::NoDeduplicationId => SqsError::missing_deduplication_id(),
+        SendError::TooManyGroups => SqsError::too_many_message_groups(),
         SendError::DelayOnFifo => {
             SqsError::delay_on_fifo(message.delay.map_or(0, |delay| delay.seconds()))
         }

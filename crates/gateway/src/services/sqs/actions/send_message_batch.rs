@@ -52,7 +52,7 @@ pub(super) async fn run(
                         sent.sequence,
                     ))
                 }
-                Err(SendFailure::Refused(error)) => Err(refusal(&message, error)),
+                Err(SendFailure::Refused(error)) => Err(errors::of_entry(refusal(&message, error))),
                 Err(SendFailure::Call(error)) => Err(errors::of_entry_call(error)),
             }
         });

@@ -141,6 +141,10 @@ fn the_protocol_lets_through_what_the_metadata_can_do() {
         hikyaku_sqs::queue_attributes::MAX_SPREAD,
         hikyaku_metadata::SPREAD_MAX
     );
+    assert_eq!(
+        hikyaku_sqs::queue_attributes::table::MAX_IN_FLIGHT,
+        hikyaku_metadata::IN_FLIGHT_LIMIT
+    );
 }
 
 /// Valid values of a type. Policies are covered above.
@@ -151,6 +155,7 @@ fn samples(value_type: ValueType) -> Vec<String> {
         ValueType::OneOf(strings) => strings.iter().map(ToString::to_string).collect(),
         ValueType::String => vec!["sample".to_owned()],
         ValueType::Backoff => vec![r#"{"minSeconds":2,"maxSeconds":60}"#.to_owned()],
+        ValueType::Rate => vec!["10/1".to_owned(), "100/60:5".to_owned()],
         ValueType::Policy | ValueType::RedrivePolicy | ValueType::RedriveAllowPolicy => Vec::new(),
     }
 }
@@ -183,7 +188,12 @@ fn every_attribute_of_the_table_survives_a_checkpoint() {
             |name: &Name| name.definition().is_settable(fifo) && *name != Name::FifoQueue;
         for name in Name::ALL.into_iter().filter(is_changeable) {
             for value in samples(name.definition().value_type.unwrap()) {
-                let required = (name == Name::OnExpiry).then_some(("RedrivePolicy", REDRIVE));
+                let required = match name {
+                    Name::OnExpiry => Some(("RedrivePolicy", REDRIVE)),
+                    Name::MaxInFlight if !fifo => Some(("Hikyaku.Spread", "1")),
+                    Name::MaxInFlightPerGroup => Some(("Hikyaku.Priorities", "false")),
+                    _ => None,
+                };
                 let pairs = [(name.as_str(), &*value)].into_iter().chain(required);
                 let changes = AttributeChanges::parse(pairs).unwrap();
                 expected = expected.with(&changes).unwrap();
