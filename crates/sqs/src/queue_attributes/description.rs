@@ -14,6 +14,19 @@ pub struct MessageCounts {
     pub not_visible: u64,
     /// Messages whose delay still runs.
     pub delayed: u64,
+    /// The visible messages that a cap or a rate holds.
+    pub held: u64,
+}
+
+/// How quickly messages pass through a queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Traffic {
+    /// The age of the oldest message; zero without one.
+    pub oldest_age_seconds: u64,
+    /// The recent rate of sends.
+    pub sent_per_second: f64,
+    /// The recent rate of deletes.
+    pub deleted_per_second: f64,
 }
 
 /// A queue as `GetQueueAttributes` describes it.
@@ -29,6 +42,8 @@ pub struct QueueDescription<'a> {
     pub last_modified_seconds: u64,
     /// Its counts; only looked at if [`AttributeSelection::wants_counts`].
     pub counts: MessageCounts,
+    /// Only looked at if [`AttributeSelection::wants_traffic`].
+    pub traffic: Traffic,
 }
 
 /// The attributes a client asked for, in the order and number in which we answer.
@@ -41,7 +56,8 @@ impl AttributeSelection {
         let mut selected = Vec::new();
         for name in names {
             if name == "All" {
-                selected.extend(QueueAttributeName::ALL);
+                let all = QueueAttributeName::ALL.into_iter();
+                selected.extend(all.filter(|name| name.is_in_all()));
                 continue;
             }
             let known = QueueAttributeName::from_name(name)
@@ -57,6 +73,14 @@ impl AttributeSelection {
     #[must_use]
     pub fn wants_counts(&self) -> bool {
         self.0.iter().any(|name| name.is_count())
+    }
+
+    /// Whether the response needs the queue's [`Traffic`].
+    #[must_use]
+    pub fn wants_traffic(&self) -> bool {
+        use QueueAttributeName::{DeletedPerSecond, OldestMessageAgeSeconds, SentPerSecond};
+        let names = [OldestMessageAgeSeconds, SentPerSecond, DeletedPerSecond];
+        self.0.iter().any(|name| names.contains(name))
     }
 
     /// The selected attributes that are set, with their values.
@@ -79,6 +103,10 @@ impl QueueDescription<'_> {
                 Some(self.counts.not_visible.to_string())
             }
             Name::ApproximateNumberOfMessagesDelayed => Some(self.counts.delayed.to_string()),
+            Name::HeldMessages => Some(self.counts.held.to_string()),
+            Name::OldestMessageAgeSeconds => Some(self.traffic.oldest_age_seconds.to_string()),
+            Name::SentPerSecond => Some(format!("{:.1}", self.traffic.sent_per_second)),
+            Name::DeletedPerSecond => Some(format!("{:.1}", self.traffic.deleted_per_second)),
             settable => self.attributes.value(settable),
         }
     }

@@ -104,6 +104,10 @@ attributes! {
     ApproximateNumberOfMessages: Definition::READ_ONLY,
     ApproximateNumberOfMessagesNotVisible: Definition::READ_ONLY,
     ApproximateNumberOfMessagesDelayed: Definition::READ_ONLY,
+    HeldMessages as "Hikyaku.HeldMessages": Definition::READ_ONLY,
+    OldestMessageAgeSeconds as "Hikyaku.OldestMessageAgeSeconds": Definition::READ_ONLY,
+    SentPerSecond as "Hikyaku.SentPerSecond": Definition::READ_ONLY,
+    DeletedPerSecond as "Hikyaku.DeletedPerSecond": Definition::READ_ONLY,
 }
 
 impl QueueAttributeName {
@@ -119,7 +123,19 @@ impl QueueAttributeName {
         Self::ALL.into_iter().filter_map(tagged)
     }
 
-    /// Whether it is one of the three counts of messages.
+    /// Whether SQS does not have it.
+    #[must_use]
+    pub fn is_own(self) -> bool {
+        self.as_str().starts_with("Hikyaku.")
+    }
+
+    /// Whether `All` selects it. It leaves out our statistics, so that a queue without options looks as on SQS.
+    #[must_use]
+    pub fn is_in_all(self) -> bool {
+        !self.is_own() || self.definition().value_type.is_some()
+    }
+
+    /// Whether it is one of the counts of messages.
     #[must_use]
     pub const fn is_count(self) -> bool {
         matches!(
@@ -127,6 +143,7 @@ impl QueueAttributeName {
             Self::ApproximateNumberOfMessages
                 | Self::ApproximateNumberOfMessagesNotVisible
                 | Self::ApproximateNumberOfMessagesDelayed
+                | Self::HeldMessages
         )
     }
 }

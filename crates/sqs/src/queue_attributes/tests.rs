@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::QueueAttributes;
 use super::changes::AttributeChanges;
-use super::description::{AttributeSelection, MessageCounts, QueueDescription};
+use super::description::{AttributeSelection, MessageCounts, QueueDescription, Traffic};
 use super::redrive::RedrivePolicy;
 use super::table::QueueAttributeName;
 use crate::arn::QueueArn;
@@ -37,6 +37,7 @@ fn all(queue: &QueueAttributes) -> Vec<(&'static str, String)> {
         visible: 3,
         not_visible: 2,
         delayed: 1,
+        held: 0,
     };
     let description = QueueDescription {
         attributes: queue,
@@ -44,6 +45,7 @@ fn all(queue: &QueueAttributes) -> Vec<(&'static str, String)> {
         created_seconds: 1_700_000_000,
         last_modified_seconds: 1_700_000_060,
         counts,
+        traffic: Traffic::default(),
     };
     let selected = AttributeSelection::parse(["All"]).unwrap().of(&description);
     selected

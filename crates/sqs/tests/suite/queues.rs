@@ -11,7 +11,7 @@ use hikyaku_sqs::actions::list_queues::{ListQueues, ListQueuesResponse};
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use hikyaku_sqs::queue_attributes::QueueAttributes;
-use hikyaku_sqs::queue_attributes::description::{MessageCounts, QueueDescription};
+use hikyaku_sqs::queue_attributes::description::{MessageCounts, QueueDescription, Traffic};
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName::{DelaySeconds, VisibilityTimeout};
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
@@ -169,6 +169,7 @@ fn attributes_are_told_as_strings() {
         arn: &arn,
         created_seconds: 1,
         last_modified_seconds: 2,
+        traffic: Traffic::default(),
         counts: MessageCounts {
             visible: 3,
             ..MessageCounts::default()

@@ -1,8 +1,9 @@
 //! `GetQueueAttributes`: the current attributes of a queue and its numbers of messages.
 
+use hikyaku_queue::QueueId;
 use hikyaku_sqs::actions::get_queue_attributes::{GetQueueAttributes, GetQueueAttributesResponse};
 use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::queue_attributes::description::{MessageCounts, QueueDescription};
+use hikyaku_sqs::queue_attributes::description::{MessageCounts, QueueDescription, Traffic};
 
 use crate::services::sqs::actions::attributes;
 use crate::services::sqs::call::Call;
@@ -20,9 +21,15 @@ pub(super) async fn run(
             visible: counts.visible,
             not_visible: counts.in_flight,
             delayed: counts.delayed,
+            held: counts.held,
         }
     } else {
         MessageCounts::default()
+    };
+    let traffic = if selection.wants_traffic() {
+        traffic_of(queue.descriptor.id, call).await?
+    } else {
+        Traffic::default()
     };
     let description = QueueDescription {
         attributes: &attributes::of_record(&queue),
@@ -30,7 +37,22 @@ pub(super) async fn run(
         created_seconds: queue.created_at_ms / 1_000,
         last_modified_seconds: queue.modified_at_ms / 1_000,
         counts,
+        traffic,
     };
     let attributes = selection.of(&description);
     Ok(call.answer(&GetQueueAttributesResponse { attributes }))
+}
+
+/// Fails while a partition leader does not respond: an autoscaler would take zeros for an idle queue.
+async fn traffic_of(queue: QueueId, call: &Call<'_>) -> Result<Traffic, SqsError> {
+    let mut all = call.node.numbers_of_queues(&[queue]).await;
+    if !all.is_complete {
+        return Err(SqsError::service_unavailable());
+    }
+    let numbers = all.queues.remove(&queue).unwrap_or_default();
+    Ok(Traffic {
+        oldest_age_seconds: numbers.oldest_ms / 1_000,
+        sent_per_second: numbers.rates.sent,
+        deleted_per_second: numbers.rates.deleted,
+    })
 }
