@@ -54,6 +54,7 @@ pub use command::move_task::move_task_blocked::MoveTaskBlocked;
 pub use command::move_task::move_task_reported::MoveTaskReported;
 pub use command::move_task::start_move_task::{StartMoveTask, StartMoveTaskError};
 pub use command::queue::accept_transfers::AcceptTransfers;
+pub use command::queue::change_options::{ChangeOptions, ChangeOptionsError};
 pub use command::queue::create_queue::{
     CreateQueue, CreateQueueError, CreateQueueWithin, Created, Hint, PlaceQueue,
 };

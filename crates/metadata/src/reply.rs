@@ -9,6 +9,7 @@ use crate::command::cluster::set_replication::SetReplicationError;
 use crate::command::encryption::error::EncryptionError;
 use crate::command::move_task::cancel_move_task::CancelMoveTaskError;
 use crate::command::move_task::start_move_task::StartMoveTaskError;
+use crate::command::queue::change_options::ChangeOptionsError;
 use crate::command::queue::create_queue::{CreateQueueError, Created};
 use crate::command::queue::delete_queue::DeleteQueueError;
 use crate::command::queue::pause_queue::PauseQueueError;
@@ -128,6 +129,8 @@ pub enum Reply {
     KeysChanged(Result<(), EncryptionError>),
     /// To `Conditional`.
     Changed(Result<bool, ChangeError>),
+    /// To `ChangeOptions`.
+    OptionsChanged(Result<u64, ChangeOptionsError>),
 }
 
 versioned!(Reply, 1);
@@ -178,4 +181,5 @@ variants!(Reply, "reply", {
     52 => KeysChanged(result),
     64 => ReplayReplaced(version),
     70 => Changed(result),
+    71 => OptionsChanged(result),
 });

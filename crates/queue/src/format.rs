@@ -80,6 +80,7 @@ features! {
     12 LargeBatches: "A queue can accept batches of more than ten messages.",
     12 StoredDigests: "A sent body of 1 KiB or more is stored with its MD5 digest.",
     13 FlowControl: "Queues and message groups have caps and rates, and the deduplication window can be set, also on standard queues.",
+    13 OptionTags: "A queue tag sets the option of the same name.",
 }
 
 impl FormatLevel {

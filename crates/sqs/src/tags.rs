@@ -66,7 +66,8 @@ impl Tags {
         self.0.is_empty()
     }
 
-    pub(crate) fn check_count(&self, queue_name: &str) -> Result<(), SqsError> {
+    /// Rejects more tags than a queue may have.
+    pub fn check_count(&self, queue_name: &str) -> Result<(), SqsError> {
         if self.0.len() <= MAX_TAGS {
             return Ok(());
         }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    AttributeError, Attributes, CancelMoveTask, CancelMoveTaskError, CreateQueue, CreateQueueError,
-    CreateQueueWithin, DeleteQueue, DeleteQueueError, Feature, PurgeQueue, PurgeQueueError,
-    QueueRecord, ReplacePolicy, ReplacePolicyError, SetAttributes, SetAttributesError,
-    StartMoveTask, StartMoveTaskError, TagQueue, TagQueueError, TenantId, TypedCommand, UntagQueue,
+    AttributeError, Attributes, CancelMoveTask, CancelMoveTaskError, ChangeOptions,
+    ChangeOptionsError, CreateQueue, CreateQueueError, CreateQueueWithin, DeleteQueue,
+    DeleteQueueError, Feature, FormatLevel, PurgeQueue, PurgeQueueError, QueueRecord,
+    ReplacePolicy, ReplacePolicyError, SetAttributes, SetAttributesError, StartMoveTask,
+    StartMoveTaskError, TagQueue, TagQueueError, TenantId, TypedCommand, UntagQueue,
     UntagQueueError,
 };
 use hikyaku_queue::QueueId;
@@ -43,7 +44,10 @@ impl Node {
 
     /// Keeps attributes out of the log while some member could not decode them.
     pub(super) async fn check_level(&self, attributes: &Attributes) -> Result<(), AttributeError> {
-        let level = attributes.tagged.required_level();
+        self.require_level(attributes.tagged.required_level()).await
+    }
+
+    async fn require_level(&self, level: FormatLevel) -> Result<(), AttributeError> {
         match self.wait_for_level(level).await {
             true => Ok(()),
             false => Err(AttributeError::RequiresLevel(level)),
@@ -135,6 +139,26 @@ impl Node {
         change: SetAttributes,
     ) -> Result<(), ControlError<SetAttributesError>> {
         let supported = self.check_level(&change.attributes).await;
+        supported.map_err(|error| ControlError::Refused(error.into()))?;
+        let queue = change.queue;
+        let version = self.execute(change).await?;
+        Ok(self.control().wait_delivered(queue, version).await?)
+    }
+
+    /// Fails unless the format level lets tags set options.
+    pub async fn check_option_tags(&self) -> Result<(), AttributeError> {
+        self.require_level(Feature::OptionTags.level()).await
+    }
+
+    /// Sets attributes and tags, if the queue is still as it was read. Returns when every partition applies them.
+    pub async fn change_options(
+        &self,
+        change: ChangeOptions,
+    ) -> Result<(), ControlError<ChangeOptionsError>> {
+        let level = change.attributes.tagged.required_level();
+        let supported = self
+            .require_level(level.max(Feature::OptionTags.level()))
+            .await;
         supported.map_err(|error| ControlError::Refused(error.into()))?;
         let queue = change.queue;
         let version = self.execute(change).await?;

@@ -544,6 +544,7 @@ fn writes_date(command: &Command) -> bool {
         command,
         Command::CreateQueue(_)
             | Command::SetAttributes(_)
+            | Command::ChangeOptions(_)
             | Command::ReplacePolicy(_)
             | Command::CreateTenant(_)
             | Command::CreateAccessKey(_)

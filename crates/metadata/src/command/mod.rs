@@ -15,6 +15,7 @@ use hikyaku_queue::QueueId;
 
 use crate::codec::{DecodeError, Reader};
 use crate::coded::variants;
+use crate::command::queue::change_options::{ChangeOptions, ChangeOptionsError};
 use crate::command::queue::replace_replay::ReplaceReplay;
 use crate::command::restore::error::RestoreError;
 use crate::command::restore::queue::{FinishRestore, RestoreQueue};
@@ -232,6 +233,8 @@ commands! {
     64 ReplaceReplay -> ReplayReplaced(Option<u64>),
     /// Changes tenants, keys, plans or tokens if its conditions hold.
     70 Conditional -> Changed(Result<bool, ChangeError>),
+    /// Changes attributes and tags of a queue if its record has not changed.
+    71 ChangeOptions -> OptionsChanged(Result<u64, ChangeOptionsError>),
 }
 
 /// For callers that choose the command at run time.

@@ -26,10 +26,20 @@ impl AttributeChanges {
         for (name, value) in pairs {
             let name = QueueAttributeName::from_name(name)
                 .ok_or_else(|| SqsError::unknown_attribute(name))?;
-            changes.values.set(name, Value::parse(name, value)?);
-            changes.mentioned.insert(name);
+            changes.set(name, Value::parse(name, value)?);
         }
         Ok(changes)
+    }
+
+    pub(super) fn set(&mut self, name: QueueAttributeName, value: Option<Value>) {
+        self.values.set(name, value);
+        self.mentioned.insert(name);
+    }
+
+    /// Whether the request sets or removes an attribute that SQS does not have.
+    #[must_use]
+    pub fn mentions_option(&self) -> bool {
+        self.mentioned.iter().any(|name| name.is_own())
     }
 
     /// Whether the request sets or removes this attribute.

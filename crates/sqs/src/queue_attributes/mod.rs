@@ -13,6 +13,7 @@ mod backoff;
 pub mod changes;
 pub mod definition;
 pub mod description;
+pub mod option_tags;
 pub mod redrive;
 pub mod table;
 pub mod values;

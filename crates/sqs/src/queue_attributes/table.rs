@@ -123,6 +123,12 @@ impl QueueAttributeName {
         Self::ALL.into_iter().filter_map(tagged)
     }
 
+    /// The settable attributes that SQS does not have.
+    pub fn options() -> impl Iterator<Item = Self> {
+        let is_option = |name: &Self| name.is_own() && name.definition().value_type.is_some();
+        Self::ALL.into_iter().filter(is_option)
+    }
+
     /// Whether SQS does not have it.
     #[must_use]
     pub fn is_own(self) -> bool {

@@ -1,6 +1,7 @@
 //! Commands about queues: what clients ask for, and what partitions confirm.
 
 pub(crate) mod accept_transfers;
+pub(crate) mod change_options;
 pub(crate) mod create_queue;
 pub(crate) mod delete_queue;
 pub(crate) mod descriptor_delivered;

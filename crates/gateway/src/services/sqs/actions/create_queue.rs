@@ -10,6 +10,7 @@ use hikyaku_cluster::ControlError;
 use hikyaku_metadata::{self as metadata, CreateQueueError, QueueRecord};
 use hikyaku_sqs::actions::create_queue::{CreateQueue, CreateQueueResponse};
 use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::queue_attributes::option_tags;
 
 use crate::limits::quotas;
 use crate::services::sqs::actions::{attributes, dead_letter_target, queue_policy};
@@ -52,11 +53,18 @@ async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> 
     quotas::admit_queue(call)?;
     queue_policy::check(call, &request.asked, None)?;
     dead_letter_target::check(call, &request.name, &request.asked, None).await?;
+    let by_tags = option_tags::changes_of(request.tags.as_map())?;
+    let given = option_tags::merge(&request.asked, &by_tags)?;
+    let result = request.attributes.with(&by_tags)?;
+    if by_tags.mentions_option() {
+        let supported = call.node.check_option_tags().await;
+        supported.map_err(attributes::refusal)?;
+    }
     let command = metadata::CreateQueue {
         tenant: call.tenant.id,
         name: request.name.as_str().to_owned(),
         fifo: request.name.is_fifo(),
-        attributes: attributes::to_metadata(&request.asked, &request.attributes),
+        attributes: attributes::to_metadata(&given, &result),
         tags: request.tags.as_map().clone(),
     };
     let limit = call.limits.tenant_queues.map(|it| it.get().into());

@@ -5,6 +5,7 @@
 
 pub(crate) mod attributes;
 mod dead_letter_target;
+mod queue_options;
 mod queue_policy;
 mod storage_quota;
 

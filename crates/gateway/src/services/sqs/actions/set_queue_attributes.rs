@@ -3,8 +3,9 @@
 use hikyaku_metadata::SetAttributes;
 use hikyaku_sqs::actions::set_queue_attributes::SetQueueAttributes;
 use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::queue_attributes::option_tags;
 
-use crate::services::sqs::actions::{attributes, dead_letter_target, queue_policy};
+use crate::services::sqs::actions::{attributes, dead_letter_target, queue_options, queue_policy};
 use crate::services::sqs::call::{Call, NO_OUTPUT};
 
 pub(super) async fn run(
@@ -17,6 +18,13 @@ pub(super) async fn run(
     let changed = current.with(&changes)?;
     queue_policy::check(call, &changes, Some(&queue.settings.policy))?;
     dead_letter_target::check(call, &request.queue.name, &changes, Some(&current)).await?;
+    if changes.mentions_option() && queue_options::tags_apply(call, &queue).await {
+        let edited = queue_options::edit(call, &request.queue, |current, tags| {
+            option_tags::check_controlled(&changes, current, tags)?;
+            Ok(changes.clone())
+        });
+        return edited.await;
+    }
     let change = SetAttributes {
         queue: queue.descriptor.id,
         attributes: attributes::to_update(&changes, &changed),

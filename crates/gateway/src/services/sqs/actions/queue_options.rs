@@ -1,0 +1,68 @@
+//! Changes of options. Both attributes and tags set them, so each change is conditional on the record that it was checked
+//! against.
+
+use std::collections::BTreeMap;
+
+use hikyaku_cluster::ControlError;
+use hikyaku_metadata::{ChangeOptions, ChangeOptionsError, Feature, QueueRecord};
+use hikyaku_sqs::action::Action;
+use hikyaku_sqs::error::SqsError;
+use hikyaku_sqs::queue_attributes::QueueAttributes;
+use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::option_tags::option_of;
+use hikyaku_sqs::queue_url::QueueRef;
+use hikyaku_sqs::tags::Tags;
+
+use crate::services::sqs::actions::attributes;
+use crate::services::sqs::authorise::authorise_part;
+use crate::services::sqs::call::{Call, NO_OUTPUT};
+use crate::services::sqs::errors;
+
+/// How often a change is tried before the request is throttled. An attempt fails only if another change succeeded.
+const ATTEMPTS: usize = 32;
+
+/// Whether the format level lets tags control options. A router learns the level shortly after the records, so it waits
+/// for it if the queue has such a tag.
+pub(super) async fn tags_apply(call: &Call<'_>, record: &QueueRecord) -> bool {
+    if record.tags.keys().any(|key| option_of(key).is_some()) {
+        return call.node.check_option_tags().await.is_ok();
+    }
+    let level = call.node.catalogue().formats();
+    level.supports(Feature::OptionTags)
+}
+
+/// Stores the tags as `edit` leaves them, and the attributes that it returns. After a concurrent change of the queue,
+/// `edit` is repeated on the result.
+pub(super) async fn edit(
+    call: &Call<'_>,
+    queue: &QueueRef,
+    edit: impl Fn(&QueueAttributes, &mut BTreeMap<String, String>) -> Result<AttributeChanges, SqsError>,
+) -> Result<Vec<u8>, SqsError> {
+    for _ in 0..ATTEMPTS {
+        let record = call.read_queue(queue).await?;
+        let (current, mut tags) = (attributes::of_record(&record), record.tags.clone());
+        let changes = edit(&current, &mut tags)?;
+        if changes.mentions_option() {
+            authorise_part(call, Action::SetQueueAttributes, &record)?;
+        }
+        let tags = Tags::from_stored(tags);
+        tags.check_count(&record.name)?;
+        let change = ChangeOptions {
+            queue: record.descriptor.id,
+            revision: record.revision,
+            attributes: attributes::to_update(&changes, &current.with(&changes)?),
+            tags: tags.into_map(),
+        };
+        match call.node.change_options(change).await {
+            Ok(()) => return Ok(NO_OUTPUT),
+            Err(ControlError::Refused(ChangeOptionsError::Outdated)) => {}
+            Err(ControlError::Refused(ChangeOptionsError::Attributes(error))) => {
+                return Err(attributes::refusal(error));
+            }
+            Err(ControlError::Unavailable(unavailable)) => {
+                return Err(errors::of_control(unavailable));
+            }
+        }
+    }
+    Err(SqsError::throttled())
+}

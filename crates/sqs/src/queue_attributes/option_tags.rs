@@ -1,0 +1,93 @@
+//! Tags that set the option of the same name, for tools that cannot send unknown attributes.
+//!
+//! A tag *controls* its option while both have the same value. One that an earlier release stored was never applied, so
+//! it may have another value, or an invalid one. It is an ordinary tag until it is written again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::QueueAttributes;
+use super::changes::AttributeChanges;
+use super::table::QueueAttributeName as Name;
+use super::values::Value;
+use crate::error::SqsError;
+
+type TagMap = BTreeMap<String, String>;
+
+/// The option that a tag with this key sets.
+#[must_use]
+pub fn option_of(key: &str) -> Option<Name> {
+    Name::options().find(|name| name.as_str() == key)
+}
+
+/// The changes of options that writing these tags makes.
+pub fn changes_of(tags: &TagMap) -> Result<AttributeChanges, SqsError> {
+    let mut pairs = Vec::new();
+    for (key, value) in tags {
+        // A name in the wrong case fails as an unknown attribute, instead of silently setting no limit.
+        if Name::options().any(|name| name.as_str().eq_ignore_ascii_case(key)) {
+            pairs.push((key.as_str(), value.as_str()));
+        }
+    }
+    AttributeChanges::parse(pairs)
+}
+
+/// The changes of options that removing these keys from a queue's tags makes.
+#[must_use]
+pub fn resets_of(
+    keys: &BTreeSet<String>,
+    current: &QueueAttributes,
+    tags: &TagMap,
+) -> AttributeChanges {
+    let removed = keys.iter().filter_map(|key| option_of(key));
+    let mut changes = AttributeChanges::default();
+    for name in removed.filter(|name| is_controlled(*name, current, tags)) {
+        changes.set(name, Value::default_of(name));
+    }
+    changes
+}
+
+/// Whether one of a queue's tags controls this attribute.
+#[must_use]
+pub fn is_controlled(name: Name, current: &QueueAttributes, tags: &TagMap) -> bool {
+    let is_current = |text: &String| {
+        Value::parse(name, text).is_ok_and(|value| value.as_ref() == current.get(name))
+    };
+    name.is_own()
+        && name.definition().is_settable(current.is_fifo())
+        && tags.get(name.as_str()).is_some_and(is_current)
+}
+
+/// Rejects attributes that would give an option another value than the tag that controls it.
+pub fn check_controlled(
+    changes: &AttributeChanges,
+    current: &QueueAttributes,
+    tags: &TagMap,
+) -> Result<(), SqsError> {
+    for name in changes.mentioned.iter().copied() {
+        if is_controlled(name, current, tags) && changes.values().get(name) != current.get(name) {
+            return Err(conflict(name));
+        }
+    }
+    Ok(())
+}
+
+/// The attributes that are given for a new queue, together with those that its tags set.
+pub fn merge(
+    given: &AttributeChanges,
+    by_tags: &AttributeChanges,
+) -> Result<AttributeChanges, SqsError> {
+    let mut merged = given.clone();
+    for name in by_tags.mentioned.iter().copied() {
+        let value = by_tags.values().get(name);
+        if given.mentions(name) && given.values().get(name) != value {
+            return Err(conflict(name));
+        }
+        merged.set(name, value.cloned());
+    }
+    Ok(merged)
+}
+
+fn conflict(name: Name) -> SqsError {
+    let reason = "the queue's tag of this name sets another value; change or remove the tag";
+    SqsError::invalid_option_value(name.as_str(), reason)
+}
