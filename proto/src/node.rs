@@ -109,21 +109,44 @@ pub struct CountsRequest {
     pub partition: u32,
     #[prost(uint64, tag = "2")]
     pub queue: u64,
+    /// requests `groups` instead of `counts`; ignored before 0.12.0
+    #[prost(bool, tag = "3")]
+    pub by_group: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CountsResponse {
-    #[prost(oneof = "counts_response::Result", tags = "1, 2")]
+    #[prost(oneof = "counts_response::Result", tags = "1, 2, 3")]
     pub result: ::core::option::Option<counts_response::Result>,
 }
 /// Nested message and enum types in `CountsResponse`.
 pub mod counts_response {
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Result {
         #[prost(message, tag = "1")]
         Counts(super::Counts),
         #[prost(message, tag = "2")]
         Retry(super::Retry),
+        #[prost(message, tag = "3")]
+        Groups(super::LargestGroups),
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LargestGroups {
+    #[prost(message, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<GroupBacklog>,
+    #[prost(enumeration = "DeliveryLimit", tag = "2")]
+    pub queue_held_by: i32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GroupBacklog {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub waiting: u64,
+    #[prost(uint64, tag = "3")]
+    pub in_flight: u64,
+    #[prost(enumeration = "DeliveryLimit", tag = "4")]
+    pub held_by: i32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Counts {

@@ -221,6 +221,40 @@ pub struct OldestMessage {
     pub consumer: Option<Consumer>,
 }
 
+/// Lists the 100 message groups of a queue that have the most waiting messages.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct ListLargestGroups {
+    /// The queue.
+    pub queue_url: String,
+}
+
+/// The response to [`ListLargestGroups`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct LargestGroups {
+    /// Largest first.
+    pub groups: Vec<GroupBacklog>,
+    /// The attribute of the cap or rate that the whole queue has reached.
+    pub queue_held_by: Option<String>,
+}
+
+/// A message group with its counts.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct GroupBacklog {
+    /// Its id.
+    pub message_group_id: String,
+    /// The number of its messages in flight.
+    pub in_flight: u64,
+    /// The number of its other messages.
+    pub waiting: u64,
+    /// Whether it or its queue is paused.
+    pub paused: bool,
+    /// The attribute of the cap or rate that it or its queue has reached.
+    pub held_by: Option<String>,
+}
+
 /// Rejects `null`, where a script's unset variable must not mean the same as an absent field.
 fn not_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     String::deserialize(deserializer).map(Some)

@@ -2,9 +2,9 @@
 
 use crate::declaration::{Declaration, Permission, RequestKind};
 use crate::operations::{
-    BlockedGroups, ListBlockedGroups, ListQueueNumbers, MoveMessages, MovedMessages, PauseQueue,
-    PeekMessages, PeekedMessages, QueueOperation, QueuePage, ReleaseMessages, ReleasedMessages,
-    RemoveMessages, RemovedMessages, ResumeQueue,
+    BlockedGroups, LargestGroups, ListBlockedGroups, ListLargestGroups, ListQueueNumbers,
+    MoveMessages, MovedMessages, PauseQueue, PeekMessages, PeekedMessages, QueueOperation,
+    QueuePage, ReleaseMessages, ReleasedMessages, RemoveMessages, RemovedMessages, ResumeQueue,
 };
 use crate::replays::{CancelReplay, DescribeReplay, ReplayDescription, StartReplay};
 use crate::topics::{

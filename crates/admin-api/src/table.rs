@@ -72,6 +72,7 @@ macro_rules! admin_operations {
             MoveMessages -> MovedMessages, ManageQueues, Change, Buffered, [QueueUrl, DestinationQueueUrl, MessageIds, MessageGroupId];
             ReleaseMessages -> ReleasedMessages, ManageQueues, Change, Buffered, [QueueUrl, MessageIds, MessageGroupId];
             ListBlockedGroups -> BlockedGroups, ReadMessages, Repeatable, Buffered, [QueueUrl];
+            ListLargestGroups -> LargestGroups, ReadMessages, Repeatable, Buffered, [QueueUrl];
             StartReplay -> ReplayDescription, ManageQueues, Change, Buffered, [QueueUrl, DestinationQueueUrl, FromMs, UntilMs];
             CancelReplay -> ReplayDescription, ManageQueues, Change, Always, [QueueUrl];
             DescribeReplay -> ReplayDescription, View, Repeatable, Buffered, [];

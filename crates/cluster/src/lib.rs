@@ -84,7 +84,9 @@ pub use metadata::held_snapshots::SnapshotPage;
 pub use node::leadership_transfer::TransferReport;
 pub use node::log_time_notes::{TimeNote, TimeNotes};
 pub use node::{Node, NodeParts, NodeSettings, StartError};
-pub use partition::{PartitionHandle, PartitionLimits, PeekedMessage, StorageCharge};
+pub use partition::{
+    LargestGroups, PartitionHandle, PartitionLimits, PeekedMessage, StorageCharge,
+};
 pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
 pub use recovery::report::{RecordName, Rollback};
 pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};

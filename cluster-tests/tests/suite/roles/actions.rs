@@ -43,6 +43,7 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
         ("ListMessageMoveTasks", VIEWERS, "", json!({ "SourceArn": failed })),
         ("PeekMessages", "tenant", "", queue.clone()),
         ("ListBlockedGroups", "tenant", "", queue.clone()),
+        ("ListLargestGroups", "tenant", "", queue.clone()),
         ("CreateQueue", "tenant", "", json!({ "QueueName": "more", "Attributes": redrive })),
         ("SetQueueAttributes", "tenant", "", json!({ "QueueUrl": url, "Attributes": { "DelaySeconds": "1" } })),
         ("SetQueueAttributes", "tenant", "", json!({ "QueueUrl": own.url("orders"), "Attributes": redrive })),

@@ -8,7 +8,7 @@ use hikyaku_queue::{Look, PartitionId, PeekFilter, Place, QueueId};
 
 use super::operating::OperateError;
 use crate::node::Node;
-use crate::partition::{PeekedMessage, PeekedMessages};
+use crate::partition::{LargestGroups, PeekedMessage, PeekedMessages};
 use crate::router::CallError;
 use crate::router::queue_numbers::{AllQueueNumbers, QueueSet};
 
@@ -48,6 +48,15 @@ impl Node {
             *sums.entry(tenant).or_default() += charge.total();
         }
         sums
+    }
+
+    /// The message groups with the most waiting messages. Fails unless the leader of every partition lists its own.
+    pub async fn largest_groups(&self, queue: &QueueRecord) -> Result<LargestGroups, OperateError> {
+        let lists = queue.descriptor.visited().map(|partition| async move {
+            let list = self.router().largest_groups(partition, queue.descriptor.id);
+            list.await?.ok_or(OperateError::OlderLeader(partition))
+        });
+        Ok(LargestGroups::merge(try_join_all(lists).await?))
     }
 
     /// The position before the first message of a queue.

@@ -35,7 +35,7 @@ pub enum OperateError {
     #[error("a cluster member runs an older release that does not support this command")]
     EarlierMember,
     /// The leader of this partition does not support the operation.
-    #[error("the leader of partition {0} runs a release older than 0.4.0")]
+    #[error("the leader of partition {0} runs a release without this operation")]
     OlderLeader(PartitionId),
     /// The metadata refused or did not answer.
     #[error(transparent)]

@@ -24,6 +24,7 @@ use crate::metadata::dissemination::Dissemination;
 use crate::partition::{DELIVERED_MAX, NoRoom, SubmitError};
 use crate::router::UnreadReceive;
 use crate::router::counts::counts_to_wire;
+use crate::router::largest_groups::groups_to_wire;
 use crate::router::peek::{look_from_wire, messages_to_wire};
 use crate::router::queue_numbers::{QueueSet, numbers_to_wire};
 use crate::trace;
@@ -252,20 +253,23 @@ impl NodeCalls for PeerRequestHandler {
 
     fn queue_counts(&self, request: wire::CountsRequest) -> BoxFuture<'_, wire::CountsResponse> {
         use wire::counts_response::Result as Answer;
-        let handle = self.view.router.partition(PartitionId(request.partition));
-        let result = match handle {
-            Some(handle) if handle.leadership().serving => {
-                let counts = handle.counts(QueueId(request.queue));
-                Answer::Counts(counts_to_wire(counts))
+        Box::pin(async move {
+            let handle = self.view.router.partition(PartitionId(request.partition));
+            let queue = QueueId(request.queue);
+            let result = match handle.filter(|handle| handle.leadership().serving) {
+                Some(handle) if request.by_group => {
+                    Answer::Groups(groups_to_wire(handle.largest_groups(queue).await))
+                }
+                Some(handle) => Answer::Counts(counts_to_wire(handle.counts(queue))),
+                None => Answer::Retry(wire::Retry {
+                    leader_node: 0,
+                    no_effect: true,
+                }),
+            };
+            wire::CountsResponse {
+                result: Some(result),
             }
-            Some(_) | None => Answer::Retry(wire::Retry {
-                leader_node: 0,
-                no_effect: true,
-            }),
-        };
-        Box::pin(std::future::ready(wire::CountsResponse {
-            result: Some(result),
-        }))
+        })
     }
 
     fn peek(&self, request: wire::PeekRequest) -> BoxFuture<'_, wire::PeekResponse> {

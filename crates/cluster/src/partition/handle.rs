@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use hikyaku_queue::{Command, Counts, Delivery, Name, Outboxes, PartitionId, QueueId};
 use hikyaku_raft::{Group, Leadership, ReadError};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::batch::{unstamp, unstamp_with_digest};
@@ -32,6 +32,8 @@ pub struct PartitionHandle {
     pub(super) holders: Arc<Holders>,
     /// Set by the partition's task, so that reading it never waits for a checkpoint.
     pub(super) crowded: Arc<AtomicBool>,
+    /// Held during a scan of message groups, so that these take at most one thread and one clone of the machine.
+    pub(super) group_scan: Arc<Mutex<()>>,
 }
 
 /// A delivered message with its body.

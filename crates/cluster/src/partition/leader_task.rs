@@ -193,6 +193,7 @@ impl LeaderTask {
         let holders = Arc::new(Holders::default());
         let crowded = Arc::default();
         let handle = PartitionHandle {
+            group_scan: Arc::default(),
             partition: parts.partition,
             calls: sender,
             group: parts.group.clone(),

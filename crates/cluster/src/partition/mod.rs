@@ -21,6 +21,7 @@ mod charges;
 mod expirations;
 mod handle;
 mod holders;
+mod largest_groups;
 mod leader_task;
 mod long_polls;
 mod message_rates;
@@ -40,6 +41,7 @@ pub use charges::{StorageCharge, is_inherited};
 pub use expirations::Expirations;
 pub use handle::up_to;
 pub use handle::{Delivered, NoRoom, PartitionHandle};
+pub use largest_groups::LargestGroups;
 pub use leader_task::{
     DescriptorSource, LeaderTask, LeaderTaskParts, MetadataUnreachable, PartitionLimits,
 };

@@ -7,7 +7,7 @@ use hikyaku_proto::node as wire;
 use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId, QueueOptions, QuietCounts};
 use tokio::time::Instant;
 
-use super::{ATTEMPT_LIMIT, BACKOFF, CallError, Router, wait_for_change};
+use super::{ATTEMPT_LIMIT, CallError, Router};
 
 /// How long a leader may take to answer [`Router::peek_counts`].
 const PEEK_LIMIT: Duration = Duration::from_millis(500);
@@ -19,20 +19,8 @@ impl Router {
         partition: PartitionId,
         queue: QueueId,
     ) -> Result<Counts, CallError> {
-        let unavailable = CallError::Unavailable { no_effect: true };
-        let route = self.route(partition).ok_or(unavailable)?;
-        let deadline = Instant::now() + self.budget;
-        let mut backoff = BACKOFF;
-        loop {
-            if let Some(counts) = self.counts_attempt(partition, queue, ATTEMPT_LIMIT).await {
-                return Ok(counts);
-            }
-            let pause = backoff.next_pause();
-            if Instant::now() + pause >= deadline {
-                return Err(unavailable);
-            }
-            wait_for_change(route, pause).await;
-        }
+        let attempt = || self.counts_attempt(partition, queue, ATTEMPT_LIMIT);
+        self.retry_read(partition, attempt).await
     }
 
     /// Counts a queue's messages at the partition's leader, if it answers at once.
@@ -56,11 +44,12 @@ impl Router {
         let request = wire::CountsRequest {
             partition: partition.0,
             queue: queue.0,
+            by_group: false,
         };
         let answer = self.peers.queue_counts(leader, request, limit).await;
         match answer.ok()?.result? {
             Answer::Counts(counts) => Some(counts_from_wire(counts)),
-            Answer::Retry(_) => None,
+            Answer::Retry(_) | Answer::Groups(_) => None,
         }
     }
 

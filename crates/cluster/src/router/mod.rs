@@ -6,11 +6,13 @@
 
 pub mod counts;
 mod in_flight;
+pub mod largest_groups;
 pub mod leader_table;
 mod load;
 mod pages;
 pub mod peek;
 pub mod queue_numbers;
+mod read;
 mod request;
 pub mod return_unread;
 pub mod stored_bytes;

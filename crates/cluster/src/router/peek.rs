@@ -4,9 +4,8 @@ use hikyaku_proto::node as wire;
 use hikyaku_queue::{
     BlockedGroup, Limit, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor,
 };
-use tokio::time::Instant;
 
-use super::{ATTEMPT_LIMIT, BACKOFF, CallError, Router, wait_for_change};
+use super::{ATTEMPT_LIMIT, CallError, Router};
 use crate::consumer::Consumer;
 use crate::partition::{PeekedMessage, PeekedMessages};
 
@@ -20,21 +19,8 @@ impl Router {
         look: &Look,
         most_bytes: usize,
     ) -> Result<PeekedMessages, CallError> {
-        let unavailable = CallError::Unavailable { no_effect: true };
-        let route = self.route(partition).ok_or(unavailable)?;
-        let deadline = Instant::now() + self.budget;
-        let mut backoff = BACKOFF;
-        loop {
-            let attempt = self.peek_attempt(partition, queue, look, most_bytes);
-            if let Some(peeked) = attempt.await {
-                return Ok(peeked);
-            }
-            let pause = backoff.next_pause();
-            if Instant::now() + pause >= deadline {
-                return Err(unavailable);
-            }
-            wait_for_change(route, pause).await;
-        }
+        let attempt = || self.peek_attempt(partition, queue, look, most_bytes);
+        self.retry_read(partition, attempt).await
     }
 
     async fn peek_attempt(

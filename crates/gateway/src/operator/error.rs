@@ -18,7 +18,7 @@ pub(super) fn of_operation(error: OperateError) -> SqsError {
             ErrorCode::UnsupportedOperation,
             format!(
                 "The leader of partition {partition} runs a release that does not support this operation. Upgrade \
-                 all nodes to 0.4.0 or later."
+                 all nodes."
             ),
         ),
         OperateError::Control(ControlError::Refused(refusal)) => match refusal {

@@ -7,6 +7,7 @@ pub(crate) mod call;
 mod describe_topic;
 mod error;
 mod list_blocked_groups;
+mod list_largest_groups;
 mod list_queue_numbers;
 mod move_messages;
 mod pause_queue;
@@ -68,6 +69,7 @@ pub(crate) async fn run(request: QueueRequest, sns: SnsCall<'_>) -> Result<Vec<u
         QueueRequest::CancelReplay(request) => respond(request, call).await,
         QueueRequest::DescribeReplay(request) => respond(request, call).await,
         QueueRequest::ListBlockedGroups(request) => respond(request, call).await,
+        QueueRequest::ListLargestGroups(request) => respond(request, call).await,
     }
 }
 

@@ -1,6 +1,7 @@
 //! `hikyaku queue`: the queues of a tenant.
 
 mod blocked;
+mod groups;
 pub mod listing;
 mod overview;
 mod pause;
@@ -55,7 +56,14 @@ enum Command {
         all_tenants: bool,
     },
     /// Show the attributes and tags of a queue, the start of its history, and its latest replay.
-    Show(One),
+    Show {
+        #[command(flatten)]
+        one: One,
+
+        /// List this many message groups with the largest backlog, up to 100. Defaults to 10 while a cap or rate holds messages.
+        #[arg(long, value_name = "GROUPS", value_parser = clap::value_parser!(u8).range(..=100))]
+        groups: Option<u8>,
+    },
     /// Create a queue and show it. Also succeeds if the queue already exists with the same attributes.
     Create {
         #[command(flatten)]
@@ -153,7 +161,7 @@ impl Queue {
                 sort,
                 all_tenants,
             } => block_on(list(args, &prefix, sort, all_tenants)),
-            Command::Show(one) => block_on(show_one(args, &one.queue)),
+            Command::Show { one, groups } => block_on(show_one(args, &one.queue, groups)),
             Command::Create { one, attributes } => block_on(create(args, &one.queue, attributes)),
             Command::Set { one, attributes } => block_on(set(args, &one.queue, attributes)),
             Command::Pause(pause) => pause.run(args, PauseQueue),
@@ -233,7 +241,7 @@ fn table(overview: &Overview, queues: &[ListedQueue]) -> Table {
     table
 }
 
-async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
+async fn show_one(args: &TenantArgs, queue: &str, groups: Option<u8>) -> anyhow::Result<()> {
     let mut queues = TenantQueues::open(args).await?;
     let input = json!({ "QueueUrl": queue, "AttributeNames": ["All"] });
     let mut answer = queues.run("GetQueueAttributes", &input).await?;
@@ -270,6 +278,14 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
     if let Some(history) = &history {
         replay::add_rows(&mut table, history);
     }
+    let held = groups::held(&attributes, &stats);
+    if let Some(held) = held {
+        table.row(["held messages", &*held.to_string()]);
+    }
+    let largest = groups::read(&mut queues, queue, groups, held).await?;
+    if let Some(largest) = &largest {
+        groups::add_rows(&mut table, largest);
+    }
     let json = || {
         let mut all = json!({
             "Attributes": attributes,
@@ -285,6 +301,13 @@ async fn show_one(args: &TenantArgs, queue: &str) -> anyhow::Result<()> {
         if let Some(history) = &history {
             all["HistoryStartMs"] = json!(history.history_start_ms);
             all["Replay"] = json!(history.replay);
+        }
+        if let Some(held) = held {
+            all["Held"] = json!(held);
+        }
+        if let Some(largest) = &largest {
+            all["QueueHeldBy"] = json!(largest.queue_held_by);
+            all["LargestGroups"] = json!(largest.groups);
         }
         all
     };
@@ -320,7 +343,7 @@ async fn create(
     let mut queues = TenantQueues::open(args).await?;
     queues.run("CreateQueue", &input).await?;
     drop(queues);
-    show_one(args, queue).await
+    show_one(args, queue, None).await
 }
 
 async fn set(
