@@ -95,6 +95,28 @@ test("blocked groups are listed with their cause, and users' text stays text", a
   await page.getByText("1 blocked group", { exact: true }).waitFor();
 });
 
+test("the largest groups and their messages name the limit that holds them", async () => {
+  const [QueueUrl, limit, large] = ["limited", "Hikyaku.MaxInFlightPerGroup", "<b>large</b>"];
+  const Attributes = { VisibilityTimeout: "3600", [limit]: "1", "Hikyaku.Rate": "90/60:50" };
+  await server.run("CreateQueue", { QueueName: QueueUrl, Attributes });
+  for (const MessageGroupId of [large, large, large, "small"]) {
+    await server.run("SendMessage", { QueueUrl, MessageBody: "job", MessageGroupId });
+  }
+  await receive(QueueUrl);
+  await page.goto(`${server.url}console/#/queues/000000000000/${QueueUrl}`);
+  await page.getByText("1 in flight per group; rate of 90 per 60 s with a burst of 50.").waitFor();
+  await page.locator(".figures div", { hasText: "Held" }).getByText("2").waitFor();
+  await page.getByText("held", { exact: true }).first().click();
+  await page.getByText(`The limit ${limit} is reached.`).waitFor();
+
+  await page.getByRole("tab", { name: "Largest groups" }).click();
+  const groups = page.getByRole("grid", { name: "Largest groups" });
+  await groups.getByText("small").waitFor();
+  const cells = await groups.getByRole("gridcell").allTextContents();
+  assert.deepEqual(cells, [large, limit, "2", "1", "small", "", "1", "0"]);
+  assert.equal((await runCopied(page, ".backlog-list")).LargestGroups.length, 2);
+});
+
 test("a release ends the delivery that the page shows, and no later one", async () => {
   await fill("released.fifo", ["a"]);
   const { ReceiptHandle } = await receive("released.fifo");
@@ -150,7 +172,7 @@ test("a failed listing is not shown as an empty or partial one", async () => {
   assert.ok(await grid().getByText("in flight").isHidden());
 });
 
-test("arrow keys reach every tab, and a standard queue has none for groups", async () => {
+test("arrow keys reach every tab, and a standard queue has none for blocked groups", async () => {
   await fill("tabs.fifo", []);
   await openBlocked("tabs.fifo");
   await page.getByRole("tab", { selected: true }).focus();
@@ -165,5 +187,6 @@ test("arrow keys reach every tab, and a standard queue has none for groups", asy
   await server.run("CreateQueue", { QueueName: "standard" });
   await openBlocked("standard");
   await page.getByText("The queue is empty.").waitFor();
-  assert.deepEqual(await page.getByRole("tab").allTextContents(), ["Messages", "Settings"]);
+  const tabs = await page.getByRole("tab").allTextContents();
+  assert.deepEqual(tabs, ["Messages", "Largest groups", "Settings"]);
 });

@@ -21,6 +21,9 @@ export function figureList(figures) {
   return {
     element: element("dl", { class: "figures" }, ...pairs),
     values,
+    setShown: (/** @type {string} */ title, /** @type {boolean} */ isShown) => {
+      pairs[figures.findIndex(([name]) => name === title)].hidden = !isShown;
+    },
     show: (/** @type {Data} */ data) =>
       figures.forEach(([, read], index) => setText(values[index], read(data))),
   };

@@ -11,7 +11,8 @@ import { readable } from "./json_text.js";
 const PRIORITY_LENGTH = 20;
 
 /** @param {Message} message */
-export function stateOf({ WaitsFor: waitsFor, VisibleInSeconds: seconds }) {
+export function stateOf({ WaitsFor: waitsFor, VisibleInSeconds: seconds, HeldBy: limit }) {
+  if (limit) return { name: "blocked", short: "held", long: `The limit ${limit} is reached.` };
   const left = duration(seconds);
   switch (waitsFor) {
     case "Receive":

@@ -8,6 +8,7 @@ import { chart, record } from "./chart.js";
 import { button, element, setText } from "./dom.js";
 import { figureList } from "./figures.js";
 import { count, duration, rate, size } from "./format.js";
+import { largestGroupList } from "./largest_groups.js";
 import { setPaused } from "./message_actions.js";
 import { messageList } from "./messages.js";
 import { allPages } from "./paging.js";
@@ -16,7 +17,7 @@ import { deleteQueue, purgeQueue, redrive, sendMessage } from "./queue_actions.j
 import { messagesIn } from "./queues.js";
 import { moveProgress } from "./redrive.js";
 import { replayStatus } from "./replay.js";
-import { optionsInWords, settingsList } from "./settings.js";
+import { hasLimit, optionsInWords, settingsList } from "./settings.js";
 
 /** @typedef {import("./types.js").QueueNumbers} QueueNumbers */
 /** @typedef {import("./types.js").Route} Route */
@@ -27,11 +28,17 @@ const INTERVAL_MS = 2_000;
 const SETTINGS_INTERVAL_MS = 15_000;
 
 /** The titles of the tabs, by their names in the address. @type {Record<string, string>} */
-const TABS = { messages: "Messages", blocked: "Blocked groups", settings: "Settings" };
+const TABS = {
+  messages: "Messages",
+  groups: "Largest groups",
+  blocked: "Blocked groups",
+  settings: "Settings",
+};
 
 /** @type {import("./figures.js").Figure<QueueNumbers>[]} */
 const FIGURES = [
   ["Visible", (it) => count(it.Visible)],
+  ["Held", (numbers) => count(numbers.Held ?? 0)],
   ["In flight", (it) => count(it.InFlight)],
   ["Delayed", (it) => count(it.Delayed)],
   ["Oldest", (it) => (messagesIn(it) > 0 ? duration(it.OldestSeconds) : "–")],
@@ -52,9 +59,11 @@ export function queueView({ tenant, queue, options }) {
   let numbers;
 
   const figures = figureList(FIGURES);
+  figures.setShown("Held", false);
   const line = chart(600, 64);
   const lineage = element("p", { class: "lineage" });
   const messages = may("ReadMessages") ? messageList(tenant, queue) : null;
+  const largest = messages && largestGroupList(tenant, queue);
   const blocked = messages && queue.endsWith(".fifo") ? blockedGroupList(tenant, queue) : null;
   const replay = replayStatus(tenant, queue);
   const enabled = element("p", { class: "queue-options", hidden: true });
@@ -62,6 +71,7 @@ export function queueView({ tenant, queue, options }) {
     const words = optionsInWords(attributes);
     enabled.hidden = words.length === 0;
     setText(enabled, `Options: ${words.join("; ")}.`);
+    figures.setShown("Held", hasLimit(attributes));
     replay.enable("Hikyaku.HistorySeconds" in attributes);
   });
   const moving = moveProgress(tenant, queue);
@@ -77,7 +87,7 @@ export function queueView({ tenant, queue, options }) {
   const refreshAfter = async (/** @type {Promise<boolean>} */ action) => {
     if (await action) {
       messages?.refresh();
-      if (blocked && !blocked.element.hidden) blocked.refresh();
+      for (const list of [largest, blocked]) if (list && !list.element.hidden) list.refresh();
       polling.now();
     }
   };
@@ -165,6 +175,7 @@ export function queueView({ tenant, queue, options }) {
   /** @type {Record<string, HTMLElement>} */
   const parts = {
     ...(messages && { messages: messages.element }),
+    ...(largest && { groups: largest.element }),
     ...(blocked && { blocked: blocked.element }),
     settings: settings.element,
   };
@@ -182,6 +193,7 @@ export function queueView({ tenant, queue, options }) {
       tabs[index].setAttribute("aria-selected", String(part === name));
       tabs[index].tabIndex = part === name ? 0 : -1;
     }
+    if (name === "groups") largest?.refresh();
     if (name === "blocked") blocked?.refresh();
   }
   for (const [name, part] of Object.entries(parts)) {
@@ -230,7 +242,7 @@ export function queueView({ tenant, queue, options }) {
       ...Object.values(parts),
     ),
     close: () => {
-      for (const part of [messages, blocked, moving, replay]) part?.close();
+      for (const part of [messages, largest, blocked, moving, replay]) part?.close();
       for (const it of [polling, reading]) it.stop();
     },
   };

@@ -7,6 +7,14 @@ import { button, element } from "./dom.js";
 import { duration, moment } from "./format.js";
 import { readable } from "./json_text.js";
 
+/** The caps and rates, each with its value in words. @type {Record<string, (value: string) => string>} */
+const LIMITS = {
+  "Hikyaku.MaxInFlight": (value) => `at most ${value} in flight`,
+  "Hikyaku.MaxInFlightPerGroup": (value) => `at most ${value} in flight per group`,
+  "Hikyaku.Rate": rateInWords,
+  "Hikyaku.RatePerGroup": (value) => `${rateInWords(value)} for each group`,
+};
+
 /** The queue options, each with its value in words. @type {Record<string, (value: string) => string>} */
 const OPTIONS = {
   "Hikyaku.Priorities": () => "priorities",
@@ -19,6 +27,8 @@ const OPTIONS = {
   },
   "Hikyaku.MaximumBatchSize": (value) => `batches of up to ${value}`,
   "Hikyaku.HistorySeconds": (value) => `history of ${duration(Number(value))}`,
+  "Hikyaku.DeduplicationSeconds": (value) => `deduplication for ${duration(Number(value))}`,
+  ...LIMITS,
 };
 
 /** Attributes that can be changed, as SQS names them. */
@@ -44,7 +54,17 @@ const IN_SECONDS = [
   "ReceiveMessageWaitTimeSeconds",
   "Hikyaku.MaximumDelaySeconds",
   "Hikyaku.HistorySeconds",
+  "Hikyaku.DeduplicationSeconds",
 ];
+
+/** @param {string} value `COUNT/SECONDS[:BURST]` */
+function rateInWords(value) {
+  const [deliveries, seconds, burst] = value.split(/[/:]/);
+  return `rate of ${deliveries} per ${seconds} s${burst ? ` with a burst of ${burst}` : ""}`;
+}
+
+/** @param {Record<string, string>} attributes */
+export const hasLimit = (attributes) => Object.keys(LIMITS).some((name) => name in attributes);
 
 /**
  * The options that the attributes of a queue turn on.

@@ -5,6 +5,7 @@ export interface QueueNumbers {
   Name: string;
   Fifo: boolean;
   Visible: number;
+  Held?: number;
   InFlight: number;
   Delayed: number;
   OldestSeconds: number;
@@ -37,6 +38,8 @@ export interface Message {
   Attributes: Record<string, string>;
   MessageAttributes?: Record<string, MessageAttribute>;
   WaitsFor: "Receive" | "Deletion" | "Delay" | "Group" | "Resume" | "Backoff";
+  /** The attribute of the cap or rate that holds it. */
+  HeldBy?: string;
   VisibleInSeconds: number;
   /** Absent without a time to live. */
   ExpiresInSeconds?: number;
@@ -68,6 +71,15 @@ export interface BlockedGroup {
     ReceiveNumber?: number;
     Consumer?: Consumer;
   };
+}
+
+/** A group in the response of `ListLargestGroups`. */
+export interface GroupBacklog {
+  MessageGroupId: string;
+  InFlight: number;
+  Waiting: number;
+  Paused: boolean;
+  HeldBy: string | null;
 }
 
 /** A task in the answer of `ListMessageMoveTasks`. */

@@ -45,6 +45,7 @@ const ASSETS: &[Asset] = &[
     asset!("format.js", SCRIPT),
     asset!("grid.js", SCRIPT),
     asset!("json_text.js", SCRIPT),
+    asset!("largest_groups.js", SCRIPT),
     asset!("list_search.js", SCRIPT),
     asset!("listing.js", SCRIPT),
     asset!("main.js", SCRIPT),
