@@ -3,6 +3,7 @@
 use crate::apply::{apply, export, names, try_apply};
 use crate::messages::Fixture;
 use crate::server::Server;
+use serde_json::json;
 use std::sync::{Arc, Mutex};
 
 const DECLARED: &str = r#"[failed]
@@ -182,5 +183,43 @@ fn a_group_in_backoff_is_listed_as_blocked() {
     assert!(
         seconds.is_some_and(|it: u32| (1..=7_200).contains(&it)),
         "{row}"
+    );
+}
+
+#[test]
+fn show_and_peek_name_the_limit_that_holds_a_group() {
+    let server = Fixture(Server::start(&[]));
+    server.ok("queue create jobs VisibilityTimeout=1h Hikyaku.MaxInFlightPerGroup=1");
+    for group in ["large", "large", "large", "small"] {
+        server.ok(&format!("send jobs {group} --group {group}"));
+    }
+    assert_eq!(server.ok("receive jobs --raw"), "large");
+    let held = "held by Hikyaku.MaxInFlightPerGroup";
+    let contents = server.contents("jobs");
+    assert!(
+        contents.ends_with(&format!("large,{held}\nsmall,visible")),
+        "{contents}"
+    );
+    assert_eq!(server.json("peek jobs")[1]["WaitsFor"], "Receive");
+    let shown = server.ok("queue show jobs");
+    assert!(
+        shown.contains(&format!("2 waiting, 1 in flight, {held}\ngroup small")),
+        "{shown}"
+    );
+    assert_eq!(server.json("queue show jobs")["Held"], 2);
+
+    server.ok("queue set jobs Hikyaku.MaxInFlightPerGroup= Hikyaku.MaxInFlight=1");
+    assert_eq!(
+        server.json("queue show jobs")["QueueHeldBy"],
+        "Hikyaku.MaxInFlight"
+    );
+
+    server.ok("queue set jobs Hikyaku.MaxInFlight=");
+    server.ok("queue pause jobs");
+    assert_eq!(server.json("queue show jobs").get("LargestGroups"), None);
+    let large = json!({ "MessageGroupId": "large", "Waiting": 2, "InFlight": 1, "Paused": true, "HeldBy": null });
+    assert_eq!(
+        server.json("queue show jobs --groups 1")["LargestGroups"],
+        json!([large])
     );
 }

@@ -14,6 +14,7 @@ mod full_disks;
 mod health;
 mod journals;
 mod large_batches;
+mod largest_groups;
 mod membership;
 mod memory;
 mod message_limit;

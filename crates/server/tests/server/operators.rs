@@ -93,6 +93,38 @@ async fn every_queue_has_metrics_without_being_configured() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn held_and_paused_messages_are_not_receivable() {
+    let port = Port::open().await;
+    let mut admin = Client::connect(port.address, &[&port.operators])
+        .await
+        .unwrap();
+    let mut run = async |action: &str, input: &str| {
+        let request = http::Request::post(format!("/console/api/sqs/default/{action}"))
+            .header("Host", "localhost")
+            .header("Content-Type", "application/json")
+            .header("Authorization", format!("Bearer {OPERATORS}"));
+        let response = admin.ask(request.body(input.to_owned()).unwrap()).await;
+        assert_eq!(response.0, 200, "{response:?}");
+    };
+    let assert_shown = async |path: &str, text: &str| {
+        let (_, page) = port.ask("GET", path, OPERATORS).await;
+        assert!(page.contains(text), "{text}: {page}");
+    };
+    let queue = r#"{"QueueName":"jobs","Attributes":{"Hikyaku.MaxInFlight":"2"}}"#;
+    run("CreateQueue", queue).await;
+    for _ in 0..5 {
+        run("SendMessage", r#"{"QueueUrl":"jobs","MessageBody":"a"}"#).await;
+    }
+    let series = r#"hikyaku_queue_messages_held{tenant="000000000000",queue="jobs"} 3"#;
+    assert_shown("/metrics/queues", series).await;
+    assert_shown("/v1/queues", r#""held":3,"#).await;
+    assert_shown("/v1/queues", r#""receivable":2,"#).await;
+    run("PauseQueue", r#"{"QueueUrl":"jobs"}"#).await;
+    assert_shown("/v1/queues", r#""receivable":0,"#).await;
+    port.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_token_for_metrics_allows_nothing_else() {
     let port = Port::open().await;
     for (method, path, token, status) in [
