@@ -67,5 +67,6 @@ pub use reply::{
     Outcome, Reply, SendError, Sent,
 };
 pub use send_message::SendMessage;
+pub use slice::backlogs::GroupBacklog;
 pub use slice::counts::{Counts, QuietCounts};
 pub use slice::peek::{BlockedGroup, Look, PeekFilter, PeekPage, Peeked, Place, WaitsFor};

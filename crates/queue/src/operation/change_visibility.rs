@@ -2,6 +2,7 @@
 //!
 //! On a standard queue every handle of the message is accepted, as on AWS, even after the message
 //! became visible. On a FIFO queue only the latest one, and only until its visibility timeout ends.
+//! A message that is no longer in flight is hidden again only if the caps have room for it.
 
 use super::context::Context;
 use crate::command::VisibilityChange;
@@ -40,6 +41,9 @@ fn change_visibility(
     let latest = handle.received_at.saturating_add(TOTAL_TIMEOUT_MS);
     if change.timeout_ms > 0 && visible_at > latest {
         return Err(ChangeVisibilityError::TotalTimeoutTooLong);
+    }
+    if change.timeout_ms > 0 && !tracked.is_in_flight(now) && !slice.may_hide_again(name, now) {
+        return Err(ChangeVisibilityError::NotInFlight);
     }
     slice
         .with_mut(name)

@@ -28,11 +28,13 @@ pub(super) fn apply(
     let visible_at = now.saturating_add(timeout_ms);
     let limit = u64::from(slice.descriptor.in_flight_limit);
     let room = limit.saturating_sub(slice.in_flight(now));
+    let is_over_limit = room == 0 && slice.limits().max_in_flight.is_none();
+    let room = room.min(slice.allowance(now));
     let max = usize::from(max.min(slice.options().batch_size()));
     let budget = &mut ReceiveBudget::new(max.min(usize::try_from(room).unwrap_or(usize::MAX)));
     let taken = match &mut slice.messages {
         // AWS refuses on a standard queue and answers nothing on a FIFO queue.
-        Messages::Standard(_) if room == 0 => return Reply::OverInFlightLimit,
+        Messages::Standard(_) if is_over_limit => return Reply::OverInFlightLimit,
         Messages::Standard(_) => by_priority(slice, context, budget, visible_at, dead_lettering),
         Messages::Fifo(fifo) => {
             if let Some(id) = attempt_id {
@@ -51,6 +53,7 @@ pub(super) fn apply(
             fifo.receive(budget, now, visible_at, dead_lettering)
         }
     };
+    slice.take_tokens(taken.len(), now);
     let deliveries: Vec<Delivery> = taken
         .iter()
         .map(|(name, tracked)| delivery(slice, context, *name, *tracked))

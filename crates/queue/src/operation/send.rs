@@ -19,6 +19,9 @@ pub(super) fn apply(slice: &mut Slice, context: &Context, messages: &[SendMessag
     let results = (context.first_ordinal..)
         .zip(messages)
         .map(|(ordinal, message)| {
+            if slice.rejects_group_of(message) {
+                return Err(SendError::TooManyGroups);
+            }
             let name = PackedName::new(context.applied.index, ordinal);
             let sent = accept(slice, context, name, message, takes_delays)?;
             if !sent.duplicate {
@@ -39,13 +42,36 @@ pub(crate) fn accept(
     takes_delays: bool,
 ) -> Result<Sent, SendError> {
     match &mut slice.messages {
-        Messages::Standard(_) => Ok(Sent {
-            id: message.id,
-            sequence: None,
-            duplicate: false,
-        }),
+        Messages::Standard(_) => {
+            let first = deduplicate_standard(slice, context, name, message);
+            Ok(Sent {
+                id: first.map_or(message.id, |first| first.id),
+                sequence: None,
+                duplicate: first.is_some(),
+            })
+        }
         Messages::Fifo(fifo) => deduplicate(fifo, context, name, message, takes_delays),
     }
+}
+
+/// Remembers a message's deduplication id, if the standard queue has a window. For a known id, returns its first message.
+fn deduplicate_standard(
+    slice: &mut Slice,
+    context: &Context,
+    name: PackedName,
+    message: &SendMessage,
+) -> Option<First> {
+    let state = slice.option_state.as_mut()?;
+    let id = state
+        .options
+        .deduplication_seconds
+        .and(message.deduplication_id.as_deref())?;
+    let sent = First {
+        sent_at: context.applied.now,
+        id: message.id,
+        name,
+    };
+    state.deduplication.remember(id.into(), sent)
 }
 
 /// Checks a message for a FIFO queue or topic, and remembers its deduplication id.

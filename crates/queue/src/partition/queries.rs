@@ -4,12 +4,14 @@ use super::{Hosted, Partition};
 use crate::descriptor::Descriptor;
 use crate::format::Feature;
 use crate::ids::{Name, PackedName, QueueId, RequestId};
+use crate::limits::{DeliveryLimits, Limit};
 use crate::messages::history::History;
 use crate::messages::live_run::{LiveRun, union};
 use crate::messages::scheduled::Moment;
 use crate::operation;
 use crate::outbox::flows::Flow;
 use crate::slice::Slice;
+use crate::slice::backlogs::GroupBacklog;
 use crate::slice::counts::Counts;
 use crate::slice::peek::{Look, PeekPage};
 
@@ -42,12 +44,45 @@ impl Partition {
 
     /// Whether the slice has reached its limit of messages in flight. Then no receive finds a
     /// message, and a short poll of a standard queue is answered [`Reply::OverInFlightLimit`]
-    /// without a proposal.
+    /// without a proposal. A queue with its own cap never is.
     pub fn is_over_in_flight_limit(&self, queue: QueueId, now: u64) -> bool {
         let slice = self
             .slice(queue)
             .filter(|slice| !slice.descriptor.paused.queue);
-        slice.is_some_and(|slice| slice.is_full(now))
+        slice.is_some_and(|slice| slice.limits().max_in_flight.is_none() && slice.is_full(now))
+    }
+
+    /// The caps and rates that the slice applies.
+    pub fn limits(&self, queue: QueueId) -> DeliveryLimits {
+        self.slice(queue)
+            .map_or(DeliveryLimits::NONE, |slice| *slice.limits())
+    }
+
+    /// The limit that allows a message group no delivery at `now`, or else that of the whole queue. A cap comes before a rate.
+    pub fn reached_limit(
+        &self,
+        queue: QueueId,
+        message_group: Option<&str>,
+        now: u64,
+    ) -> Option<Limit> {
+        self.slice(queue)?.reached_limit(message_group, now)
+    }
+
+    /// [`Counts::held`], without the cost of the other counts.
+    pub fn held(&self, queue: QueueId, now: u64) -> u64 {
+        self.slice(queue).map_or(0, |slice| slice.held(now))
+    }
+
+    /// How many deadlines have passed between the slice's last command and `now`, up to `max`. Most queries visit them all.
+    pub fn passed_deadlines(&self, queue: QueueId, max: usize, now: u64) -> usize {
+        self.slice(queue)
+            .map_or(0, |slice| slice.passed_deadlines(max, now))
+    }
+
+    /// Up to `max` message groups, by their waiting messages, the most first, and then by id. It visits every group.
+    pub fn largest_groups(&self, queue: QueueId, max: usize, now: u64) -> Vec<GroupBacklog> {
+        self.slice(queue)
+            .map_or_else(Vec::new, |slice| slice.largest_groups(max, now))
     }
 
     /// The next log time after `now` at which a receive may find something that it would not find now.

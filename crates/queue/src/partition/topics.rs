@@ -150,6 +150,10 @@ impl Partition {
         {
             return without_effect(Reply::AtCapacity);
         }
+        let mut new = deliver.messages.iter().filter(|(number, _)| *number > mark);
+        if new.any(|(_, message)| slice.rejects_group_of(message)) {
+            return without_effect(Reply::AtCapacity);
+        }
         let deadline_before = slice.next_deadline(now);
         let (moment, level) = (self.moment(), self.format_level());
         let slice = self.use_slice(queue);

@@ -6,6 +6,7 @@ use crate::descriptor::{Descriptor, QueueKind};
 use crate::messages::expiries::Expiries;
 use crate::options::QueueOptions;
 use crate::slice::fifo::Fifo;
+use crate::slice::group_rates::GroupRates;
 use crate::slice::messages::Messages;
 use crate::slice::option_state::OptionState;
 use crate::slice::standard::Standard;
@@ -85,12 +86,23 @@ impl Slice {
             self.messages.expiries().write(writer);
             state.write(writer);
         }
+        if let Some(rates) = self.messages.group_rates() {
+            rates.write(writer);
+        }
     }
 
     pub fn read_options(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         *self.messages.expiries_mut() = Expiries::read(reader)?;
         let options = QueueOptions::of(&self.descriptor.extensions);
         self.option_state = Some(Box::new(OptionState::read(reader, options)?));
+        let limits = options.limits;
+        if limits.is_per_group() {
+            let rates = limits
+                .rate_per_group
+                .map(|rate| GroupRates::read(reader, rate));
+            self.messages
+                .set_group_limits(limits.max_in_flight_per_group, rates.transpose()?);
+        }
         Ok(())
     }
 }

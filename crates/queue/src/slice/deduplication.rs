@@ -1,8 +1,8 @@
-//! The deduplication ids that a FIFO slice has seen in the last five minutes.
+//! The deduplication ids that a slice has seen within its window.
 //!
-//! The five minutes begin with the first send and are never extended; receiving or deleting the
-//! message does not end them. All ids are kept equally long, so they expire in the order in which
-//! they came.
+//! The window begins with the first send and is never extended; receiving or deleting the
+//! message does not end it. All ids are kept equally long, so they expire in the order in which
+//! they came. A changed window applies to them all.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use crate::descriptor::DeduplicationScope;
 use crate::ids::{MessageId, PackedName};
 use crate::shared::{HashIndex, KeyHash, SharedDeque};
 
-/// How long an id is remembered.
-const WINDOW_MS: u64 = 5 * 60 * 1_000;
+/// How long an id is remembered in SQS.
+pub(crate) const DEFAULT_WINDOW_SECONDS: u32 = 5 * 60;
 
 /// The first message sent under an id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,14 +72,14 @@ impl Deduplication {
     }
 
     /// When the oldest id expires.
-    pub fn next_end(&self) -> Option<u64> {
+    pub fn next_end(&self, window_ms: u64) -> Option<u64> {
         let (_, oldest) = self.in_order.front()?;
-        Some(oldest.sent_at.saturating_add(WINDOW_MS))
+        Some(oldest.sent_at.saturating_add(window_ms))
     }
 
     /// Forgets expired ids, at most `budget`.
-    pub fn forget_expired(&mut self, now: u64, budget: &mut usize) {
-        while *budget > 0 && self.next_end().is_some_and(|end| end <= now) {
+    pub fn forget_expired(&mut self, window_ms: u64, now: u64, budget: &mut usize) {
+        while *budget > 0 && self.next_end(window_ms).is_some_and(|end| end <= now) {
             if let Some((key, _)) = self.in_order.pop_front() {
                 self.by_key.remove(KeyHash::of(&key), self.forgotten);
                 self.forgotten = self.forgotten.wrapping_add(1);
@@ -87,10 +87,6 @@ impl Deduplication {
             }
             *budget -= 1;
         }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.in_order.is_empty()
     }
 
     pub fn bytes(&self) -> usize {

@@ -12,7 +12,9 @@ use crate::slice::counts::{Counts, QuietCounts};
 use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
 use crate::slice::fair::{FairGroups, NoisyCounts};
 use crate::slice::fifo::Fifo;
+use crate::slice::group_rates::GroupRates;
 use crate::slice::standard::Standard;
+use crate::slice::throttled::ThrottledGroups;
 
 /// See the module.
 #[derive(Debug, Clone)]
@@ -86,6 +88,40 @@ impl Messages {
             Self::Standard(standard) => standard.fair(),
             Self::Fifo(_) => None,
         }
+    }
+
+    pub fn group_rates(&self) -> Option<&GroupRates> {
+        either!(self, messages => messages.group_rates.as_deref())
+    }
+
+    pub fn group_rates_mut(&mut self) -> Option<&mut GroupRates> {
+        either!(self, messages => messages.group_rates.as_deref_mut())
+    }
+
+    /// Sets the limits of message groups, and visits each of them. A FIFO queue has no cap.
+    pub fn set_group_limits(&mut self, cap: Option<u32>, rates: Option<GroupRates>) {
+        match self {
+            Self::Standard(standard) => standard.set_group_limits(cap, rates),
+            Self::Fifo(fifo) => fifo.set_group_rates(rates),
+        }
+    }
+
+    /// The groups without a token, if there is a rate per group.
+    pub fn throttled(&self) -> Option<&ThrottledGroups> {
+        self.group_rates()?;
+        match self {
+            Self::Standard(standard) => Some(&standard.fair()?.throttled),
+            Self::Fifo(fifo) => Some(&fifo.throttled),
+        }
+    }
+
+    /// How many are visible at `now`, which may be ahead of the last advance.
+    pub fn visible(&self, now: u64) -> u64 {
+        let (in_flight, delayed) = match self {
+            Self::Standard(standard) => standard.tracked().waiting_at(now),
+            Self::Fifo(fifo) => fifo.waiting_at(now),
+        };
+        self.len() - in_flight - delayed
     }
 
     /// How many there are, in any state.
@@ -204,7 +240,7 @@ impl Messages {
 
     /// Estimated memory, in bytes.
     pub fn bytes(&self) -> usize {
-        either!(self, it => it.bytes())
+        either!(self, it => it.bytes()) + self.group_rates().map_or(0, GroupRates::bytes)
     }
 
     /// Adds the positions of all message bodies to `live`, in any order.

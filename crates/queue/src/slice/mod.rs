@@ -5,6 +5,7 @@
 //! `timers.rs`.
 
 mod adding;
+pub(crate) mod backlogs;
 mod backup;
 mod checkpoint;
 pub(crate) mod counts;
@@ -12,13 +13,18 @@ pub(crate) mod dead_lettering;
 pub(crate) mod deduplication;
 pub(crate) mod fair;
 pub(crate) mod fifo;
+mod flow_control;
+mod group_rates;
 pub(crate) mod messages;
 pub(crate) mod option_state;
 pub(crate) mod peek;
 pub(crate) mod receive_attempts;
+mod recent;
 pub(crate) mod replay;
 pub(crate) mod standard;
+mod throttled;
 pub(crate) mod timers;
+mod token_bucket;
 
 use crate::descriptor::{Descriptor, QueueKind};
 use crate::ids::{MoveTaskId, PackedName};
@@ -31,6 +37,7 @@ use crate::options::{Priority, QueueOptions};
 use crate::replay::{ReplayOrder, ReplayState};
 use counts::Counts;
 use dead_lettering::{CarriedOptions, RemovedMessage};
+use deduplication::Deduplication;
 pub(crate) use messages::Messages;
 use option_state::OptionState;
 use replay::Replay;
@@ -222,9 +229,15 @@ impl Slice {
         self.descriptor = Descriptor { kind, ..newer };
         self.update_retention_start(now);
         if purged {
+            // A purge refills no token bucket.
+            let rates = self.messages.group_rates().cloned();
+            let cap = self.limits().max_in_flight_per_group;
             self.messages = Messages::new(&self.descriptor);
+            self.messages.set_group_limits(cap, rates);
             if let Some(state) = &mut self.option_state {
                 **state = OptionState {
+                    options: state.options,
+                    bucket: state.bucket,
                     replays: std::mem::take(&mut state.replays),
                     ..OptionState::default()
                 };
@@ -265,6 +278,10 @@ impl Slice {
         if state.options.on_expiry.is_some() && options.on_expiry.is_none() {
             state.scheduled.cancel_ttls();
         }
+        if options.deduplication_seconds.is_none() {
+            state.deduplication = Deduplication::default();
+        }
+        let limits_before = state.options.limits;
         state.options = options;
         let mut before = std::mem::take(&mut state.replays);
         for order in ReplayOrder::all_in(&self.descriptor.extensions) {
@@ -285,6 +302,7 @@ impl Slice {
         if options == QueueOptions::default() && state.is_empty() {
             self.option_state = None;
         }
+        self.change_limits(limits_before);
     }
 
     /// Lets time pass up to `now`: counts deadlines and drops messages past their retention. Each message is
@@ -296,6 +314,7 @@ impl Slice {
 
     /// The same, dropping at most `budget`.
     pub fn advance_within(&mut self, now: u64, budget: &mut usize) {
+        self.forget_passed(now, budget);
         let horizon = now.checked_sub(self.descriptor.retention_ms);
         let horizon = horizon.filter(|horizon| *horizon >= self.retention_start);
         let Some(state) = &mut self.option_state else {
@@ -348,6 +367,7 @@ impl Slice {
     /// Whether a receive would find a message and may hand it out.
     pub fn has_candidate(&self, now: u64) -> bool {
         !self.descriptor.paused.queue
+            && self.allowance(now) > 0
             && self.by_priority().any(|it| it.has_visible(now))
             && !self.is_full(now)
     }
@@ -367,12 +387,14 @@ impl Slice {
     pub fn next_deadline(&self, now: u64) -> Option<u64> {
         self.by_priority()
             .filter_map(|it| it.next_deadline(now))
+            .chain(self.next_token(now))
             .min()
     }
 
     pub fn counts(&self, now: u64) -> Counts {
         let delayed = self.scheduled().map_or(0, ScheduledMessages::len);
         let mut counts = Counts {
+            held: self.held(now),
             delayed,
             ..Counts::default()
         };
@@ -384,14 +406,10 @@ impl Slice {
     /// Log time from which something can be dropped: a message, an id, or the empty slice itself.
     pub fn next_due(&self) -> u64 {
         let retention = self.descriptor.retention_ms;
-        let others = match &self.messages {
-            Messages::Standard(_) => [None, None],
-            Messages::Fifo(fifo) => [fifo.deduplication.next_end(), fifo.attempts.next_end()],
-        };
         let expiry = self
             .oldest()
             .map(|sent_at| sent_at.max(self.retention_start).saturating_add(retention));
-        let first = others.into_iter().flatten().chain(expiry).min();
+        let first = self.next_forgettable().into_iter().chain(expiry).min();
         first.unwrap_or_else(|| match self.is_empty() {
             true => self.used_at.saturating_add(IDLE_LIFE_MS),
             // It stays until a descriptor ends its task, or its timers have run.
@@ -412,11 +430,10 @@ impl Slice {
 
     /// Whether the slice can be dropped without losing anything.
     pub fn is_empty(&self) -> bool {
-        let has_ids = match &self.messages {
-            Messages::Standard(_) => false,
-            Messages::Fifo(fifo) => !fifo.deduplication.is_empty() || !fifo.attempts.is_empty(),
-        };
-        self.len() == 0 && !has_ids && self.moving.is_none() && self.history().is_none()
+        self.len() == 0
+            && self.next_forgettable().is_none()
+            && self.moving.is_none()
+            && self.history().is_none()
     }
 
     /// What it counts towards its owner's stored bytes.

@@ -10,9 +10,11 @@ use crate::ids::SubscriptionId;
 use crate::messages::history::History;
 use crate::messages::scheduled::ScheduledMessages;
 use crate::options::{Priority, QueueOptions};
+use crate::slice::deduplication::Deduplication;
 use crate::slice::messages::Messages;
 use crate::slice::replay::Replay;
 use crate::slice::standard::Standard;
+use crate::slice::token_bucket::TokenBucket;
 
 /// See the module.
 #[derive(Debug, Default, Clone)]
@@ -25,15 +27,23 @@ pub(crate) struct OptionState {
     pub history: History,
     /// One for each order in the descriptor.
     pub replays: BTreeMap<SubscriptionId, Replay>,
+    /// That of the queue's rate, until it is full again.
+    pub bucket: Option<TokenBucket>,
+    /// The ids of a standard queue, while it has a deduplication window.
+    pub deduplication: Deduplication,
 }
 
 impl OptionState {
-    /// Whether it has nothing that a checkpoint needs.
+    /// Whether it has nothing that outlives the options.
     pub fn is_empty(&self) -> bool {
         self.prioritized.is_empty()
             && self.scheduled.len() == 0
             && self.history.is_empty()
             && self.replays.is_empty()
+    }
+
+    pub fn bucket_full_at(&self) -> Option<u64> {
+        Some(self.bucket?.full_at(self.options.limits.rate?))
     }
 
     pub fn is_replaying(&self) -> bool {
@@ -59,7 +69,7 @@ impl OptionState {
     /// Estimated memory besides that of `prioritized`, in bytes.
     pub fn bytes(&self) -> usize {
         let replays: usize = self.replays.values().map(Replay::bytes).sum();
-        self.scheduled.bytes() + self.history.bytes() + replays
+        self.scheduled.bytes() + self.history.bytes() + self.deduplication.bytes() + replays
     }
 
     pub fn check(&self) -> Result<(), &'static str> {
@@ -70,6 +80,7 @@ impl OptionState {
             return Err("each priority has its messages in one place");
         }
         self.replays.values().try_for_each(Replay::check)?;
+        self.deduplication.check()?;
         self.history.check()
     }
 
@@ -83,6 +94,12 @@ impl OptionState {
         self.scheduled.write(writer);
         self.history.write(writer);
         self.replays.write(writer);
+        if self.options.limits.rate.is_some() {
+            self.bucket.write(writer);
+        }
+        if self.options.deduplication_seconds.is_some() {
+            self.deduplication.write(writer);
+        }
     }
 
     pub fn read(reader: &mut Reader<'_>, options: QueueOptions) -> Result<Self, DecodeError> {
@@ -94,6 +111,14 @@ impl OptionState {
             scheduled: ScheduledMessages::read(reader)?,
             history: History::read(reader)?,
             replays: Coded::read(reader, "replays")?,
+            bucket: match options.limits.rate {
+                Some(_) => Coded::read(reader, "token bucket")?,
+                None => None,
+            },
+            deduplication: match options.deduplication_seconds {
+                Some(_) => Deduplication::read(reader)?,
+                None => Deduplication::default(),
+            },
         })
     }
 }

@@ -183,6 +183,12 @@ impl Slice {
         found.sort_by_key(|(head, name, _)| (*head, *name));
         let found = found.into_iter().take(look.max);
         let mut messages: Vec<Peeked> = found.map(|it| self.peeked(it, now)).collect();
+        if let Some(limit) = self.reached_limit(None, now) {
+            let visible = messages
+                .iter_mut()
+                .filter(|message| message.waits_for == WaitsFor::Receive);
+            visible.for_each(|message| message.waits_for = WaitsFor::Limit(limit));
+        }
         let next = match look.max - messages.len() {
             0 => messages.last().map(|last| last.place),
             room => {
@@ -240,7 +246,9 @@ impl Slice {
                 name: name.name(),
             },
             waits_for: match waits_for {
-                WaitsFor::Receive if self.descriptor.paused.queue => WaitsFor::Resume,
+                WaitsFor::Receive | WaitsFor::Limit(_) if self.descriptor.paused.queue => {
+                    WaitsFor::Resume
+                }
                 waits_for => waits_for,
             },
             visible_at: Some(visible_at).filter(|at| *at > now),

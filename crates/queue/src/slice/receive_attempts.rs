@@ -109,10 +109,6 @@ impl Attempts {
         }
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
-    }
-
     pub fn bytes(&self) -> usize {
         self.by_id.len() * ATTEMPT_BYTES + self.deliveries * size_of::<Delivery>()
     }

@@ -2,7 +2,8 @@
 //!
 //! Slots and orders are made again on reading: no receive depends on them.
 
-use super::{FairGroups, GROUPS_MAX, Group, IndexKeys, Processing, TIME_BITS, place};
+use super::group::IndexKeys;
+use super::{FairGroups, Group, Processing, SLOTS_MAX, TIME_BITS, place};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::ids::PackedName;
 use crate::messages::tracked::{TrackedMessage, TrackedMessages, Wait};
@@ -46,7 +47,7 @@ impl FairGroups {
         fair.processing = Processing::read(reader)?;
         for _ in 0..reader.length("fair groups")? {
             let key = reader.text("fair group")?;
-            if fair.by_key.contains_key(key) || fair.by_key.len() >= GROUPS_MAX {
+            if fair.by_key.contains_key(key) || fair.by_key.len() >= SLOTS_MAX {
                 return Err(DecodeError::Impossible("a fair group twice, or too many"));
             }
             let mut group = Group::new(key.into(), reader.number("last send")?);
@@ -124,12 +125,14 @@ impl FairGroups {
         if group.noisy_since.is_some() && group.backlog() == 0 {
             return Err("a group without a backlog is quiet");
         }
+        let (is_held, held) = self.hold(slot);
         let index_keys = IndexKeys {
             untouched: group.untouched.front().map(NameRange::first),
             tracked: self.first_tracked(slot),
             noisy: group.noisy(),
+            is_held,
         };
-        (index_keys == group.index_keys)
+        (index_keys == group.index_keys && held == group.held)
             .then_some(())
             .ok_or("a fair group is indexed by its current keys")
     }
@@ -142,28 +145,40 @@ impl FairGroups {
             let Some(&slot) = self.by_key.get(&group.key) else {
                 return false;
             };
-            let (untouched, tracked) = (group.index_keys.untouched, group.index_keys.tracked);
-            match group.index_keys.noisy {
-                Some((in_flight, until)) => {
-                    self.noisy.contains(&(in_flight, group.key.clone(), slot))
-                        && self.noisy_until.contains(&(until, slot))
-                        && untouched.is_none_or(|name| self.noisy_untouched.contains(&(name, slot)))
-                }
-                None => {
-                    untouched.is_none_or(|name| self.quiet_untouched.contains(&(name, slot)))
-                        && tracked.is_none_or(|due| self.quiet_tracked.contains(&(due, slot)))
-                }
-            }
+            let keys = group.index_keys;
+            let order = match (keys.noisy, keys.is_held) {
+                (Some(_), _) => &self.noisy_untouched,
+                (None, true) => &self.held_untouched,
+                (None, false) => &self.quiet_untouched,
+            };
+            let is_among_noisy = |(in_flight, until)| {
+                self.noisy.contains(&(in_flight, group.key.clone(), slot))
+                    && self.noisy_until.contains(&(until, slot))
+            };
+            keys.noisy.is_none_or(is_among_noisy)
+                && keys
+                    .untouched
+                    .is_none_or(|name| order.get(name) == Some(slot))
+                && keys
+                    .quiet_tracked()
+                    .is_none_or(|due| self.quiet_tracked.get(due).is_some())
         };
+        let indexed_untouched: usize = self
+            .untouched_orders()
+            .iter()
+            .map(|order| order.len())
+            .sum();
         let untouched = count(|group| group.index_keys.untouched.is_some());
-        let quiet_with_tracked =
-            count(|it| it.index_keys.noisy.is_none() && it.index_keys.tracked.is_some());
+        let quiet_with_tracked = count(|group| group.index_keys.quiet_tracked().is_some());
         let sizes = self.by_key.len() == groups().count()
             && (self.noisy.len(), self.noisy_until.len()) == (noisy, noisy)
-            && self.quiet_untouched.len() + self.noisy_untouched.len() == untouched
+            && indexed_untouched == untouched
             && self.quiet_tracked.len() == quiet_with_tracked;
         if !sizes || !groups().all(is_indexed) {
             return Err("the orders have each fair group once");
+        }
+        if groups().map(|group| group.held).sum::<u64>() != self.held_messages {
+            return Err("fair groups' held messages are counted");
         }
         let messages: u64 = groups().map(|group| group.untouched.messages()).sum();
         let ranges: usize = groups().map(|group| group.untouched.len()).sum();

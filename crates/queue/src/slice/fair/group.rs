@@ -26,6 +26,10 @@ pub(super) struct Group {
     pub tracked: u64,
     pub in_flight: u64,
     pub delayed: u64,
+    /// Visible messages beyond what its limits allow.
+    pub held: u64,
+    /// Messages that the current receive has taken with a timeout of zero. They count against the cap until it ends.
+    pub taken_visible: u16,
     /// Log time of the last send.
     pub sent_at: u64,
     pub noisy_since: Option<u64>,
@@ -41,6 +45,16 @@ pub(super) struct IndexKeys {
     pub tracked: Option<Due>,
     /// Of a noisy group: its messages in flight, and when it is quiet again.
     pub noisy: Option<(u64, u64)>,
+    /// Whether it is at its cap or has no token.
+    pub is_held: bool,
+}
+
+impl IndexKeys {
+    /// Its key among the tracked messages that receives take first.
+    pub fn quiet_tracked(self) -> Option<Due> {
+        self.tracked
+            .filter(|_| self.noisy.is_none() && !self.is_held)
+    }
 }
 
 /// Memory of a group besides its key and its messages: itself in a vector that doubles; 24, 24 and
@@ -57,6 +71,8 @@ impl Group {
             tracked: 0,
             in_flight: 0,
             delayed: 0,
+            held: 0,
+            taken_visible: 0,
             sent_at: now,
             noisy_since: None,
             processing: Processing::from(now),
@@ -71,6 +87,10 @@ impl Group {
     /// Messages that are not in flight.
     pub fn backlog(&self) -> u64 {
         self.messages() - self.in_flight
+    }
+
+    pub fn visible(&self) -> u64 {
+        self.backlog() - self.delayed
     }
 
     /// The key of a noisy group: its messages in flight, and when it is quiet again.

@@ -4,8 +4,8 @@
 //! its own and has no data here. A group is *noisy* when it takes too much of the consumers: more
 //! than a tenth of all messages in flight, from 30 messages on, or more than a tenth of the recent
 //! processing time. Receives hand out messages of quiet groups first, the oldest one next, and then
-//! those of the noisy group with the fewest messages in flight. Nothing is dropped, limited or
-//! blocked, and there is no order within a group.
+//! those of the noisy group with the fewest messages in flight. Nothing is dropped, and there is
+//! no order within a group. Only the limits in `held.rs` keep a group from delivering.
 //!
 //! A group can become noisy when one of its messages is handed out. It is quiet again when a receive
 //! of the queue finds that it no longer takes too much, when all its messages are in flight, or five
@@ -16,14 +16,17 @@
 //! a group may be noisy in some of them earlier than in others.
 //!
 //! A group is known while it has messages. When there are [`GROUPS_MAX`] groups, messages of further
-//! ones count as messages without a group until a group is forgotten.
+//! ones count as messages without a group until a group is forgotten. They would escape a limit, so
+//! with one the bound is [`SLOTS_MAX`], and sends are rejected long before.
 //!
 //! Invariants: no group is empty; each group is in the orders under its current keys; messages in
 //! flight and delayed ones are counted as in [`TrackedMessages`].
 
 mod checkpoint;
 mod group;
+mod held;
 mod noise;
+mod orders;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,11 +36,13 @@ use crate::messages::chunked_map::ChunkedMap;
 use crate::messages::tracked::{TrackedMessage, TrackedMessages, Wait};
 use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange};
 use crate::shared::{SharedDeque, SharedMap};
-use group::{Due, GROUP_BYTES, Group, IndexKeys, Processing};
+use crate::slice::group_rates::GroupRates;
+use crate::slice::throttled::ThrottledGroups;
+use group::{Due, GROUP_BYTES, Group, Processing};
 
 pub(crate) use noise::NoisyCounts;
 
-/// The most message groups that a slice knows at a time: 5 MB at some 500 bytes each.
+/// The most message groups that a slice without limits knows: 5 MB at some 500 bytes each.
 pub(crate) const GROUPS_MAX: usize = 10_000;
 
 /// With fewer messages in flight a group is quiet by that measure, whatever its share; as on AWS.
@@ -53,24 +58,29 @@ const FAIR_TRACKED_BYTES: usize = 16 * 8 / 7;
 /// Bits of the time in the keys of `tracked`: log times have no more.
 const TIME_BITS: u32 = 44;
 
+/// The slots that fit in the other bits.
+const SLOTS_MAX: usize = 1 << (u64::BITS - TIME_BITS);
+
 /// The message groups of one slice.
 #[derive(Debug, Clone)]
 pub(crate) struct FairGroups {
     /// Message groups by slot; slots are reused and mean nothing outside this slice.
     groups: SharedDeque<Option<Group>>,
-    free_slots: Vec<u32>,
+    free_slots: SharedDeque<u32>,
     by_key: SharedMap<Arc<str>, u32>,
     /// Tracked messages by their group's slot and the time at which they are visible, in one number,
     /// and by name.
     tracked: ChunkedMap<(u64, PackedName), ()>,
-    /// Quiet groups by their oldest untouched message.
-    quiet_untouched: BTreeSet<(PackedName, u32)>,
-    /// Quiet groups by the tracked message that is visible first.
-    quiet_tracked: BTreeSet<(Due, u32)>,
+    /// Quiet groups that are not held, by their oldest untouched message.
+    quiet_untouched: ChunkedMap<PackedName, u32>,
+    /// Of each of them, the tracked message that is visible first.
+    quiet_tracked: ChunkedMap<Due, ()>,
+    /// Quiet groups that are held, by their oldest untouched message.
+    held_untouched: ChunkedMap<PackedName, u32>,
     /// Noisy groups by their messages in flight.
     noisy: BTreeSet<(u64, Arc<str>, u32)>,
     /// Noisy groups by their oldest untouched message.
-    noisy_untouched: BTreeSet<(PackedName, u32)>,
+    noisy_untouched: ChunkedMap<PackedName, u32>,
     /// Noisy groups by when they are quiet again if they send nothing more.
     noisy_until: BTreeSet<(u64, u32)>,
     /// All messages in flight, also those without a group.
@@ -79,6 +89,13 @@ pub(crate) struct FairGroups {
     untouched_messages: u64,
     ranges: usize,
     key_bytes: usize,
+    /// The most messages in flight of each group.
+    cap: Option<u32>,
+    /// That of the rate per group.
+    burst: Option<u32>,
+    pub throttled: ThrottledGroups,
+    /// The sum of [`Group::held`].
+    held_messages: u64,
 }
 
 /// The next messages that a receive can hand out: an untouched one, and one that is visible again.
@@ -114,37 +131,56 @@ impl FairGroups {
     pub fn new(in_flight: u64, now: u64) -> Self {
         Self {
             groups: SharedDeque::default(),
-            free_slots: Vec::new(),
+            free_slots: SharedDeque::default(),
             by_key: SharedMap::default(),
             tracked: ChunkedMap::default(),
-            quiet_untouched: BTreeSet::new(),
-            quiet_tracked: BTreeSet::new(),
+            quiet_untouched: ChunkedMap::default(),
+            quiet_tracked: ChunkedMap::default(),
+            held_untouched: ChunkedMap::default(),
             noisy: BTreeSet::new(),
-            noisy_untouched: BTreeSet::new(),
+            noisy_untouched: ChunkedMap::default(),
             noisy_until: BTreeSet::new(),
             in_flight,
             processing: Processing::from(now),
             untouched_messages: 0,
             ranges: 0,
             key_bytes: 0,
+            cap: None,
+            burst: None,
+            throttled: ThrottledGroups::default(),
+            held_messages: 0,
         }
     }
 
     /// The slot of the group `key`, which is made if it is new, for a message that is about to be
     /// added. `None` when there is no room for another group.
-    pub fn slot(&mut self, key: &str, now: u64) -> Option<u32> {
-        let known = self.by_key.get(key).copied();
-        if known.is_none() && self.by_key.len() >= GROUPS_MAX {
+    pub fn slot(&mut self, key: &str, rates: Option<&GroupRates>, now: u64) -> Option<u32> {
+        if let Some(slot) = self.find_slot(key) {
+            self.group_mut(slot).sent_at = now;
+            return Some(slot);
+        }
+        let groups_max = match self.is_limited() {
+            true => SLOTS_MAX,
+            false => GROUPS_MAX,
+        };
+        if self.len() >= groups_max {
             return None;
         }
-        let slot = known.unwrap_or_else(|| self.add_group(Group::new(key.into(), now)));
-        self.group_mut(slot).sent_at = now;
+        let slot = self.add_group(Group::new(key.into(), now));
+        if let Some(rates) = rates {
+            self.throttled.set(slot, rates.empty_until(key, now));
+        }
         Some(slot)
+    }
+
+    /// The slot of the group `key`, if it has messages.
+    pub fn find_slot(&self, key: &str) -> Option<u32> {
+        self.by_key.get(key).copied()
     }
 
     fn add_group(&mut self, group: Group) -> u32 {
         let key = Arc::clone(&group.key);
-        let slot = match self.free_slots.pop() {
+        let slot = match self.free_slots.pop_back() {
             Some(slot) => {
                 self.groups[slot as usize] = Some(group);
                 slot
@@ -176,6 +212,11 @@ impl FairGroups {
         Arc::clone(&self.group(slot).key)
     }
 
+    /// How many groups are known.
+    pub fn len(&self) -> usize {
+        self.by_key.len()
+    }
+
     /// Whether no group is known.
     pub fn is_empty(&self) -> bool {
         self.by_key.is_empty()
@@ -205,9 +246,9 @@ impl FairGroups {
 
     /// The group with the oldest untouched message, and its oldest range.
     pub fn oldest_range(&self) -> Option<(u32, NameRange)> {
-        let oldest = [self.quiet_untouched.first(), self.noisy_untouched.first()];
+        let oldest = self.untouched_orders().map(ChunkedMap::first);
         let (_, slot) = oldest.into_iter().flatten().min()?;
-        Some((*slot, self.group(*slot).untouched.front()?))
+        Some((slot, self.group(slot).untouched.front()?))
     }
 
     /// Untouched messages of entries before `before`: at least the oldest `max` of them, in no
@@ -215,7 +256,7 @@ impl FairGroups {
     pub fn older(&self, before: u64, max: usize) -> Vec<PackedName> {
         let older = |name: &PackedName| name.index() < before;
         let mut heads: Vec<(PackedName, u32)> = Vec::new();
-        for order in [&self.quiet_untouched, &self.noisy_untouched] {
+        for order in self.untouched_orders() {
             let older = order.iter().take_while(|(head, _)| older(head));
             heads.extend(older.take(max));
         }
@@ -228,20 +269,24 @@ impl FairGroups {
         names.collect()
     }
 
-    /// The untouched messages of each group after a name, in order.
+    /// The slot of each group, and its untouched messages after a name, in order.
     pub fn untouched_after(
         &self,
         name: PackedName,
-    ) -> impl Iterator<Item = impl Iterator<Item = PackedName>> {
-        let groups = self.groups.iter().flatten();
-        groups.map(move |group| group.untouched.names_after(name).map(|(name, _)| name))
+    ) -> impl Iterator<Item = (u32, impl Iterator<Item = PackedName>)> {
+        self.groups
+            .iter()
+            .zip(0..)
+            .filter_map(move |(group, slot)| {
+                let names = group.as_ref()?.untouched.names_after(name);
+                Some((slot, names.map(|(name, _)| name)))
+            })
     }
 
     /// The group whose oldest untouched message has this name.
     pub fn with_oldest(&self, name: PackedName) -> Option<u32> {
-        let orders = [&self.quiet_untouched, &self.noisy_untouched].into_iter();
-        let mut found = orders.filter_map(|order| order.range((name, 0)..).next());
-        found.find(|(head, _)| *head == name).map(|(_, slot)| *slot)
+        let mut orders = self.untouched_orders().into_iter();
+        orders.find_map(|order| order.get(name))
     }
 
     /// Drops a group's oldest range.
@@ -263,16 +308,20 @@ impl FairGroups {
     /// The next messages of quiet groups.
     pub fn quiet_candidates(&self, now: u64) -> Candidates {
         let untouched = self.quiet_untouched.first();
-        let tracked = self.quiet_tracked.first().map(|(due, _)| *due);
+        let tracked = self.quiet_tracked.first().map(|(due, ())| due);
         Candidates {
-            untouched: untouched.map(|(name, slot)| (*name, Some(*slot))),
+            untouched: untouched.map(|(name, slot)| (name, Some(slot))),
             tracked: tracked.filter(|(visible_at, _)| *visible_at <= now),
         }
     }
 
     /// The next messages of the noisy group with the fewest in flight that has any to hand out.
     pub fn noisy_candidates(&self, now: u64) -> Candidates {
-        let candidates = self.noisy.iter().map(|(.., slot)| {
+        let free = self
+            .noisy
+            .iter()
+            .filter(|(.., slot)| !self.group(*slot).index_keys.is_held);
+        let candidates = free.map(|(.., slot)| {
             let index_keys = self.group(*slot).index_keys;
             Candidates {
                 untouched: index_keys.untouched.map(|name| (name, Some(*slot))),
@@ -300,6 +349,9 @@ impl FairGroups {
             self.count_change(tracked.fair_group(), Wait::Receive, Wait::InFlight, now);
         }
         if let Some(slot) = tracked.fair_group() {
+            if !in_flight {
+                self.group_mut(slot).taken_visible += 1;
+            }
             self.mark_if_noisy(slot, now);
             self.reindex(slot);
         }
@@ -309,6 +361,9 @@ impl FairGroups {
     pub fn place_tracked(&mut self, name: PackedName, tracked: TrackedMessage) {
         if let Some(slot) = tracked.fair_group() {
             self.tracked.insert(place(slot, name, tracked), ());
+            if self.group(slot).taken_visible > 0 {
+                self.group_mut(slot).taken_visible = 0;
+            }
             self.reindex(slot);
         }
     }
@@ -369,6 +424,9 @@ impl FairGroups {
                 self.reindex(slot);
             }
         }
+        if self.burst.is_some() {
+            self.release_throttled(now);
+        }
         while let Some((until, slot)) = self.noisy_until.first().copied()
             && until <= now
         {
@@ -418,85 +476,6 @@ impl FairGroups {
         many || is_too_much(group.processing.recent(), processed)
     }
 
-    /// Updates a group's keys in the orders after a change, and forgets the group if it is empty.
-    fn reindex(&mut self, slot: u32) {
-        let tracked = self.first_tracked(slot);
-        let group = self.group_mut(slot);
-        if group.backlog() == 0 {
-            group.noisy_since = None;
-        }
-        let index_keys = IndexKeys {
-            untouched: group.untouched.front().map(NameRange::first),
-            tracked,
-            noisy: group.noisy(),
-        };
-        let before = std::mem::replace(&mut group.index_keys, index_keys);
-        if before != index_keys {
-            self.unindex(slot, before);
-            self.index(slot, index_keys);
-        }
-        if self.group(slot).messages() == 0 {
-            self.forget(slot);
-        }
-    }
-
-    fn unindex(&mut self, slot: u32, index_keys: IndexKeys) {
-        match index_keys.noisy {
-            Some((in_flight, until)) => {
-                self.noisy.remove(&(in_flight, self.key(slot), slot));
-                self.noisy_until.remove(&(until, slot));
-                if let Some(name) = index_keys.untouched {
-                    self.noisy_untouched.remove(&(name, slot));
-                }
-            }
-            None => {
-                if let Some(name) = index_keys.untouched {
-                    self.quiet_untouched.remove(&(name, slot));
-                }
-                if let Some(due) = index_keys.tracked {
-                    self.quiet_tracked.remove(&(due, slot));
-                }
-            }
-        }
-    }
-
-    fn index(&mut self, slot: u32, index_keys: IndexKeys) {
-        match index_keys.noisy {
-            Some((in_flight, until)) => {
-                self.noisy.insert((in_flight, self.key(slot), slot));
-                self.noisy_until.insert((until, slot));
-                if let Some(name) = index_keys.untouched {
-                    self.noisy_untouched.insert((name, slot));
-                }
-            }
-            None => {
-                if let Some(name) = index_keys.untouched {
-                    self.quiet_untouched.insert((name, slot));
-                }
-                if let Some(due) = index_keys.tracked {
-                    self.quiet_tracked.insert((due, slot));
-                }
-            }
-        }
-    }
-
-    /// The tracked message of a group that is visible first.
-    fn first_tracked(&self, slot: u32) -> Option<Due> {
-        let from = u64::from(slot) << TIME_BITS;
-        let first = PackedName::new(0, 0);
-        let ((at, name), ()) = self.tracked.range_from((from, first)).next()?;
-        (at >> TIME_BITS == u64::from(slot)).then_some((at & LAST_TIME, name))
-    }
-
-    /// Forgets a group without messages, which is in no order.
-    fn forget(&mut self, slot: u32) {
-        if let Some(group) = self.groups[slot as usize].take() {
-            self.key_bytes -= group.key.len();
-            self.by_key.remove(&group.key);
-            self.free_slots.push(slot);
-        }
-    }
-
     /// Whether there is an untouched message.
     pub fn has_untouched(&self) -> bool {
         self.untouched_messages > 0
@@ -513,8 +492,11 @@ impl FairGroups {
     }
 
     pub fn bytes(&self) -> usize {
+        // Slots are freed only with the last group, which matters once a limit has allowed many.
+        let unused_slots = self.free_slots.len().saturating_sub(GROUPS_MAX);
         size_of::<Self>()
             + self.by_key.len() * GROUP_BYTES
+            + unused_slots * size_of::<Option<Group>>()
             + self.key_bytes
             + self.ranges * NAME_RANGE_BYTES
             + self.tracked.len() * FAIR_TRACKED_BYTES

@@ -27,7 +27,8 @@ impl FairGroups {
         let still_marked = self.noisy.iter().map(|(.., slot)| *slot);
         let quiet = still_marked
             .filter(|slot| !self.group(*slot).is_noisy(now))
-            .chain(self.quiet_untouched.first().map(|(_, slot)| *slot));
+            .chain(self.quiet_untouched.first().map(|(_, slot)| slot))
+            .chain(self.held_untouched.first().map(|(_, slot)| slot));
         let oldest = quiet.filter_map(|slot| self.group(slot).untouched.front());
         oldest.map(NameRange::sent_at).min()
     }

@@ -191,7 +191,12 @@ impl Fifo {
         if !filed {
             return Err("a group is indexed by its key, its head and its turn");
         }
-        let ready = self.is_ready(slot, self.tracked.advanced_to());
+        let throttled_until = self.throttled.until(slot);
+        let allowance = group.turn.map_or(0, |_| self.allowance_if_ready(slot));
+        if (throttled_until, group.allowance) != (self.empty_until(slot), allowance) {
+            return Err("a group follows its token bucket");
+        }
+        let ready = self.is_ready(slot, self.tracked.advanced_to()) && throttled_until.is_none();
         (ready == group.turn.is_some())
             .then_some(())
             .ok_or("a group is ready or has no turn")

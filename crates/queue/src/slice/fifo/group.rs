@@ -15,6 +15,8 @@ pub(super) struct Group {
     /// The group's key in the order `oldest`.
     pub indexed_head: PackedName,
     pub turn: Option<u64>,
+    /// With a rate per group and a turn: its messages, up to the burst. Otherwise 0.
+    pub allowance: u32,
 }
 
 /// What a batch of ten grows [`Group::received`] to.
@@ -35,6 +37,10 @@ impl Group {
         if self.received.is_empty() {
             self.received.shrink_to(RECEIVED_CAPACITY);
         }
+    }
+
+    pub fn messages(&self) -> u64 {
+        self.received.len() as u64 + self.untouched.messages()
     }
 
     pub fn head(&self) -> Option<PackedName> {

@@ -41,6 +41,7 @@ impl Fifo {
             untouched: UntouchedMessages::default(),
             indexed_head: head,
             turn: None,
+            allowance: 0,
         };
         let slot = match self.free_slots.pop_back() {
             Some(slot) => {
@@ -55,6 +56,7 @@ impl Fifo {
         self.oldest.insert(head, slot);
         self.key_bytes += key.len();
         self.by_key.insert(KeyHash::of(&key), slot);
+        self.throttled.set(slot, self.empty_until(slot));
         slot
     }
 
@@ -85,7 +87,7 @@ impl Fifo {
         }
     }
 
-    /// Whether a group has something to hand out at `now`.
+    /// Whether a group has something to hand out at `now`, given a token.
     pub(super) fn is_ready(&self, slot: u32, now: u64) -> bool {
         self.head_visible_at(slot).is_some_and(|at| at <= now) && !self.is_paused(slot)
     }
@@ -111,7 +113,12 @@ impl Fifo {
             self.oldest.insert(head, slot);
             self.expiries.resume(head);
         }
-        let ready = self.is_ready(slot, now);
+        let mut ready = self.is_ready(slot, now);
+        if self.group_rates.is_some() {
+            ready &= self.throttled.until(slot).is_none();
+            let allowance = self.allowance_if_ready(slot);
+            self.set_allowance(slot, if ready { allowance } else { 0 });
+        }
         if turn.is_some() && ready && !behind {
             return;
         }
@@ -131,6 +138,8 @@ impl Fifo {
             if let Some(turn) = group.turn {
                 self.turns.remove(turn);
             }
+            self.throttled.set(slot, None);
+            self.allowance -= u64::from(group.allowance);
             self.key_bytes -= group.key.len();
             self.by_key.remove(KeyHash::of(&group.key), slot);
             self.free_slots.push_back(slot);

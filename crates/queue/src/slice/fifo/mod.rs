@@ -12,13 +12,15 @@
 //! An operator may pause a group: nothing of it is handed out, and it has no turn.
 //!
 //! Invariants, as of the last advance: a group has a turn exactly when its oldest message is
-//! visible and it is not paused; no group is empty; `oldest` has every group once, by its oldest message.
+//! visible and it is neither paused nor throttled; no group is empty;
+//! `oldest` has every group once, by its oldest message.
 
 mod ages;
 mod blocked;
 mod checkpoint;
 mod group;
 mod groups;
+mod rates;
 mod receive;
 mod removal;
 mod waiting;
@@ -37,7 +39,9 @@ use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange};
 use crate::shared::{HashIndex, SharedDeque};
 use crate::slice::dead_lettering::{CarriedOptions, RemovedMessage};
 use crate::slice::deduplication::Deduplication;
+use crate::slice::group_rates::GroupRates;
 use crate::slice::receive_attempts::Attempts;
+use crate::slice::throttled::ThrottledGroups;
 use group::{GROUP_BYTES, Group};
 
 /// Untouched messages of one message group, sent at one log time while the queue has a delay.
@@ -56,6 +60,10 @@ pub(crate) struct Fifo {
     pub deduplication: Deduplication,
     pub attempts: Attempts,
     pub expiries: Expiries,
+    pub group_rates: Option<Box<GroupRates>>,
+    pub throttled: ThrottledGroups,
+    /// The sum of [`Group::allowance`].
+    allowance: u64,
     delay_ms: u64,
     /// The message groups of which nothing is handed out.
     paused: BTreeSet<String>,
@@ -85,6 +93,9 @@ impl Fifo {
             deduplication: Deduplication::default(),
             attempts: Attempts::default(),
             expiries: Expiries::default(),
+            group_rates: None,
+            throttled: ThrottledGroups::default(),
+            allowance: 0,
             tracked: TrackedMessages::default(),
             transferred: TransferredMessages::default(),
             sizes: Sizes::default(),
@@ -265,18 +276,22 @@ impl Fifo {
     /// Counts passed deadlines, drops messages sent at or before `horizon`, at most `budget`, and
     /// gives turns to the groups that became ready, in the order in which they did.
     pub fn advance_to(&mut self, now: u64, horizon: Option<u64>, budget: &mut usize) {
-        self.deduplication.forget_expired(now, budget);
-        self.attempts.forget_expired(now, budget);
         let mut ready = self.passed_deadlines(now, horizon);
         if let Some(horizon) = horizon {
             self.drop_expired(now, horizon, budget);
         }
+        if self.group_rates.is_some() {
+            ready.extend(self.passed_tokens(now));
+        }
         ready.sort_unstable();
-        for (_, name, slot) in ready {
+        for (at, name, slot) in ready {
             // Only the oldest message makes a group ready; a later one must not bring its turn
             // forward.
             let group = self.groups.get(slot as usize).and_then(Option::as_ref);
             if group.is_some_and(|group| group.indexed_head == name) {
+                if self.throttled.has_token(slot, at.min(now)) {
+                    self.throttled.set(slot, None);
+                }
                 self.reindex(slot, now, false);
             }
         }
@@ -406,20 +421,24 @@ impl Fifo {
 
     /// Whether a group is ready at `now`, which may be ahead of the last advance.
     pub fn has_visible(&self, now: u64) -> bool {
-        let ready = |slot: u32| self.is_ready(slot, now);
-        let tracked_group = |(_, name)| self.tracked.get(name).map(|it| it.group);
-        let due = |delayed: &&Delayed| delayed.sent_at.saturating_add(self.delay_ms) <= now;
-        self.turns.len() > 0
-            || self
-                .tracked
-                .released(now)
-                .filter_map(tracked_group)
-                .any(ready)
-            || self
-                .delayed
-                .iter()
-                .take_while(due)
-                .any(|delayed| ready(delayed.group))
+        self.turns.len() > 0 || self.became_ready(now).next().is_some()
+    }
+
+    /// Those of [`Self::with_passed_deadline`] that are ready.
+    fn became_ready(&self, now: u64) -> impl Iterator<Item = u32> {
+        self.with_passed_deadline(now)
+            .filter(move |slot| self.is_ready(*slot, now) && self.throttled.has_token(*slot, now))
+    }
+
+    /// The group of each timeout, delay and token between the last advance and `now`.
+    pub fn with_passed_deadline(&self, now: u64) -> impl Iterator<Item = u32> {
+        let tracked_group = |(_, name)| self.tracked.get(name).map(|tracked| tracked.group);
+        let due = move |delayed: &&Delayed| delayed.sent_at.saturating_add(self.delay_ms) <= now;
+        let released = self.tracked.released(now).filter_map(tracked_group);
+        let delayed = self.delayed.iter().take_while(due);
+        released
+            .chain(delayed.map(|delayed| delayed.group))
+            .chain(self.throttled.due(now).map(|(_, slot)| slot))
     }
 
     /// The next log time after `now` at which a message becomes visible by itself.

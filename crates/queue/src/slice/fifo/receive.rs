@@ -15,6 +15,12 @@ struct Pick {
     untouched: usize,
 }
 
+impl Pick {
+    fn deliveries(&self) -> usize {
+        self.received.len() + self.untouched
+    }
+}
+
 impl Fifo {
     /// Hands out messages until `visible_at`: as many as possible from one message
     /// group, then from the next. Messages that have expired or were received too often are removed.
@@ -38,6 +44,7 @@ impl Fifo {
         // After the loop: with a timeout of zero a group could be visited twice.
         let mut taken = Vec::new();
         for pick in picks {
+            self.take_tokens(pick.slot, pick.deliveries(), now);
             for name in pick.removed {
                 let has_expired = self.expiries.has_expired(name, now);
                 let message = self.take_out_of(pick.slot, name, now);
@@ -65,6 +72,11 @@ impl Fifo {
         picked: usize,
     ) -> Pick {
         let group = self.group(slot);
+        let rates = self.group_rates.as_ref();
+        let tokens = rates.map_or(u64::MAX, |rates| rates.tokens(&group.key, now));
+        let is_complete = |pick: &Pick, budget: &ReceiveBudget| {
+            !budget.has_room() || pick.deliveries() as u64 >= tokens
+        };
         let mut pick = Pick {
             slot,
             removed: Vec::new(),
@@ -79,7 +91,7 @@ impl Fifo {
             let leaves = self.expiries.has_expired(*name, now)
                 || dead_lettering.takes(self.receives_here(*name, tracked));
             let room = dead_lettering.has_room(picked + pick.removed.len());
-            if tracked.visible_at > now || !budget.has_room() || (leaves && !room) {
+            if tracked.visible_at > now || is_complete(&pick, budget) || (leaves && !room) {
                 return pick;
             }
             match leaves {
@@ -92,7 +104,7 @@ impl Fifo {
         }
         let due = |sent_at: u64| sent_at.saturating_add(self.delay_ms) <= now;
         for (name, _) in group.untouched.names().take_while(|(_, at)| due(*at)) {
-            if !budget.has_room() {
+            if is_complete(&pick, budget) {
                 break;
             }
             if !self.expiries.has_expired(name, now) {

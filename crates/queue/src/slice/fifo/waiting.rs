@@ -2,6 +2,7 @@
 
 use super::Fifo;
 use crate::ids::PackedName;
+use crate::limits::Limit;
 use crate::slice::peek::{Found, Waiting, WaitsFor};
 
 /// The head of a message group, and one of its messages.
@@ -46,6 +47,7 @@ impl Fifo {
     ) -> impl Iterator<Item = (PackedName, Waiting)> {
         let group = self.group(slot);
         let is_paused = self.is_paused(slot);
+        let has_token = self.throttled.has_token(slot, now);
         let after = after.filter(|(head, _)| *head == group.indexed_head);
         let after = after.map_or(PackedName::new(0, 0), |(_, name)| name);
         let received = group.received.iter().filter_map(|name| {
@@ -72,6 +74,7 @@ impl Fifo {
                     }
                     (false, true) => WaitsFor::Group,
                     (false, false) if is_paused => WaitsFor::Resume,
+                    (false, false) if !has_token => WaitsFor::Limit(Limit::RatePerGroup),
                     (false, false) => WaitsFor::Receive,
                 };
                 (name, (waits_for, visible_at))

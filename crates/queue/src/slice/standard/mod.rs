@@ -15,6 +15,7 @@
 mod ages;
 mod checkpoint;
 mod expiry;
+mod limits;
 mod waiting;
 
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange, UntouchedMessages}
 use crate::options::Priority;
 use crate::slice::dead_lettering::{CarriedOptions, DeadLettering, RemovedMessage};
 use crate::slice::fair::{Candidates, FairGroups, NoisyCounts};
+use crate::slice::group_rates::GroupRates;
 
 /// Memory of a transferred message's entry in the order by age, which is 7/8 full.
 const TRANSFERRED_AGE_BYTES: usize = 16 * 8 / 7;
@@ -51,6 +53,9 @@ pub(crate) struct Standard {
     swapped: bool,
     /// The message groups, while there are any. `untouched` has only messages without a group.
     fair: Option<Box<FairGroups>>,
+    /// The most messages in flight of each group.
+    group_cap: Option<u32>,
+    pub group_rates: Option<Box<GroupRates>>,
 }
 
 impl Standard {
@@ -92,10 +97,13 @@ impl Standard {
     /// The slot of the message group that a new message belongs to; `None` if there is no room for
     /// another group.
     fn slot(&mut self, key: &str, now: u64) -> Option<u32> {
-        let in_flight = self.tracked.in_flight();
-        let fair = &mut self.fair;
-        let fair = fair.get_or_insert_with(|| Box::new(FairGroups::new(in_flight, now)));
-        fair.slot(key, now)
+        let rates = self.group_rates.as_deref();
+        let fair = self.fair.get_or_insert_with(|| {
+            let mut fair = Box::new(FairGroups::new(self.tracked.in_flight(), now));
+            fair.set_limits(self.group_cap, rates, now);
+            fair
+        });
+        fair.slot(key, rates, now)
     }
 
     /// Adds a dead letter that was removed from another queue at `now`.
@@ -230,6 +238,11 @@ impl Standard {
                     .push(self.finish_removal(name, tracked));
             } else {
                 if let Some(fair) = &mut self.fair {
+                    if let Some(rates) = &mut self.group_rates
+                        && let Some(slot) = tracked.fair_group()
+                    {
+                        fair.take_token(slot, rates, now);
+                    }
                     fair.hand_out(tracked, visible_at > now, now);
                 }
                 budget.take(|| self.sizes.estimate(name));
@@ -458,7 +471,13 @@ impl Standard {
         }
     }
 
+    /// Whether a message outside held groups is visible.
     pub fn has_visible(&self, now: u64) -> bool {
+        if let Some(fair) = self.limited_groups() {
+            return !self.untouched.is_empty()
+                || self.tracked.first_visible(now).is_some()
+                || fair.has_receivable(&self.tracked, now);
+        }
         let grouped = self.fair.as_ref().is_some_and(|fair| fair.has_untouched());
         !self.untouched.is_empty() || grouped || self.tracked.has_visible(now)
     }

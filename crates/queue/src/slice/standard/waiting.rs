@@ -14,16 +14,23 @@ impl Standard {
         let to_receive = |name| (name, (WaitsFor::Receive, 0));
         let untouched = self.untouched.names_after(after);
         oldest.add(untouched.map(|(name, _)| to_receive(name)));
-        for names in self
+        let groups = self
+            .limited_groups()
+            .map(|fair| fair.at(&self.tracked, now));
+        let when_visible = |slot: Option<u32>| {
+            let limit = slot.and_then(|slot| groups.as_ref()?.reached_limit(slot));
+            limit.map_or(WaitsFor::Receive, WaitsFor::Limit)
+        };
+        for (slot, names) in self
             .fair
             .iter()
             .flat_map(|fair| fair.untouched_after(after))
         {
-            oldest.add(names.map(to_receive));
+            oldest.add(names.map(|name| (name, (when_visible(Some(slot)), 0))));
         }
         let tracked = self.tracked.after(after).map(|(name, tracked)| {
             let waits_for = match tracked.receive_number() {
-                _ if tracked.visible_at <= now => WaitsFor::Receive,
+                _ if tracked.visible_at <= now => when_visible(tracked.fair_group()),
                 0 => WaitsFor::Delay,
                 _ if tracked.is_backing_off() => WaitsFor::Backoff,
                 _ => WaitsFor::Deletion,

@@ -1,0 +1,155 @@
+//! Applies the caps and rates of a queue to its slice. They are replicated state in log time, so a failover resets nothing.
+//!
+//! The limits of message groups apply to the default priority only. The two options exclude each other, but messages of other
+//! priorities can remain from before. Every query may be ahead of the last advance.
+
+use super::Slice;
+use crate::ids::PackedName;
+use crate::limits::{DeliveryLimits, Limit, Rate};
+use crate::send_message::SendMessage;
+use crate::slice::group_rates::GroupRates;
+use crate::slice::messages::Messages;
+use crate::slice::token_bucket::TokenBucket;
+
+impl Slice {
+    pub fn limits(&self) -> &DeliveryLimits {
+        let state = self.option_state.as_ref();
+        state.map_or(&DeliveryLimits::NONE, |state| &state.options.limits)
+    }
+
+    /// Follows a change of the limits. A rate that has changed starts with full buckets.
+    pub(super) fn change_limits(&mut self, before: DeliveryLimits) {
+        let limits = *self.limits();
+        if limits.rate != before.rate
+            && let Some(state) = &mut self.option_state
+        {
+            state.bucket = None;
+        }
+        let cap = limits.max_in_flight_per_group;
+        if limits.rate_per_group != before.rate_per_group {
+            self.messages
+                .set_group_limits(cap, limits.rate_per_group.map(GroupRates::new));
+        } else if cap != before.max_in_flight_per_group {
+            self.messages
+                .set_group_limits(cap, self.messages.group_rates().cloned());
+        }
+    }
+
+    fn bucket(&self) -> Option<(TokenBucket, Rate)> {
+        let state = self.option_state.as_ref()?;
+        Some((state.bucket.unwrap_or_default(), state.options.limits.rate?))
+    }
+
+    fn room_under_cap(&self, now: u64) -> u64 {
+        let cap = self.limits().max_in_flight;
+        cap.map_or(u64::MAX, |cap| {
+            u64::from(cap).saturating_sub(self.in_flight(now))
+        })
+    }
+
+    fn tokens(&self, now: u64) -> u64 {
+        self.bucket()
+            .map_or(u64::MAX, |(bucket, rate)| bucket.tokens(rate, now))
+    }
+
+    /// How many deliveries the cap and the rate of the queue allow.
+    pub fn allowance(&self, now: u64) -> u64 {
+        self.room_under_cap(now).min(self.tokens(now))
+    }
+
+    /// Charges the queue's rate for deliveries.
+    pub fn take_tokens(&mut self, deliveries: usize, now: u64) {
+        if let Some(state) = &mut self.option_state
+            && let Some(rate) = state.options.limits.rate
+            && deliveries > 0
+        {
+            state
+                .bucket
+                .get_or_insert_default()
+                .take(rate, deliveries, now);
+        }
+    }
+
+    /// The next log time after `now` at which the queue, or a group with messages, has a token again.
+    pub(super) fn next_token(&self, now: u64) -> Option<u64> {
+        let of_queue = self
+            .bucket()
+            .and_then(|(bucket, rate)| bucket.empty_until(rate, now));
+        let of_groups = self
+            .messages
+            .throttled()
+            .and_then(|groups| groups.next_deadline(now));
+        of_queue.into_iter().chain(of_groups).min()
+    }
+
+    /// See [`crate::Partition::reached_limit`].
+    pub fn reached_limit(&self, message_group: Option<&str>, now: u64) -> Option<Limit> {
+        if let Some(key) = message_group {
+            if let Messages::Standard(standard) = &self.messages
+                && standard.is_group_full(key, now)
+            {
+                return Some(Limit::MaxInFlightPerGroup);
+            }
+            if self
+                .messages
+                .group_rates()
+                .is_some_and(|rates| rates.tokens(key, now) == 0)
+            {
+                return Some(Limit::RatePerGroup);
+            }
+        }
+        if self.room_under_cap(now) == 0 {
+            return Some(Limit::MaxInFlight);
+        }
+        (self.tokens(now) == 0).then_some(Limit::Rate)
+    }
+
+    /// Whether the caps have room for a tracked message that is not in flight.
+    pub fn may_hide_again(&self, name: PackedName, now: u64) -> bool {
+        let is_group_full = match (self.with(name), self.tracked(name)) {
+            (Messages::Standard(standard), Some(tracked)) => {
+                standard.is_in_full_group(tracked, now)
+            }
+            _ => false,
+        };
+        !is_group_full && self.room_under_cap(now) > 0
+    }
+
+    /// Whether a message is rejected, because its group is new and there are too many with a limit.
+    pub fn rejects_group_of(&self, message: &SendMessage) -> bool {
+        match (&self.messages, &message.message_group) {
+            (Messages::Standard(standard), Some(key)) => standard.rejects_group(key),
+            _ => false,
+        }
+    }
+
+    /// See [`crate::Counts::held`].
+    pub fn held(&self, now: u64) -> u64 {
+        if !self.limits().is_any() {
+            return 0;
+        }
+        let visible: u64 = self
+            .by_priority()
+            .map(|messages| messages.visible(now))
+            .sum();
+        let of_groups = match &self.messages {
+            Messages::Standard(standard) => visible - standard.held_in_groups(now),
+            Messages::Fifo(fifo) => fifo.allowance_at(now).unwrap_or(visible),
+        };
+        visible.saturating_sub(of_groups.min(self.allowance(now)))
+    }
+
+    /// See [`crate::Partition::passed_deadlines`].
+    pub fn passed_deadlines(&self, max: usize, now: u64) -> usize {
+        let passed = self.by_priority().map(|messages| match messages {
+            Messages::Standard(standard) => {
+                let tokens = messages
+                    .throttled()
+                    .map_or(0, |groups| groups.due(now).take(max).count());
+                tokens + standard.tracked().released(now).take(max).count()
+            }
+            Messages::Fifo(fifo) => fifo.with_passed_deadline(now).take(max).count(),
+        });
+        passed.sum::<usize>().min(max)
+    }
+}

@@ -1,0 +1,54 @@
+//! The limits of a standard queue's message groups. They outlast the groups, which `fair/held.rs` applies them to.
+
+use super::Standard;
+use crate::limits::{LIMITED_GROUPS_MAX, Limit};
+use crate::messages::tracked::TrackedMessage;
+use crate::slice::fair::FairGroups;
+use crate::slice::group_rates::GroupRates;
+
+impl Standard {
+    /// Sets the limits, and visits every group.
+    pub fn set_group_limits(&mut self, cap: Option<u32>, rates: Option<GroupRates>) {
+        if let Some(fair) = &mut self.fair {
+            fair.set_limits(cap, rates.as_ref(), self.tracked.advanced_to());
+        }
+        self.group_cap = cap;
+        self.group_rates = rates.map(Box::new);
+    }
+
+    /// The message groups, if there are any and they have a limit.
+    pub fn limited_groups(&self) -> Option<&FairGroups> {
+        self.fair().filter(|fair| fair.is_limited())
+    }
+
+    /// Whether a group with messages is at its cap at `now`, which may be ahead of the last advance.
+    pub fn is_group_full(&self, key: &str, now: u64) -> bool {
+        let slot = self.limited_groups().and_then(|fair| fair.find_slot(key));
+        slot.is_some_and(|slot| self.is_slot_full(slot, now))
+    }
+
+    /// The same for the group of a message.
+    pub fn is_in_full_group(&self, tracked: TrackedMessage, now: u64) -> bool {
+        tracked
+            .fair_group()
+            .is_some_and(|slot| self.is_slot_full(slot, now))
+    }
+
+    fn is_slot_full(&self, slot: u32, now: u64) -> bool {
+        self.limited_groups().is_some_and(|fair| {
+            fair.at(&self.tracked, now).reached_limit(slot) == Some(Limit::MaxInFlightPerGroup)
+        })
+    }
+
+    /// Whether messages of a group are rejected, because it is new and there are too many.
+    pub fn rejects_group(&self, key: &str) -> bool {
+        self.limited_groups()
+            .is_some_and(|fair| fair.len() >= LIMITED_GROUPS_MAX && fair.find_slot(key).is_none())
+    }
+
+    /// The visible messages that the limits of their groups hold.
+    pub fn held_in_groups(&self, now: u64) -> u64 {
+        self.limited_groups()
+            .map_or(0, |fair| fair.at(&self.tracked, now).held_messages())
+    }
+}

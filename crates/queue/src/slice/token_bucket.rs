@@ -1,0 +1,79 @@
+//! A token bucket as one timestamp: the generic cell rate algorithm.
+//!
+//! Time is counted in ticks of 1/COUNT ms, in which a token takes a whole number, so nothing is lost to rounding. A bucket
+//! is therefore valid only with the rate that it was used with.
+
+use crate::coded::fields;
+use crate::limits::Rate;
+
+/// See the module. The default is full.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TokenBucket {
+    full_at_tick: u64,
+}
+
+impl TokenBucket {
+    /// The whole tokens at the log time `now`.
+    pub fn tokens(self, rate: Rate, now: u64) -> u64 {
+        let missing_ticks = self.full_at_tick.saturating_sub(tick(rate, now));
+        u64::from(rate.burst()).saturating_sub(missing_ticks.div_ceil(token_ticks(rate)))
+    }
+
+    /// Takes tokens that the bucket has.
+    pub fn take(&mut self, rate: Rate, tokens: usize, now: u64) {
+        let from = self.full_at_tick.max(tick(rate, now));
+        self.full_at_tick = from.saturating_add(tokens as u64 * token_ticks(rate));
+    }
+
+    /// Log time of the next token, if there is none at `now`.
+    pub fn empty_until(self, rate: Rate, now: u64) -> Option<u64> {
+        let other_tokens = u64::from(rate.burst() - 1) * token_ticks(rate);
+        let token_tick = self.full_at_tick.saturating_sub(other_tokens);
+        Some(token_tick.div_ceil(rate.count().into())).filter(|at| *at > now)
+    }
+
+    /// Log time from which it is full, and need not be stored.
+    pub fn full_at(self, rate: Rate) -> u64 {
+        self.full_at_tick.div_ceil(rate.count().into())
+    }
+}
+
+fn tick(rate: Rate, now: u64) -> u64 {
+    now.saturating_mul(rate.count().into())
+}
+
+fn token_ticks(rate: Rate) -> u64 {
+    u64::from(rate.seconds()) * 1_000
+}
+
+fields! { TokenBucket { full_at_tick } }
+
+#[cfg(test)]
+mod tests {
+    use super::TokenBucket;
+    use crate::command::LATEST_LOG_TIME;
+    use crate::limits::Rate;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn an_emptied_bucket_refills_at_exactly_its_rate(
+            count in prop_oneof![1..10u64, 1..1_000_000u64, Just(1_000_000)],
+            seconds in prop_oneof![1..10u64, Just(86_400)],
+            burst in prop_oneof![1..10u64, Just(1_000_000)],
+            start in prop_oneof![0..1_000u64, Just(LATEST_LOG_TIME)],
+            elapsed_ms in 0..20_000u64,
+        ) {
+            let rate = Rate::parse(&format!("{count}/{seconds}:{burst}")).unwrap();
+            let mut bucket = TokenBucket::default();
+            prop_assert_eq!(bucket.tokens(rate, start), burst);
+            bucket.take(rate, burst as usize, start);
+            let earned = elapsed_ms * count / (seconds * 1_000);
+            prop_assert_eq!(bucket.tokens(rate, start + elapsed_ms), earned.min(burst));
+            let next_token = bucket.empty_until(rate, start).unwrap();
+            for (at, tokens) in [(next_token, 1), (bucket.full_at(rate), burst)] {
+                prop_assert!(bucket.tokens(rate, at - 1) < tokens && bucket.tokens(rate, at) >= tokens);
+            }
+        }
+    }
+}
