@@ -6,8 +6,9 @@ mod forced;
 mod memory;
 mod proposing;
 mod timers;
+mod waking;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -143,6 +144,8 @@ pub struct LeaderTask {
     memory_report_at: Option<Instant>,
     /// When a group with a disk short of space gets its next entry.
     space_entry_at: Instant,
+    /// Queues for which [`Self::advance_if_behind`] has a command under way. Housekeeping forgets those that failed.
+    advancing: BTreeSet<QueueId>,
 }
 
 /// What the task needs of its node.
@@ -241,6 +244,7 @@ impl LeaderTask {
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
             memory_report_at: None,
             space_entry_at: Instant::now(),
+            advancing: BTreeSet::new(),
         };
         (handle, task.run(stop))
     }
@@ -458,8 +462,8 @@ impl LeaderTask {
             self.answer_without_messages(call, now_ms);
         }
         for queue in self.long_polls.take_due(now_ms) {
-            self.grant(queue);
-            self.refresh_deadline(queue);
+            self.wake(queue);
+            self.advance_if_behind(queue, now_ms);
         }
         if now >= self.housekeeping_at || self.timers_at().is_some_and(|at| at <= Instant::now()) {
             self.run_timers(now);
@@ -471,6 +475,7 @@ impl LeaderTask {
             let since = now - std::mem::replace(&mut self.last_housekeeping, now);
             self.housekeeping_at = now + until_tick(HOUSEKEEPING_INTERVAL);
             self.long_polls.remove_abandoned();
+            self.advancing.clear();
             self.wake_relay_if_needed();
             self.pending_deliveries.prune(now);
             self.report_busy_queues(since, now_ms);

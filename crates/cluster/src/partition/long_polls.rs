@@ -95,6 +95,11 @@ impl LongPolls {
         parked.is_some_and(|parked| !parked.polls.is_empty())
     }
 
+    /// How many grants of this queue are under way.
+    pub fn granting(&self, queue: QueueId) -> usize {
+        self.queues.get(&queue).map_or(0, |parked| parked.granting)
+    }
+
     /// How many polls wait.
     pub fn len(&self) -> usize {
         self.ends.len()

@@ -59,6 +59,8 @@ enum Stall {
     Quota,
     #[error("the endpoint's buffer is full")]
     BufferFull,
+    #[error("the queue is at its limit of message groups")]
+    TooManyGroups,
     #[error("a published message cannot be read")]
     Unreadable,
     #[error("an encryption key is unavailable")]
@@ -214,7 +216,8 @@ impl Lane<'_> {
                 self.note_taken(to, &batch);
                 Ok(())
             }
-            Reply::AtCapacity => Err(Stall::BufferFull),
+            Reply::AtCapacity if is_buffer => Err(Stall::BufferFull),
+            Reply::AtCapacity => Err(Stall::TooManyGroups),
             Reply::TakesNoSends => {
                 let (queue, partition) = (to.queue, to.partition);
                 self.view

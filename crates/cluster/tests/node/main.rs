@@ -12,6 +12,7 @@ mod forced;
 mod formats;
 mod full_disks;
 mod health;
+mod held_polls;
 mod journals;
 mod large_batches;
 mod largest_groups;

@@ -1,7 +1,9 @@
 //! Decides about each call that arrives: refused, proposed, parked or answered at once.
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Counts, FormatLevel, Operation, QueueId, QueueKind, Reply, batch_weight};
+use hikyaku_queue::{
+    Counts, FormatLevel, Operation, QueueId, QueueKind, Reply, SendMessage, batch_weight,
+};
 use tokio::time::Instant;
 
 use super::LeaderTask;
@@ -12,9 +14,6 @@ use crate::state_machines::PartitionMachine;
 
 /// A queue with fewer messages in a partition takes deliveries even when memory is short.
 const SHORT_QUEUE_MESSAGES: u64 = 1_000;
-
-/// How long the notified probes have to receive before others are notified, in log time.
-const NOTIFY_AGAIN_MS: u64 = 20;
 
 impl LeaderTask {
     pub(super) fn admit(&mut self, mut call: Call) {
@@ -129,7 +128,10 @@ impl LeaderTask {
     /// messages and hands them out.
     fn admit_send(&mut self, call: Call) {
         let queue = call.command.queue;
-        let mut coming = self.visible_at_once(&call);
+        let mut coming = match self.long_polls.has_waiting(queue) {
+            true => self.visible_at_once(&call),
+            false => 0,
+        };
         self.enqueue(call);
         while coming > 0
             && self.long_polls.next_receives(queue)
@@ -142,28 +144,35 @@ impl LeaderTask {
         }
     }
 
-    /// How many messages of a send can certainly be received as soon as it is applied. In a FIFO queue none
-    /// is certain, since its message group may be locked. In a paused queue there is none.
+    /// How many messages of a send can be expected to be receivable as soon as it is applied. In a FIFO queue none
+    /// can, since its message group may be locked. In a paused queue, or at a limit, there is none.
     fn visible_at_once(&self, call: &Call) -> usize {
-        let delay_ms = self.group.with_machine(|machine| {
+        let queue = call.command.queue;
+        self.group.with_machine(|machine| {
+            let machine = &machine.0;
             let descriptor = machine
-                .0
-                .descriptor(call.command.queue)
+                .descriptor(queue)
                 .filter(|it| it.kind == QueueKind::Standard && !it.paused.queue);
-            descriptor.map(|it| it.delay_ms)
-        });
-        // Without a descriptor the send itself has to wait.
-        match (&call.command.operation, delay_ms) {
-            (Operation::Send { messages }, Some(delay_ms)) => {
-                let delays = messages.iter().map(|it| it.delay_ms.unwrap_or(delay_ms));
-                delays.filter(|delay_ms| *delay_ms == 0).count()
+            let is_limited = machine.limits(queue).is_any();
+            let is_free = |message: &&SendMessage| {
+                let group = message.message_group.as_deref();
+                !is_limited || machine.reached_limit(queue, group, self.now_ms()).is_none()
+            };
+            // Without a descriptor the send itself has to wait.
+            match (&call.command.operation, descriptor.map(|it| it.delay_ms)) {
+                (Operation::Send { messages }, Some(delay_ms)) => {
+                    let free = messages.iter().filter(is_free);
+                    free.filter(|message| message.delay_ms.unwrap_or(delay_ms) == 0)
+                        .count()
+                }
+                (Operation::Deliver(deliver), Some(0)) => {
+                    let messages = deliver.messages.iter().map(|(_, message)| message);
+                    let free = messages.filter(is_free);
+                    free.filter(|message| message.delay_ms.is_none()).count()
+                }
+                _ => 0,
             }
-            (Operation::Deliver(deliver), Some(0)) => {
-                let delays = deliver.messages.iter().map(|(_, message)| message.delay_ms);
-                delays.filter(Option::is_none).count()
-            }
-            _ => 0,
-        }
+        })
     }
 
     /// What is too scarce for the messages of a call, if anything.
@@ -266,12 +275,13 @@ impl LeaderTask {
         }
         self.park_or_answer(call, now_ms);
         if candidate {
-            self.grant(queue);
+            self.grant(queue, now_ms);
         }
     }
 
     pub(super) fn park_or_answer(&mut self, call: Call, now_ms: u64) {
         let queue = call.command.queue;
+        self.advance_if_behind(queue, now_ms);
         match call.wait_until {
             Some(until) if !self.is_cancelled(&call) && until > Instant::now() => {
                 let owner = self.owner_of(queue);
@@ -283,51 +293,9 @@ impl LeaderTask {
                     return call.refuse(SubmitError::Overloaded);
                 }
                 self.long_polls.park(call, owner, until);
-                self.refresh_deadline(queue);
+                self.refresh_deadline(queue, now_ms);
             }
             _ => self.answer_without_messages(call, now_ms),
         }
-    }
-
-    pub(super) fn refresh_deadline(&mut self, queue: QueueId) {
-        let now_ms = self.now_ms();
-        let deadline = self
-            .group
-            .with_machine(|machine| machine.0.next_deadline(queue, now_ms));
-        self.long_polls.set_deadline(queue, deadline);
-    }
-
-    /// Proposes parked polls while the queue has messages and more grants are allowed. Of the probes as many
-    /// are notified as there are messages, and more if the messages are still there a little later.
-    pub(super) fn grant(&mut self, queue: QueueId) {
-        let now_ms = self.now_ms();
-        let mut told = 0;
-        while let Some(visible) = self.candidates(queue, now_ms)
-            && told < visible
-        {
-            let Some(call) = self.long_polls.grant(queue) else {
-                break;
-            };
-            if call.is_probe() {
-                told += 1;
-                call.answer_empty(now_ms);
-                self.long_polls.notified(queue);
-            } else {
-                self.enqueue(call);
-            }
-        }
-        if told > 0 && self.long_polls.has_queue(queue) {
-            self.long_polls
-                .notify_again(queue, now_ms + NOTIFY_AGAIN_MS);
-        }
-    }
-
-    /// How many messages of a queue are visible, if one may be handed out.
-    fn candidates(&self, queue: QueueId, now_ms: u64) -> Option<u64> {
-        self.group.with_machine(|machine| {
-            let counts = machine.0.counts(queue, now_ms)?;
-            let candidate = machine.0.has_candidate(queue, now_ms);
-            candidate.then_some(counts.visible.max(1))
-        })
     }
 }

@@ -45,6 +45,9 @@ impl LeaderTask {
             | Operation::Abandon { .. }
             | Operation::Discard { .. }
             | Operation::Replay(_) => self.relay.notify_one(),
+            Operation::AskEmpty => {
+                self.advancing.remove(&queue);
+            }
             Operation::PutDescriptor(_) => self.wake_relay_if_needed(),
             _ => {}
         }
@@ -77,8 +80,7 @@ impl LeaderTask {
             self.long_polls.granted(queue, found);
         }
         if self.long_polls.has_queue(queue) {
-            self.grant(queue);
-            self.refresh_deadline(queue);
+            self.wake(queue);
         }
     }
 
@@ -115,7 +117,7 @@ impl LeaderTask {
                 self.expirations.add(reason, messages);
             }
         }
-        for queue in effects.receivable {
+        for &queue in &effects.receivable {
             if !self.long_polls.has_queue(queue) {
                 continue;
             }
@@ -125,12 +127,12 @@ impl LeaderTask {
                     call.answer(Reply::QueueGone, now_ms);
                 }
             } else {
-                self.grant(queue);
+                self.wake(queue);
             }
         }
         for queue in effects.deadline_changed {
-            if self.long_polls.has_queue(queue) {
-                self.refresh_deadline(queue);
+            if self.long_polls.has_queue(queue) && !effects.receivable.contains(&queue) {
+                self.wake(queue);
             }
         }
     }

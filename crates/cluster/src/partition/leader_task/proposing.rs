@@ -99,16 +99,17 @@ impl LeaderTask {
 
     /// Whether a call may wait a little for others. Only a delete of a standard queue may, and only while
     /// consumers wait for the queue's messages: its own consumer would get none at once. A delete of a FIFO
-    /// queue also unlocks a message group.
+    /// queue also unlocks a message group, and one at a cap releases a held message.
     fn may_linger(&self, call: &Call) -> bool {
         let queue = call.command.queue;
-        let is_standard = |machine: &PartitionMachine| {
+        let releases_nothing = |machine: &PartitionMachine| {
             let descriptor = machine.0.descriptor(queue);
             descriptor.is_some_and(|it| it.kind == QueueKind::Standard)
+                && (!machine.0.limits(queue).is_any() || machine.0.held(queue, self.now_ms()) == 0)
         };
         matches!(call.command.operation, Operation::Delete { .. })
             && self.long_polls.has_waiting(queue)
-            && self.group.with_machine(is_standard)
+            && self.group.with_machine(releases_nothing)
     }
 }
 
