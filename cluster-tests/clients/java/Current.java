@@ -217,6 +217,30 @@ class Current {
         is(1000, SQS.deleteMessageBatch(request -> request.queueUrl(url).entries(deletes)).successful().size());
     }
 
+    static void limit(String name, String value, int allowed) {
+        var options = Map.of("Hikyaku." + name, value);
+        String url = SQS.createQueue(request -> request.queueName(name).attributesWithStrings(options)).queueUrl();
+        for (String group : List.of("a", "a", "b")) {
+            SQS.sendMessage(request -> request.queueUrl(url).messageBody(group).messageGroupId(group));
+        }
+        is(allowed, bodies(url).size());
+        var held = SQS.getQueueAttributes(request -> request.queueUrl(url).attributeNamesWithStrings("Hikyaku.HeldMessages"));
+        is(Map.of("Hikyaku.HeldMessages", String.valueOf(3 - allowed)), held.attributesAsStrings());
+    }
+
+    static void flowControl() {
+        limit("MaxInFlight", "1", 1);
+        limit("MaxInFlightPerGroup", "1", 2);
+        limit("Rate", "1/3600", 1);
+        limit("RatePerGroup", "1/3600", 2);
+        var tags = Map.of("Hikyaku.DeduplicationSeconds", "3600");
+        String url = SQS.createQueue(request -> request.queueName("deduplicated").tags(tags)).queueUrl();
+        for (String body : List.of("first", "second")) {
+            SQS.sendMessage(request -> request.queueUrl(url).messageBody(body).messageDeduplicationId("d"));
+        }
+        is(List.of("first"), bodies(url));
+    }
+
     public static void main(String[] arguments) throws Exception {
         messages();
         groups();
@@ -226,6 +250,7 @@ class Current {
         options();
         fifoOptions();
         largeBatches();
+        flowControl();
         System.out.println(checks + " checks");
     }
 }

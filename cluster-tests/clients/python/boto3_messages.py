@@ -278,3 +278,24 @@ class LargeBatches(Suite):
         changes = [{**handle, "VisibilityTimeout": 60} for handle in handles]
         self.assertEqual(len(sqs.change_message_visibility_batch(QueueUrl=url, Entries=changes)["Successful"]), 1000)
         self.assertEqual(len(sqs.delete_message_batch(QueueUrl=url, Entries=handles)["Successful"]), 1000)
+
+
+class FlowControl(Suite):
+    def test_each_limit_holds_messages_until_its_tag_is_removed(self):
+        for name, value, allowed in [("Hikyaku.MaxInFlight", "1", 1), ("Hikyaku.MaxInFlightPerGroup", "1", 2),
+                                     ("Hikyaku.Rate", "1/3600", 1), ("Hikyaku.RatePerGroup", "1/3600", 2)]:
+            with self.subTest(name):
+                url = sqs.create_queue(QueueName=fresh_name(), tags={name: value})["QueueUrl"]
+                for group in "aab":
+                    send(url, group, MessageGroupId=group)
+                self.assertEqual(len(receive(url)), allowed)
+                self.assertEqual(attributes_of(url, name, "Hikyaku.HeldMessages"),
+                                 {name: value, "Hikyaku.HeldMessages": str(3 - allowed)})
+                sqs.untag_queue(QueueUrl=url, TagKeys=[name])
+                self.assertEqual(len(receive(url)), 3 - allowed)
+
+    def test_a_standard_queue_deduplicates(self):
+        url = fresh_queue(**{"Hikyaku.DeduplicationSeconds": "3600"})
+        first, second = (send(url, body, MessageDeduplicationId="d") for body in ("first", "second"))
+        self.assertEqual(first["MessageId"], second["MessageId"])
+        self.assertEqual([message["Body"] for message in receive(url)], ["first"])

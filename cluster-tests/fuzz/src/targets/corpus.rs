@@ -51,7 +51,7 @@ pub fn json() -> Vec<Vec<u8>> {
         |id: usize| format!(r#"{{"Id":"e{id}","ReceiptHandle":"AQEB","VisibilityTimeout":{id}}}"#);
     let entries = [1, 2, 3].map(entry).join(",");
     #[rustfmt::skip] // a table
-    let requests: [(Action, u8, String); 37] = [
+    let requests: [(Action, u8, String); 38] = [
         (Action::AddPermission, STANDARD, about(r#""Label":"l","AWSAccountIds":["111111111111"],"Actions":["SendMessage","*"]"#)),
         (Action::ChangeMessageVisibility, STANDARD, about(r#""ReceiptHandle":"AQEB","VisibilityTimeout":0"#)),
         (Action::ChangeMessageVisibilityBatch, STANDARD, about(&format!(r#""Entries":[{entries}]"#))),
@@ -85,6 +85,7 @@ pub fn json() -> Vec<Vec<u8>> {
         (Action::SetQueueAttributes, FIFO, about(r#""Attributes":{"ContentBasedDeduplication":"true"}"#)),
         (Action::SetQueueAttributes, STANDARD, about(r#""Attributes":{"Hikyaku.Backoff":"{\"maxSeconds\": 900,\"minSeconds\":\"2\"}"}"#)),
         (Action::CreateQueue, STANDARD, r#"{"QueueName":"o","Attributes":{"Hikyaku.Priorities":"True","Hikyaku.OnExpiry":"Drop","Hikyaku.MaximumDelaySeconds":"31622400","Hikyaku.HistorySeconds":"60"}}"#.to_owned()),
+        (Action::CreateQueue, STANDARD, r#"{"QueueName":"f","Attributes":{"Hikyaku.MaxInFlightPerGroup":"5"},"tags":{"Hikyaku.Rate":"100/060:20"}}"#.to_owned()),
         (Action::SendMessage, OPTIONS, about(r#""MessageBody":"m","DelaySeconds":86400,"MessageAttributes":{"Hikyaku.Priority":{"DataType":"Number","StringValue":"3"},"Hikyaku.TtlSeconds":{"DataType":"Number.int","StringValue":"6e1"}}"#)),
         (Action::ReceiveMessage, OPTIONS, about(r#""MessageSystemAttributeNames":["Hikyaku.ReplayOf","All","Hikyaku.DeadLetterReason"]"#)),
         (Action::TagQueue, STANDARD, about(r#""Tags":{"a":"1","b":""}"#)),

@@ -1,12 +1,12 @@
 //! Seeds for the metadata machine: the commands that compare before they change.
 
 use hikyaku_metadata::{
-    Change, ChangeAccessKey, Command, Conditional, CreateAccessKey, CreateRestrictedKey,
-    CreateTenant, CreateToken, DeleteToken, IdempotencyKey, KeyRestrictions, Limit, Precondition,
-    ProvisionTenant, ReplaceReplay, Resource, RestrictAccessKey, SetPlan, SetTenantState,
-    SettingsPatch, TenantState, TokenDigest, TokenRole, UpdatePlan, UpdateTenant,
+    Attributes, Change, ChangeAccessKey, ChangeOptions, Command, Conditional, CreateAccessKey,
+    CreateRestrictedKey, CreateTenant, CreateToken, DeleteToken, IdempotencyKey, KeyRestrictions,
+    Limit, Precondition, ProvisionTenant, ReplaceReplay, Resource, RestrictAccessKey, SetPlan,
+    SetTenantState, SettingsPatch, TenantState, TokenDigest, TokenRole, UpdatePlan, UpdateTenant,
 };
-use hikyaku_queue::QueueId;
+use hikyaku_queue::{QueueId, QueueOptions};
 
 /// Uses an idempotency key and changes nothing else.
 pub fn keyed(key: u128) -> Conditional {
@@ -20,7 +20,7 @@ pub fn keyed(key: u128) -> Conditional {
     }
 }
 
-/// The life of each kind of resource, and a replay's order. Each command comes twice.
+/// The life of each kind of resource, a replay's order, and an option with its tag. Each command comes twice.
 pub fn commands(tenant: CreateTenant, key: CreateAccessKey) -> Vec<Command> {
     let resources = [of_tenant(tenant), of_key(key), of_plan(), of_token()];
     let changes = (1..).zip(resources).map(|(number, (resource, changes))| {
@@ -39,8 +39,18 @@ pub fn commands(tenant: CreateTenant, key: CreateAccessKey) -> Vec<Command> {
         current: None,
         order: Some(vec![1]),
     });
+    let mut attributes = Attributes::default();
+    attributes
+        .tagged
+        .set(QueueOptions::RATE, Some("1/1".into()));
+    let options = Command::ChangeOptions(ChangeOptions {
+        queue: QueueId(1),
+        revision: 2,
+        attributes,
+        tags: [("Hikyaku.Rate".into(), "1/1".into())].into(),
+    });
     changes
-        .chain([replay])
+        .chain([replay, options])
         .flat_map(|command| [command.clone(), command])
         .collect()
 }

@@ -25,6 +25,7 @@ use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::message::{CheckedMessage, QueueFacts};
 use hikyaku_sqs::move_task::{MoveRate, TaskHandle};
 use hikyaku_sqs::queue_attributes::QueueAttributes;
+use hikyaku_sqs::queue_attributes::option_tags;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName;
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::request::{Envelope, Request};
@@ -174,6 +175,8 @@ fn act(action: Action, request: &Request<'_>, facts: QueueFacts) -> Result<u32, 
             let url = format!("http://h/000000000000/{}", request.name);
             answered(action, &CreateQueueResponse { queue_url: url });
             created(&request.name, &request.attributes);
+            let by_tags = option_tags::changes_of(request.tags.as_map())?;
+            created(&request.name, &request.attributes.with(&by_tags)?);
             request.check_existing(&request.attributes, request.tags.as_map())?;
             magnitude(request.tags.as_map().len())
         }
@@ -303,6 +306,8 @@ fn sent(message: &CheckedMessage<'_>, facts: QueueFacts) -> SendMessageResponse 
 fn created(name: &QueueName, attributes: &QueueAttributes) {
     let backoff = attributes.options().backoff.map(|it| it.to_string());
     assert_eq!(backoff, attributes.value(QueueAttributeName::Backoff));
+    let has_rate = attributes.get(QueueAttributeName::Rate).is_some();
+    assert_eq!(attributes.options().limits.rate.is_some(), has_rate);
     let pairs = attributes.to_pairs();
     let pairs = pairs
         .iter()

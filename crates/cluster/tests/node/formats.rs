@@ -119,6 +119,8 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let of_topic = metadata::TopicError::Queue(rejected.into());
     assert_eq!(update.await, Err(ControlError::Refused(of_topic)));
     assert_eq!(set.await, Err(ControlError::Refused(rejected.into())));
+    let rejected = metadata::AttributeError::RequiresLevel(Feature::OptionTags.level());
+    assert_eq!(late.check_option_tags().await, Err(rejected));
 
     check_conditions_before_finalizing(&late).await;
 

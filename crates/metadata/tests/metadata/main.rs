@@ -10,6 +10,7 @@ mod conditional;
 mod encodings;
 mod encryption;
 mod fixtures;
+mod flow_control;
 mod formats;
 mod harness;
 mod model;

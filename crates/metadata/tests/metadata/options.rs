@@ -10,14 +10,14 @@ use crate::harness::{Cluster, SECOND, create, delay};
 
 const QUEUE: QueueId = QueueId(1);
 
-fn at_level(formats: FormatLevel) -> Cluster {
+pub fn at_level(formats: FormatLevel) -> Cluster {
     let mut cluster = Cluster::founded();
     let known_by = cluster.metadata.members().collect();
     cluster.ask(0, Command::RaiseFormats(RaiseFormats { formats, known_by }));
     cluster
 }
 
-fn option(tag: ExtensionTag, value: &str) -> Attributes {
+pub fn option(tag: ExtensionTag, value: &str) -> Attributes {
     let mut attributes = Attributes::default();
     attributes.tagged.set(tag, Some(value.into()));
     attributes
