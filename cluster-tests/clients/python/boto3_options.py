@@ -38,13 +38,18 @@ def bodies(messages):
     return [message["Body"] for message in messages]
 
 
+def run_example(name):
+    """The output of the Python example on a page of the manual."""
+    page = (Path(__file__).resolve().parents[3] / name).read_text()
+    [example] = re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
+    environment = {**os.environ, "AWS_ENDPOINT_URL": ENDPOINT}
+    return subprocess.check_output([sys.executable, "-c", example], env=environment, text=True, timeout=50)
+
+
 class Options(Suite):
-    def test_the_example_of_the_manual(self):
-        page = (Path(__file__).resolve().parents[3] / "docs/options.md").read_text()
-        [example] = re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
-        environment = {**os.environ, "AWS_ENDPOINT_URL": ENDPOINT}
-        output = subprocess.check_output([sys.executable, "-c", example], env=environment, text=True, timeout=50)
-        self.assertEqual(output, "urgent\n")
+    def test_the_examples_of_the_manual(self):
+        self.assertEqual(run_example("docs/flow-control.md"), "6\n")
+        self.assertEqual(run_example("docs/options.md"), "urgent\n")
         self.assertEqual(attributes_of(sqs.get_queue_url(QueueName="jobs")["QueueUrl"], DELAYED), {DELAYED: "1"})
 
     def test_higher_priorities_come_first_with_their_attribute(self):
