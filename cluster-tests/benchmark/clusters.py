@@ -92,7 +92,8 @@ class Hikyaku(Cluster):
         self.router_port, admin_port, *ports = free_ports(2 + 2 * NODES)
         self.admin = admin = f"127.0.0.1:{admin_port}"
         peers = [f"127.0.0.1:{port}" for port in ports[NODES:]]
-        common: Command = [self.tools.hikyaku, "server", "--cluster-peers", ",".join(peers)]
+        self.node_ports = ports[:NODES]
+        self.server_command: Command = [self.tools.hikyaku, "server", "--cluster-peers", ",".join(peers)]
         for node, peer in enumerate(peers):
             flags = [
                 "--listen",
@@ -102,13 +103,17 @@ class Hikyaku(Cluster):
                 *self.security_flags(is_router=False),
             ]
             flags += ["--admin-listen", admin] if node == 0 else []
-            self.start_server(f"node{node}", [*common, *flags, "--data-dir", self.directory / f"node{node}"], {})
-        flags = ["--roles", "router", "--listen", f"127.0.0.1:{self.router_port}", *self.security_flags(is_router=True)]
-        self.start_server("router", [*common, *flags], {})
+            flags += ["--data-dir", self.directory / f"node{node}"]
+            self.start_server(f"node{node}", [*self.server_command, *flags], {})
+        self.start_router("router", self.router_port)
         wait_until(self.is_ready, self.servers)
         time.sleep(LEADER_BALANCING_SECONDS)
         build = json.loads(self.administer("version", "--output", "json"))
         return f"{build['version']} (commit `{build['commit'] or 'unknown'}`)"
+
+    def start_router(self, name: str, port: int) -> None:
+        flags = ["--roles", "router", "--listen", f"127.0.0.1:{port}", *self.security_flags(is_router=True)]
+        self.start_server(name, [*self.server_command, *flags], {})
 
     def security_flags(self, is_router: bool) -> Command:
         return ["--auth-accept-any-credentials", "true"]

@@ -1,0 +1,58 @@
+"""SQS calls, for the loads that `hikyaku bench` cannot generate."""
+
+import http.client
+import json
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from typing import Any
+
+from clusters import Hikyaku
+from processes import BenchmarkError
+
+CONNECTIONS = 16
+
+Call = Callable[[str, dict[str, Any]], dict[str, Any]]
+
+
+@contextmanager
+def connect(port: int) -> Iterator[Call]:
+    """A persistent connection to a local port."""
+    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+
+        def call(action: str, parameters: dict[str, Any]) -> dict[str, Any]:
+            headers = {"content-type": "application/x-amz-json-1.0", "x-amz-target": f"AmazonSQS.{action}"}
+            connection.request("POST", "/", json.dumps(parameters).encode(), headers)
+            response = connection.getresponse()
+            result = dict(json.loads(response.read() or "{}"))
+            if response.status != 200 or result.get("Failed"):
+                raise BenchmarkError(f"{action} returned status {response.status}: {result}")
+            return result
+
+        yield call
+
+
+def in_parallel(cluster: Hikyaku, count: int, work: Callable[[Call, int], None]) -> None:
+    """Runs `work` for each number below `count`, on persistent connections."""
+
+    def share(first: int) -> None:
+        with connect(cluster.router_port) as call:
+            for number in range(first, count, CONNECTIONS):
+                work(call, number)
+
+    with ThreadPoolExecutor(CONNECTIONS) as pool:
+        list(pool.map(share, range(CONNECTIONS)))
+
+
+def once(cluster: Hikyaku, action: str, parameters: dict[str, Any]) -> dict[str, Any]:
+    return dict(json.loads(cluster.call(action, parameters)))
+
+
+def create(cluster: Hikyaku, name: str, attributes: dict[str, str]) -> str:
+    parameters = {"QueueName": name, "Attributes": {"Hikyaku.Spread": "1", **attributes}}
+    return str(once(cluster, "CreateQueue", parameters)["QueueUrl"])
+
+
+def count(cluster: Hikyaku, url: str, attribute: str) -> int:
+    response = once(cluster, "GetQueueAttributes", {"QueueUrl": url, "AttributeNames": [attribute]})
+    return int(response["Attributes"][attribute])
