@@ -55,7 +55,9 @@ use fake_server::Mistake;
 use queue_owners::DeadLetterOwner;
 use queues::Kind;
 use runner::{Case, Expected, Outcome};
-use scenarios::{connectivity, large_state, limits, outage, power, recovery, relay, slowness};
+use scenarios::{
+    connectivity, flow_control, large_state, limits, outage, power, recovery, relay, slowness,
+};
 use site::Topology;
 
 /// The limit on messages also bounds deliveries from topics, which would otherwise exceed the simulated log's small entries.
@@ -216,6 +218,11 @@ const CASES: &[Case] = &[
     Case {
         name: "scenario_an_outage_of_three_days_shifts_no_due_time",
         run: outage::three_days,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_caps_and_rates_wake_long_polls_and_outlast_a_leader",
+        run: flow_control::run,
         expected: Expected::Kept,
     },
     Case {

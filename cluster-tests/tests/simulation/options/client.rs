@@ -17,6 +17,9 @@ pub const DEADLINE: Duration = Duration::from_secs(90);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// Well below the connections' timeout.
+const LONG_POLL_SECONDS: u64 = 2;
+
 /// A clone has a connection of its own.
 pub struct Client {
     pub operator: Operator,
@@ -29,7 +32,7 @@ pub struct Client {
 #[derive(Debug, Clone, Default)]
 pub struct Message {
     pub body: String,
-    /// Only on FIFO queues and topics.
+    /// Only on queues and topics that deduplicate.
     pub group: Option<String>,
     pub delay_seconds: u64,
     pub priority: Option<u8>,
@@ -102,7 +105,9 @@ impl Client {
 
     /// Creates a queue; a FIFO queue of many partitions if its name says so. Returns its URL.
     pub async fn create_queue(&mut self, name: &str, mut attributes: Value) -> String {
-        attributes["VisibilityTimeout"] = json!(VISIBILITY_TIMEOUT.as_secs().to_string());
+        if attributes["VisibilityTimeout"].is_null() {
+            attributes["VisibilityTimeout"] = json!(VISIBILITY_TIMEOUT.as_secs().to_string());
+        }
         if name.ends_with(".fifo") {
             attributes["FifoQueue"] = json!("true");
             attributes["DeduplicationScope"] = json!("messageGroup");
@@ -131,8 +136,8 @@ impl Client {
         }
     }
 
-    /// Sends a batch to a FIFO queue until it is acknowledged.
-    pub async fn send_fifo(&mut self, url: &str, messages: &[Message]) {
+    /// Sends a batch to a queue that deduplicates, until it is acknowledged.
+    pub async fn send_deduplicated(&mut self, url: &str, messages: &[Message]) {
         let mut retry = Retry::new(url);
         while let Err(error) = self.send(url, messages).await {
             retry.after(error).await;
@@ -140,9 +145,23 @@ impl Client {
     }
 
     pub async fn receive(&mut self, url: &str, max: usize) -> anyhow::Result<Vec<Received>> {
+        self.poll(url, max, 0).await
+    }
+
+    pub async fn long_poll(&mut self, url: &str, max: usize) -> anyhow::Result<Vec<Received>> {
+        self.poll(url, max, LONG_POLL_SECONDS).await
+    }
+
+    async fn poll(
+        &mut self,
+        url: &str,
+        max: usize,
+        wait_seconds: u64,
+    ) -> anyhow::Result<Vec<Received>> {
         let request = json!({
             "QueueUrl": url,
             "MaxNumberOfMessages": max,
+            "WaitTimeSeconds": wait_seconds,
             "MessageSystemAttributeNames": ["All", "Hikyaku.DeadLetterReason", "Hikyaku.ReplayOf"],
         });
         let response = self.call("ReceiveMessage", &request).await?;

@@ -2,6 +2,7 @@
 
 pub mod client;
 mod ledger;
+pub mod limited;
 pub mod replays;
 pub mod timed;
 pub mod workload;

@@ -57,7 +57,7 @@ impl History {
     /// Sends these messages with a pause after each batch, and then consumes them. Only the history has them afterwards.
     pub async fn append(&mut self, client: &mut Client, numbers: Range<usize>, pause: Duration) {
         for batch in messages(numbers.clone()).chunks(BATCH) {
-            client.send_fifo(&self.url, batch).await;
+            client.send_deduplicated(&self.url, batch).await;
             sleep(pause).await;
         }
         let numbers: Vec<usize> = numbers.collect();

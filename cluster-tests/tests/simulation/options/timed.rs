@@ -61,7 +61,7 @@ impl TimedQueue {
     pub async fn send(&self, client: &mut Client, messages: &[Message]) {
         self.ledger().sending(messages, client.now());
         if self.is_fifo() {
-            client.send_fifo(&self.url, messages).await;
+            client.send_deduplicated(&self.url, messages).await;
         } else if client.send(&self.url, messages).await.is_err() {
             return;
         }

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all, join3};
+use futures_util::future::{join, join_all, join4};
 use hikyaku_queue::SHORT_DELAY_MAX_MS;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use super::client::{Client, Message, Retry};
 use super::ledger::SHORT_TTL_SECONDS;
+use super::limited::{LimitedQueue, Limits, numbered};
 use super::replays::{Archive, History, consume};
 use super::timed::{ABANDONED, RETRIED, TimedQueue};
 use crate::runner::FIRED;
@@ -43,6 +44,11 @@ const ARCHIVE: usize = 64;
 const SUBSCRIPTIONS: usize = 2;
 const SUBSCRIBE_PAUSE: Duration = Duration::from_secs(6);
 
+/// Of the queue with limits: its messages, their groups, and how long each of its consumers keeps a message.
+const LIMITED: usize = 45;
+const LIMITED_GROUPS: usize = 3;
+const HOLDS_MS: [u64; 3] = [0, 200, 1_200];
+
 /// A run whose long delays have yet to end.
 pub struct Scheduled(Client, Vec<TimedQueue>);
 
@@ -53,7 +59,8 @@ pub async fn run(client: Client, seed: u64) -> Scheduled {
     let queues = [("timed", standard_drops), ("timed.fifo", !standard_drops)];
     let queues = queues.map(|(name, drops)| timed(client.clone(), name, drops, rng.random()));
     let replays = (history(client.clone()), archive(client.clone()));
-    let (queues, (), ()) = join3(join_all(queues), replays.0, replays.1).await;
+    let limited = limited(client.clone(), rng.random_bool(0.3));
+    let (queues, (), (), ()) = join4(join_all(queues), replays.0, replays.1, limited).await;
     Scheduled(client, queues)
 }
 
@@ -140,6 +147,41 @@ fn draw(rng: &mut StdRng, number: usize, is_fifo: bool, now: Duration) -> Messag
     message.body.push_str(ending);
     message.ttl_seconds = ttl_seconds;
     message
+}
+
+/// Every message is sent twice, and the consumers ask for more than the limits allow.
+async fn limited(mut client: Client, is_fifo: bool) {
+    let limits = |in_flight, per_second| Limits {
+        in_flight,
+        per_second,
+    };
+    let (name, of_queue, of_group) = match is_fifo {
+        true => ("limited.fifo", Limits::default(), limits(None, Some(1))),
+        false => (
+            "limited",
+            limits(Some(4), Some(3)),
+            limits(Some(2), Some(2)),
+        ),
+    };
+    let queue = LimitedQueue::create(&mut client, name, of_queue, of_group, TOLERANCE).await;
+    let mut sender = client.clone();
+    let producer = async {
+        for batch in numbered(0..LIMITED, LIMITED_GROUPS).chunks(BATCH) {
+            queue.send(&mut sender, batch).await;
+            sleep(SEND_PAUSE).await;
+            queue.send(&mut sender, batch).await;
+        }
+    };
+    let consumers = HOLDS_MS.map(async |hold_ms| {
+        let (mut client, mut retry) = (client.clone(), Retry::new(name));
+        while queue.consumed() < LIMITED {
+            queue
+                .consume(&mut client, 3, Duration::from_millis(hold_ms))
+                .await;
+            retry.after("messages are withheld").await;
+        }
+    });
+    join(producer, join_all(consumers)).await;
 }
 
 async fn history(mut client: Client) {

@@ -7,6 +7,7 @@
 pub mod connectivity;
 mod driver;
 mod fanouts;
+pub mod flow_control;
 mod histories;
 pub mod large_state;
 pub mod limits;

@@ -1,0 +1,171 @@
+//! A queue with caps, rates and deduplication, whose consumers check each delivery against them.
+//!
+//! A call takes effect between its start and its end, so every check uses the bound that favours the server. The
+//! reference model checks the same entries exactly, in log time.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::client::{Client, Message, Received};
+use crate::queues::VISIBILITY_TIMEOUT;
+
+/// The limits of a queue, or of each of its groups.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Limits {
+    pub in_flight: Option<usize>,
+    /// Also the burst.
+    pub per_second: Option<u32>,
+}
+
+/// The queue, and what its consumers have seen.
+pub struct LimitedQueue {
+    url: String,
+    of_queue: Limits,
+    of_group: Limits,
+    /// How far the cluster's clocks may be from the true time.
+    tolerance: Duration,
+    deliveries: RefCell<Vec<Delivery>>,
+    /// The bodies that a consumer has begun to delete.
+    consumed: RefCell<BTreeSet<String>>,
+    /// Message ids by body, which is the deduplication id.
+    ids: RefCell<BTreeMap<String, String>>,
+}
+
+#[derive(Debug)]
+struct Delivery {
+    body: String,
+    group: Option<String>,
+    call: Range<Duration>,
+}
+
+/// Messages with these numbers as their bodies, which take turns among `groups` groups.
+pub fn numbered(numbers: Range<usize>, groups: usize) -> Vec<Message> {
+    let message = |number: usize| Message {
+        body: number.to_string(),
+        group: Some(format!("g{}", number % groups)),
+        ..Message::default()
+    };
+    numbers.map(message).collect()
+}
+
+impl LimitedQueue {
+    pub async fn create(
+        client: &mut Client,
+        name: &str,
+        of_queue: Limits,
+        of_group: Limits,
+        tolerance: Duration,
+    ) -> Self {
+        let mut attributes = json!({ "Hikyaku.DeduplicationSeconds": "3600" });
+        for (scope, limits) in [("", of_queue), ("PerGroup", of_group)] {
+            if let Some(cap) = limits.in_flight {
+                attributes[format!("Hikyaku.MaxInFlight{scope}")] = json!(cap.to_string());
+            }
+            if let Some(count) = limits.per_second {
+                attributes[format!("Hikyaku.Rate{scope}")] = json!(format!("{count}/1"));
+            }
+        }
+        Self {
+            url: client.create_queue(name, attributes).await,
+            of_queue,
+            of_group,
+            tolerance,
+            deliveries: RefCell::default(),
+            consumed: RefCell::default(),
+            ids: RefCell::default(),
+        }
+    }
+
+    pub async fn send(&self, client: &mut Client, messages: &[Message]) {
+        for batch in messages.chunks(10) {
+            client.send_deduplicated(&self.url, batch).await;
+        }
+    }
+
+    /// Makes one long poll, keeps its messages for `hold`, and deletes them.
+    pub async fn consume(&self, client: &mut Client, max: usize, hold: Duration) {
+        let start = client.now();
+        let Ok(messages) = client.long_poll(&self.url, max).await else {
+            return;
+        };
+        for message in &messages {
+            self.record(message, start..client.now());
+        }
+        sleep(hold).await;
+        let bodies = messages.iter().map(|message| message.body.clone());
+        self.consumed.borrow_mut().extend(bodies);
+        client.delete(&self.url, &messages).await;
+    }
+
+    /// The number of different messages that were consumed.
+    pub fn consumed(&self) -> usize {
+        self.consumed.borrow().len()
+    }
+
+    /// The number of deliveries that arrived in a period.
+    pub fn delivered_in(&self, period: &Range<Duration>) -> usize {
+        let deliveries = self.deliveries.borrow();
+        deliveries
+            .iter()
+            .filter(|delivery| period.contains(&delivery.call.end))
+            .count()
+    }
+
+    fn record(&self, message: &Received, call: Range<Duration>) {
+        let (body, now) = (message.body.clone(), call.end);
+        let earlier = self
+            .ids
+            .borrow_mut()
+            .insert(body.clone(), message.id.clone());
+        assert!(
+            earlier.is_none_or(|id| id == message.id),
+            "{message:?} entered {} twice",
+            self.url
+        );
+
+        let group = message.attribute("MessageGroupId");
+        let mut deliveries = self.deliveries.borrow_mut();
+        deliveries.push(Delivery {
+            body,
+            group: group.map(str::to_owned),
+            call,
+        });
+        self.check(self.of_queue, deliveries.iter().collect(), now);
+        let of_group = deliveries
+            .iter()
+            .filter(|delivery| delivery.group.as_deref() == group);
+        self.check(self.of_group, of_group.collect(), now);
+    }
+
+    fn check(&self, limits: Limits, mut deliveries: Vec<&Delivery>, now: Duration) {
+        let (url, latest) = (&self.url, now + self.tolerance);
+        if let Some(cap) = limits.in_flight {
+            let consumed = self.consumed.borrow();
+            let in_flight = deliveries.iter().filter(|delivery| {
+                latest < delivery.call.start + VISIBILITY_TIMEOUT
+                    && !consumed.contains(&delivery.body)
+            });
+            let in_flight: Vec<_> = in_flight.collect();
+            assert!(
+                in_flight.len() <= cap,
+                "{url} exceeds {limits:?} at {now:?}: {in_flight:?}"
+            );
+        }
+        if let Some(per_second) = limits.per_second {
+            deliveries.sort_by_key(|delivery| delivery.call.start);
+            for (count, first) in (1_u32..).zip(deliveries.iter().rev()) {
+                let shortest =
+                    Duration::from_secs(count.saturating_sub(per_second).into()) / per_second;
+                assert!(
+                    first.call.start + shortest <= latest,
+                    "{url} exceeds {limits:?}: {count} deliveries from {first:?} to {now:?}"
+                );
+            }
+        }
+    }
+}
