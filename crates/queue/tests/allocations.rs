@@ -1,4 +1,4 @@
-//! What scheduled messages really take in memory. The allocator counts every thread, so this program has one test.
+//! What scheduled messages and groups with limits really take in memory.
 
 #![expect(
     clippy::unwrap_used,
@@ -9,13 +9,18 @@
 #[path = "queue/support.rs"]
 mod support;
 
+use std::sync::Mutex;
+
 use hikyaku_queue::{Operation, QueueKind, QueueOptions, SendMessage};
 use peak_alloc::PeakAlloc;
 
-use support::{DAY, HOUR, QUEUE, Queue, message};
+use support::{DAY, HOUR, QUEUE, Queue, grouped, message};
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
+
+/// The allocator counts every thread, so tests run one at a time.
+static MEASURING: Mutex<()> = Mutex::new(());
 
 const MESSAGES: u64 = 10_000;
 
@@ -54,6 +59,7 @@ fn cost(delay_ms: fn(u64) -> u64, group: fn(u64) -> Option<String>) -> (f64, f64
 
 #[test]
 fn a_scheduled_message_takes_less_than_200_bytes_and_about_its_estimate() {
+    let _alone = MEASURING.lock();
     let delays: [fn(u64) -> u64; 3] = [
         |_| 30 * DAY,
         |nth| 30 * DAY - nth * 1_000,
@@ -69,5 +75,50 @@ fn a_scheduled_message_takes_less_than_200_bytes_and_about_its_estimate() {
         eprintln!("{figures}");
         assert!(allocated + OVERHEAD_BYTES < 200.0, "{figures}");
         assert!((0.75..1.25).contains(&(estimated / allocated)), "{figures}");
+    }
+}
+
+/// A tenant's share of memory is enforced by the estimate.
+#[test]
+fn a_held_group_takes_about_its_estimate() {
+    let _alone = MEASURING.lock();
+    for option in [
+        (QueueOptions::MAX_IN_FLIGHT_PER_GROUP, "1"),
+        (QueueOptions::RATE_PER_GROUP, "1/86400"),
+        (QueueOptions::DEDUPLICATION, "86400"),
+    ] {
+        let mut queue = Queue::with_limits(
+            QueueKind::Standard,
+            &[option, (QueueOptions::MAXIMUM_BATCH_SIZE, "1000")],
+        );
+        let before = (ALLOCATOR.current_usage(), queue.partition.state_bytes());
+        let groups = MESSAGES / 2;
+        let messages = (0..MESSAGES)
+            .map(|number| grouped(&format!("{:036}", number % groups), &number.to_string()));
+        queue.apply_to(
+            0,
+            QUEUE,
+            Operation::Send {
+                messages: messages.collect(),
+            },
+        );
+        for _ in 0..groups / 1_000 {
+            queue.apply_to(
+                0,
+                QUEUE,
+                Operation::Receive {
+                    max: 1_000,
+                    visibility_timeout_ms: Some(2 * HOUR),
+                    attempt_id: None,
+                },
+            );
+        }
+        queue.apply(HOUR, Operation::Housekeep);
+        assert_eq!(queue.counts(HOUR), (groups, groups, 0));
+        let allocated = (ALLOCATOR.current_usage() - before.0) as f64 / groups as f64;
+        let estimated = (queue.partition.state_bytes() - before.1) as f64 / groups as f64;
+        let figures = format!("{option:?}: {allocated} bytes allocated, {estimated} estimated");
+        eprintln!("{figures}");
+        assert!((0.75..1.5).contains(&(estimated / allocated)), "{figures}");
     }
 }

@@ -225,6 +225,7 @@ impl Incarnation {
                 ChangeVisibilityError::ForeignHandle => SqsError::receipt_handle_is_invalid(),
                 ChangeVisibilityError::HandleExpired => SqsError::receipt_handle_has_expired(text),
                 ChangeVisibilityError::NotAvailable => SqsError::message_does_not_exist(text),
+                ChangeVisibilityError::NotInFlight => SqsError::message_not_in_flight(),
                 ChangeVisibilityError::TotalTimeoutTooLong => {
                     SqsError::total_visibility_timeout_beyond_limit(change.timeout.seconds())
                 }

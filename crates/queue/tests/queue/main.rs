@@ -13,6 +13,8 @@ mod fifo;
 mod forced;
 mod formats;
 mod large_batches;
+mod limit_script;
+mod limits;
 mod memory;
 mod model;
 mod moves;

@@ -1,10 +1,13 @@
 //! What `docs/options.md` guarantees, checked without the model: no lower priority while a higher one is visible, nothing
 //! early, nothing after its time to live, nothing within its backoff, and nothing lost or duplicated.
+//! With caps and rates: no delivery exceeds one, and no message is withheld below them.
 
-use hikyaku_queue::{Delivery, Feature, Operation, QueueKind, Reply, SendMessage};
+use hikyaku_queue::{
+    Delivery, ExtensionTag, Operation, QueueKind, QueueOptions, Reply, SendMessage,
+};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::sample::{Index, select};
+use proptest::sample::{Index, select, subsequence};
 use proptest::test_runner::RngSeed;
 
 use crate::options::{
@@ -13,6 +16,13 @@ use crate::options::{
 use crate::support::{FIFO, HOUR, MINUTE, Queue, SECOND};
 
 const MAX_RECEIVES: u32 = 4;
+
+const LIMITS: [(ExtensionTag, &str); 4] = [
+    (QueueOptions::MAX_IN_FLIGHT, "2"),
+    (QueueOptions::MAX_IN_FLIGHT_PER_GROUP, "1"),
+    (QueueOptions::RATE, "7/60:3"),
+    (QueueOptions::RATE_PER_GROUP, "1/30:2"),
+];
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -35,6 +45,7 @@ enum Step {
 /// What the clients know of a message.
 #[derive(Debug)]
 struct Known {
+    group: u8,
     priority: u8,
     /// It is not delivered before the first time, and is visible from the second.
     visible_from: (u64, u64),
@@ -48,6 +59,8 @@ struct Clients {
     now: u64,
     /// The text of a message is its position.
     messages: Vec<Known>,
+    /// The time and the group of every delivery.
+    delivered: Vec<(u64, u8)>,
 }
 
 impl Known {
@@ -61,6 +74,14 @@ impl Known {
         self.visible_from = (at + wait_ms / 2, at + wait_ms);
     }
 
+    fn is_in_flight(&self, now: u64) -> bool {
+        !self.is_deleted
+            && self
+                .latest
+                .as_ref()
+                .is_some_and(|latest| latest.deadline > now)
+    }
+
     fn must_be_visible(&self, now: u64) -> bool {
         !self.is_deleted
             && self.receives() < MAX_RECEIVES
@@ -69,14 +90,14 @@ impl Known {
 }
 
 impl Clients {
-    fn new(kind: QueueKind) -> Self {
-        let mut queue = Queue::with_options(kind, &[PRIORITIES, KEEP, LONG_DELAYS, BACKOFF]);
+    fn new(mut queue: Queue) -> Self {
         add_dead_letters(&mut queue, MAX_RECEIVES);
-        queue.set_level_and_day(0, Feature::QueueOptions.level(), 1_700_000_000_000);
+        queue.set_level_and_day(0, queue.partition.format_level(), 1_700_000_000_000);
         Self {
             queue,
             now: 0,
             messages: Vec::new(),
+            delivered: Vec::new(),
         }
     }
 
@@ -100,7 +121,12 @@ impl Clients {
                 self.queue.send_messages(self.now, vec![message]);
                 let due = self.now + delay_ms;
                 self.messages.push(Known {
-                    priority,
+                    group,
+                    priority: if self.options().priorities {
+                        priority
+                    } else {
+                        0
+                    },
                     visible_from: (due, due),
                     expires_at: ttl_seconds.map_or(u64::MAX, |it| due + u64::from(it) * SECOND),
                     latest: None,
@@ -131,13 +157,61 @@ impl Clients {
         self.now = until;
     }
 
+    fn options(&self) -> QueueOptions {
+        QueueOptions::of(&self.queue.descriptor.extensions)
+    }
+
+    /// Whether one more delivery keeps every cap, and leaves at most burst + rate × length in every interval. The messages
+    /// at the positions `taken` count as in flight.
+    fn is_within_limits(&self, group: u8, taken: &[usize]) -> bool {
+        let limits = self.options().limits;
+        let group_cap = limits
+            .max_in_flight_per_group
+            .filter(|_| self.queue.descriptor.kind != FIFO);
+        let scopes = [
+            (0..=u8::MAX, limits.max_in_flight, limits.rate),
+            (group..=group, group_cap, limits.rate_per_group),
+        ];
+        scopes.into_iter().all(|(groups, cap, rate)| {
+            let in_flight = self
+                .messages
+                .iter()
+                .enumerate()
+                .filter(|(position, known)| {
+                    groups.contains(&known.group)
+                        && (known.is_in_flight(self.now) || taken.contains(position))
+                });
+            let earlier = self
+                .delivered
+                .iter()
+                .rev()
+                .filter(|(_, group)| groups.contains(group));
+            cap.is_none_or(|cap| in_flight.count() < cap as usize)
+                && rate.is_none_or(|rate| {
+                    (2_u64..).zip(earlier).all(|(deliveries, (at, _))| {
+                        let refilled = (self.now - at) * u64::from(rate.count())
+                            / (u64::from(rate.seconds()) * SECOND);
+                        deliveries <= u64::from(rate.burst()) + refilled
+                    })
+                })
+        })
+    }
+
     fn receive(&mut self, max: u16, timeout_ms: u64) {
         let now = self.now;
         let deliveries = self.queue.receive_with(now, max, Some(timeout_ms), None);
         let is_full = deliveries.len() == usize::from(max);
-        let mut lowest = None;
+        let (mut lowest, mut taken) = (None, Vec::new());
         for delivery in deliveries {
             let position: usize = self.queue.text_of(&delivery).parse().unwrap();
+            let group = self.messages[position].group;
+            assert!(
+                self.is_within_limits(group, &taken),
+                "{delivery:?} after {:?}",
+                self.delivered
+            );
+            taken.push(position);
+            self.delivered.push((now, group));
             let known = &mut self.messages[position];
             assert!(!known.is_deleted, "{known:?}");
             assert!(
@@ -152,6 +226,7 @@ impl Clients {
         }
         if self.queue.descriptor.kind == QueueKind::Standard {
             let left = self.messages.iter().filter(|it| it.must_be_visible(now));
+            let left = left.filter(|known| self.is_within_limits(known.group, &taken));
             let highest_left = left.map(|it| it.priority).max();
             assert!(
                 highest_left <= lowest.filter(|_| is_full),
@@ -164,9 +239,7 @@ impl Clients {
     /// A consumer may do so even after the time to live.
     fn end_delivery(&mut self, pick: Index, deletes: bool) {
         let now = self.now;
-        let is_held = |it: &&mut Known| {
-            !it.is_deleted && it.latest.as_ref().is_some_and(|it| it.deadline > now)
-        };
+        let is_held = |it: &&mut Known| it.is_in_flight(now);
         let mut held: Vec<&mut Known> = self.messages.iter_mut().filter(is_held).collect();
         if held.is_empty() {
             return;
@@ -247,7 +320,19 @@ proptest! {
 
     #[test]
     fn options_keep_their_guarantees(kind in select(vec![QueueKind::Standard, FIFO]), steps in vec(step(), 1..120)) {
-        let mut clients = Clients::new(kind);
+        let mut clients = Clients::new(Queue::with_options(kind, &[PRIORITIES, KEEP, LONG_DELAYS, BACKOFF]));
+        steps.iter().for_each(|step| clients.step(step));
+        clients.finish();
+    }
+
+    #[test]
+    fn limits_are_kept_and_withhold_nothing(
+        kind in select(vec![QueueKind::Standard, FIFO]),
+        mut options in subsequence(&LIMITS[..], 1..=LIMITS.len()),
+        steps in vec(step(), 1..120),
+    ) {
+        options.extend([KEEP, LONG_DELAYS, BACKOFF]);
+        let mut clients = Clients::new(Queue::with_limits(kind, &options));
         steps.iter().for_each(|step| clients.step(step));
         clients.finish();
     }

@@ -60,7 +60,7 @@ fn sending_with_options() -> impl Strategy<Value = Sending> {
     })
 }
 
-fn step_with_options() -> impl Strategy<Value = Step> {
+pub fn step_with_options() -> impl Strategy<Value = Step> {
     let timeout = select(vec![None, None, Some(0), Some(SECOND), Some(10 * MINUTE)]);
     let attempt = prop::option::weighted(0.3, 0..2_u8);
     let change = (any::<Index>(), select(vec![0, 0, SECOND, MINUTE]));
@@ -91,10 +91,18 @@ pub fn option_scripts() -> impl Strategy<Value = Vec<(i64, Entry)>> {
         MINUTE,
         15 * MINUTE,
     ];
+    scripts_of(step_with_options(), select(advances.to_vec()))
+}
+
+/// The same with these steps, and these advances of log time.
+pub fn scripts_of(
+    step: impl Strategy<Value = Step>,
+    advance: impl Strategy<Value = u64>,
+) -> impl Strategy<Value = Vec<(i64, Entry)>> {
     let day_step = prop_oneof![20 => Just(0), 1 => Just(-90_000), 2 => Just(3_000_000_i64)];
     let other = prop::option::weighted(0.4, select(&QUEUES[..]));
-    let acts = vec((other, step_with_options()), 1..4);
-    let entries = vec((day_step, select(advances.to_vec()), acts), 1..70);
+    let acts = vec((other, step), 1..4);
+    let entries = vec((day_step, advance, acts), 1..70);
     (select(&QUEUES[..2]), entries).prop_map(|(main, entries)| {
         let entries = entries.into_iter().map(|(day_step, advance, acts)| {
             let acts = acts.into_iter().map(|(other, step)| Act {

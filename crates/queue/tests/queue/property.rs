@@ -1,13 +1,14 @@
 //! Random scripts against the model, and against a twin that is written and read after each entry.
 
 use hikyaku_queue::{
-    Command, Feature, LiveRun, Look, Name, Operation, Outcome, Partition, PeekFilter, Peeked,
-    Place, QueueId, QueueKind, ReceiptHandle, Reply, WaitsFor, encode_dated_head, encode_head,
-    encode_head_with_level,
+    Command, Extensions, Feature, FormatLevel, LiveRun, Look, Name, Operation, Outcome, Partition,
+    PeekFilter, Peeked, Place, QueueId, QueueKind, ReceiptHandle, Reply, WaitsFor,
+    encode_dated_head, encode_head, encode_head_with_level,
 };
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
+use crate::limit_script::{initial_limits, limit_scripts};
 use crate::model::Model;
 use crate::option_script::{initial_options, option_scripts};
 use crate::script::{Entry, PARTITION, QUEUES, Script, fair_scripts, scripts};
@@ -25,8 +26,8 @@ struct Run {
     now: u64,
     /// Whether entries become dated, so that later rules than the first release's hold.
     dated: bool,
-    /// Whether entries have the level of queue options.
-    has_options: bool,
+    /// The level of all entries, in scripts with queue options.
+    level: Option<FormatLevel>,
     issued: Vec<ReceiptHandle>,
 }
 
@@ -34,7 +35,7 @@ impl Run {
     fn new(one_size: bool, dated: bool) -> Self {
         Self {
             dated,
-            has_options: false,
+            level: None,
             issued: Vec::new(),
             partition: Partition::new(PARTITION),
             twin: Partition::new(PARTITION),
@@ -75,17 +76,16 @@ impl Run {
             .iter()
             .any(|command| self.model.has_answered(command.request_id));
         // After some entries, as in a cluster that is upgraded.
-        let head = match self.dated && self.index > 5 {
-            _ if self.has_options => {
+        let head = match self.level {
+            Some(level) => {
                 self.model.obey_later_rules();
-                let level = Feature::LargeBatches.level();
                 encode_head_with_level(self.now, self.model.day_offset_ms, level, commands)
             }
-            true => {
+            None if self.dated && self.index > 5 => {
                 self.model.obey_later_rules();
                 encode_dated_head(self.now, 0, commands)
             }
-            false => encode_head(self.now, commands),
+            None => encode_head(self.now, commands),
         };
         let outcomes = self.partition.apply_entry(self.index, &head).unwrap();
         let replies: Vec<Reply> = outcomes
@@ -191,6 +191,7 @@ impl Run {
             let held = self.partition.descriptor(id);
             assert_eq!(held, self.model.queue(id).map(|queue| &queue.descriptor));
             self.check_next_deadline(id);
+            self.check_limits(id);
         }
         let live = self.partition.live_runs().into_iter().flat_map(|run| {
             (0..run.entries).flat_map(move |entry| {
@@ -244,8 +245,15 @@ impl Run {
         assert_eq!(peeked, self.partition.peek(queue, &all, now).messages);
         let waiting = |what| peeked.iter().filter(|it| it.waits_for == what).count() as u64;
         let counts = self.partition.counts(queue, now).unwrap_or_default();
-        let visible =
-            waiting(WaitsFor::Receive) + waiting(WaitsFor::Group) + waiting(WaitsFor::Resume);
+        let held = peeked
+            .iter()
+            .filter(|message| matches!(message.waits_for, WaitsFor::Limit(_)))
+            .count() as u64;
+        assert!(held <= counts.held, "{counts:?}: {peeked:#?}");
+        let visible = held
+            + waiting(WaitsFor::Receive)
+            + waiting(WaitsFor::Group)
+            + waiting(WaitsFor::Resume);
         let found = (
             visible,
             waiting(WaitsFor::Deletion),
@@ -289,7 +297,7 @@ impl Run {
                 WaitsFor::Deletion | WaitsFor::Resume | WaitsFor::Backoff => {
                     assert_eq!(listed.is_some(), is_fifo)
                 }
-                WaitsFor::Receive => assert_eq!(listed, None),
+                WaitsFor::Receive | WaitsFor::Limit(_) => assert_eq!(listed, None),
                 WaitsFor::Delay | WaitsFor::Group => assert!(listed.iter().all(|it| it.paused)),
             }
             let in_flight = group.iter().filter(is_in_flight).count() as u64;
@@ -350,6 +358,36 @@ impl Run {
         );
     }
 
+    /// Under limits the leader withholds nothing, proposes no receive in vain, and names what holds a group, also ahead of the log.
+    fn check_limits(&self, queue: QueueId) {
+        let has_limits = self.level >= Some(Feature::FlowControl.level());
+        let Some(model) = self.model.queue(queue).filter(|_| has_limits) else {
+            return;
+        };
+        let next = self
+            .partition
+            .next_deadline(queue, self.now)
+            .unwrap_or(self.now + MINUTE);
+        assert!(next > self.now, "the leader would spin on {queue}");
+        for at in [self.now, next - 1, next, self.now + 25 * SECOND] {
+            if model.may_hide_by(at) {
+                continue;
+            }
+            let (partition, model) = (&self.partition, model.advanced_to(at));
+            let found = (
+                partition.has_candidate(queue, at),
+                partition.held(queue, at),
+                partition.largest_groups(queue, 2, at),
+            );
+            let largest = model.largest_groups(at).into_iter().take(2).collect();
+            assert_eq!(
+                found,
+                (model.is_receivable(at), model.counts(at).held, largest),
+                "at {at}: {model:?}"
+            );
+        }
+    }
+
     fn check_twin(&mut self, head: &[u8], outcomes: &[Outcome]) {
         assert_eq!(self.twin.apply_entry(self.index, head).unwrap(), outcomes);
         let state = self.partition.encode();
@@ -367,6 +405,25 @@ impl Run {
         if self.index % 16 == 5 {
             self.view = Some((self.partition.clone(), state, self.partition.live_runs()));
         }
+    }
+}
+
+fn play_with_options(
+    feature: Feature,
+    options: Vec<Extensions>,
+    script: &[(i64, Entry)],
+    one_size: bool,
+) {
+    let mut run = Run {
+        level: Some(feature.level()),
+        ..Run::new(one_size, true)
+    };
+    for (descriptor, options) in run.script.descriptors.iter_mut().zip(options) {
+        descriptor.extensions = options;
+    }
+    for (day_step_ms, entry) in script {
+        run.model.day_offset_ms += day_step_ms;
+        run.entry(entry);
     }
 }
 
@@ -395,13 +452,15 @@ proptest! {
 
     #[test]
     fn agrees_with_the_model_about_options(options in initial_options(), script in option_scripts(), one_size: bool) {
-        let mut run = Run { has_options: true, ..Run::new(one_size, true) };
-        for (descriptor, options) in run.script.descriptors.iter_mut().zip(options) {
-            descriptor.extensions = options;
-        }
-        for (day_step_ms, entry) in &script {
-            run.model.day_offset_ms += day_step_ms;
-            run.entry(entry);
-        }
+        play_with_options(Feature::LargeBatches, options, &script, one_size);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 40, rng_seed: RngSeed::Fixed(13), ..ProptestConfig::default() })]
+
+    #[test]
+    fn agrees_with_the_model_about_limits(options in initial_limits(), script in limit_scripts(), one_size: bool) {
+        play_with_options(Feature::FlowControl, options, &script, one_size);
     }
 }

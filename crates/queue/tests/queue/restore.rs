@@ -12,6 +12,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use crate::encodings::{hex, unhex};
+use crate::limit_script::{initial_limits, limit_scripts};
 use crate::option_script::{initial_options, option_scripts};
 use crate::options::{DROP, add_dead_letters};
 use crate::script::{Entry, PARTITION, Script, fair_scripts};
@@ -202,7 +203,7 @@ impl Log {
         });
         let names = (0..).map(|ordinal| Name { index, ordinal });
         self.bodies.extend(names.zip(bodies));
-        let level = Feature::LargeBatches.level();
+        let level = Feature::FlowControl.level();
         let head = encode_head_with_level(self.now, self.day_offset_ms, level, commands);
         let outcomes = self.partition.apply_entry(index, &head).unwrap();
         self.partition.validate();
@@ -376,6 +377,15 @@ proptest! {
             descriptor.extensions = options;
         }
         check(script, &entries, &steps, outage_ms);
+    }
+
+    #[test]
+    fn queues_with_limits_come_back(options in initial_limits(), entries in limit_scripts(), steps in steps()) {
+        let mut script = Script::new(false);
+        for (descriptor, options) in script.descriptors.iter_mut().zip(options) {
+            descriptor.extensions = options;
+        }
+        check(script, &entries, &steps, 0);
     }
 }
 

@@ -97,8 +97,17 @@ impl Queue {
 
     /// A queue with these options, at their level.
     pub fn with_options(kind: QueueKind, options: &[(ExtensionTag, &str)]) -> Self {
+        Self::at_level(Feature::QueueOptions.level(), kind, options)
+    }
+
+    /// The same at the level of caps and rates.
+    pub fn with_limits(kind: QueueKind, options: &[(ExtensionTag, &str)]) -> Self {
+        Self::at_level(Feature::FlowControl.level(), kind, options)
+    }
+
+    fn at_level(level: FormatLevel, kind: QueueKind, options: &[(ExtensionTag, &str)]) -> Self {
         let mut queue = Self::new(descriptor(QUEUE, kind));
-        queue.set_level_and_day(0, Feature::QueueOptions.level(), 0);
+        queue.set_level_and_day(0, level, 0);
         for (tag, value) in options {
             queue.set_option(0, *tag, Some(value));
         }

@@ -4,6 +4,7 @@
 mod fair;
 mod flights;
 mod history;
+mod limits;
 mod moves;
 mod numbers;
 mod operations;
@@ -17,6 +18,7 @@ use hikyaku_queue::{
 };
 
 use flights::{Fair, MINUTE};
+use limits::Bucket;
 
 const SECOND: u64 = 1_000;
 const HOUR: u64 = 60 * MINUTE;
@@ -116,7 +118,7 @@ struct Remembered {
     deduplication_id: String,
     sent_at: u64,
     id: MessageId,
-    sequence: u64,
+    sequence: Option<u64>,
 }
 
 #[derive(Debug, Clone)]
@@ -140,6 +142,7 @@ pub struct Queue {
     day_offset_ms: i64,
     remembered: Vec<Remembered>,
     attempts: Vec<Attempt>,
+    buckets: Vec<Bucket>,
     /// Groups that are ready, in turn.
     turns: Vec<String>,
     own_is_next: [bool; PRIORITIES],
@@ -463,6 +466,7 @@ impl Model {
                     queue.take(newer.clone(), now);
                     queue.take_order(index);
                     queue.follow_options();
+                    queue.follow_limits(now);
                 }
             }
         } else if let Some(tomb) = self.tombstones.iter_mut().find(|(id, ..)| *id == newer.id) {

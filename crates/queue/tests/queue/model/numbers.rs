@@ -31,8 +31,10 @@ impl Queue {
         let delayed = delayed.count() as u64;
         let oldest = self.messages.iter().filter_map(|it| self.waits_since(it));
         let oldest = oldest.min();
+        let visible = self.messages.len() as u64 - in_flight - delayed;
         Counts {
-            visible: self.messages.len() as u64 - in_flight - delayed,
+            visible,
+            held: visible - self.within_limits(now) as u64,
             in_flight,
             delayed: delayed + self.scheduled.len() as u64,
             oldest_sent_at: oldest.map(|sent_at| sent_at.min(now)),

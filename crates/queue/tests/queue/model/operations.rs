@@ -136,22 +136,31 @@ impl Queue {
         sent: &SendMessage,
         takes_delays: bool,
     ) -> Result<Sent, SendError> {
-        let QueueKind::Fifo { dedup_scope } = self.descriptor.kind else {
-            return Ok(Sent {
-                id: sent.id,
-                sequence: None,
-                duplicate: false,
-            });
+        let dedup_scope = match self.descriptor.kind {
+            QueueKind::Fifo { .. } if sent.message_group.is_none() => {
+                return Err(SendError::NoMessageGroup);
+            }
+            QueueKind::Fifo { dedup_scope } => dedup_scope,
+            QueueKind::Standard
+                if sent.deduplication_id.is_some()
+                    && self.options().deduplication_seconds.is_some() =>
+            {
+                DeduplicationScope::Queue
+            }
+            QueueKind::Standard => {
+                return Ok(Sent {
+                    id: sent.id,
+                    sequence: None,
+                    duplicate: false,
+                });
+            }
         };
-        let message_group = sent
-            .message_group
-            .clone()
-            .ok_or(SendError::NoMessageGroup)?;
+        let message_group = sent.message_group.clone().unwrap_or_default();
         let deduplication_id = sent
             .deduplication_id
             .clone()
             .ok_or(SendError::NoDeduplicationId)?;
-        if !takes_delays && sent.delay_ms.unwrap_or(0) > 0 {
+        if self.is_fifo() && !takes_delays && sent.delay_ms.unwrap_or(0) > 0 {
             return Err(SendError::DelayOnFifo);
         }
         let first = self.remembered.iter().find(|remembered| {
@@ -162,11 +171,11 @@ impl Queue {
         if let Some(first) = first {
             return Ok(Sent {
                 id: first.id,
-                sequence: Some(first.sequence),
+                sequence: first.sequence,
                 duplicate: true,
             });
         }
-        let (id, sequence) = (sent.id, sequence(name));
+        let (id, sequence) = (sent.id, self.is_fifo().then_some(sequence(name)));
         let sent_at = now;
         self.remembered.push(Remembered {
             message_group,
@@ -177,7 +186,7 @@ impl Queue {
         });
         Ok(Sent {
             id,
-            sequence: Some(sequence),
+            sequence,
             duplicate: false,
         })
     }
@@ -192,9 +201,10 @@ impl Queue {
             return Reply::Received(vec![]);
         }
         let room = (self.descriptor.in_flight_limit as usize).saturating_sub(self.in_flight(now));
-        if room == 0 && !self.is_fifo() {
+        if room == 0 && !self.is_fifo() && self.options().limits.max_in_flight.is_none() {
             return Reply::OverInFlightLimit;
         }
+        let room = room.min(self.allowance(None, now, &[]));
         if !self.is_fifo() {
             let mut deliveries = vec![];
             for priority in (0..PRIORITIES).rev() {
@@ -243,9 +253,10 @@ impl Queue {
         }
         while deliveries.len() < max && self.has_room() {
             let given = |name: Name| deliveries.iter().any(|delivery| delivery.name == name);
+            let held = self.held_groups(now, &deliveries);
             let left: Vec<&Message> = self
                 .of_priority(priority)
-                .filter(|m| !given(m.name))
+                .filter(|m| !given(m.name) && !held.contains(&m.limited_group()))
                 .collect();
             let left = self.fairest(priority, now, left);
             let own = left.iter().filter_map(|m| Some((m.own_time?, m.name)));
@@ -301,6 +312,7 @@ impl Queue {
             if left == 0 || !has_room(self) {
                 break;
             }
+            let left = left.min(self.tokens(Some(&message_group), now));
             let of_this_group = |m: &&Message| m.message_group == message_group;
             let group = self.messages.iter().filter(of_this_group);
             let visible = group.take_while(|message| self.visible_at(message) <= now);
@@ -332,6 +344,15 @@ impl Queue {
     fn hand_out(&mut self, now: u64, name: Name, until: u64) -> Delivery {
         let (partition, queue) = (self.partition, self.descriptor.id);
         let is_fifo = self.is_fifo();
+        self.spend_token(None, now);
+        if let Some(group) = self
+            .message(name)
+            .unwrap()
+            .limited_group()
+            .map(str::to_owned)
+        {
+            self.spend_token(Some(group), now);
+        }
         let message = self.message(name).unwrap();
         if message.count == 0 {
             message.first_received_at = now;
@@ -440,6 +461,13 @@ impl Queue {
         }
         if change.timeout_ms > 0 && now + change.timeout_ms > handle.received_at + 12 * HOUR {
             return Err(ChangeVisibilityError::TotalTimeoutTooLong);
+        }
+        let message = message.clone();
+        let is_at_cap = [None, message.limited_group()]
+            .into_iter()
+            .any(|group| self.slots(group, now, &[]) == 0);
+        if change.timeout_ms > 0 && is_at_cap && !self.is_in_flight(&message, now) {
+            return Err(ChangeVisibilityError::NotInFlight);
         }
         self.re_time(now, handle.name, now + change.timeout_ms, false);
         self.back_off(now, handle.name);

@@ -22,6 +22,7 @@ impl Queue {
             day_offset_ms: 0,
             remembered: vec![],
             attempts: vec![],
+            buckets: vec![],
             turns: vec![],
             own_is_next: [later; PRIORITIES],
             later,
@@ -49,7 +50,7 @@ impl Queue {
     pub(super) fn is_empty(&self) -> bool {
         let empty = self.messages.is_empty() && self.remembered.is_empty();
         let empty = empty && self.scheduled.is_empty() && self.history.is_empty();
-        empty && self.attempts.is_empty() && self.moving.is_none()
+        empty && self.buckets.is_empty() && self.attempts.is_empty() && self.moving.is_none()
     }
 
     pub(super) fn is_expired(&self, message: &Message, now: u64) -> bool {
@@ -75,13 +76,15 @@ impl Queue {
     }
 
     pub(super) fn has_chores(&self, now: u64) -> bool {
+        let window_ms = self.deduplication_ms();
         self.messages
             .iter()
             .any(|message| self.is_expired(message, now))
             || self
                 .remembered
                 .iter()
-                .any(|remembered| remembered.sent_at + WINDOW <= now)
+                .any(|remembered| remembered.sent_at + window_ms <= now)
+            || self.buckets.iter().any(|bucket| bucket.is_full(now))
             || self
                 .attempts
                 .iter()
@@ -103,7 +106,8 @@ impl Queue {
                 self.own_is_next[priority] = true;
             }
         }
-        let before = std::mem::replace(&mut self.passed_to, now);
+        let before = self.passed_to;
+        let window_ms = self.deduplication_ms();
         let timed_out = self
             .messages
             .iter()
@@ -111,7 +115,7 @@ impl Queue {
         let timed_out = timed_out.filter(|it| !self.is_in_flight(it, now));
         let timed_out: Vec<Name> = timed_out.map(|it| it.name).collect();
         self.remembered
-            .retain(|remembered| remembered.sent_at + WINDOW > now);
+            .retain(|remembered| remembered.sent_at + window_ms > now);
         self.attempts
             .retain(|attempt| attempt.made_at + WINDOW > now);
         self.pass_fair_time(now);
@@ -125,7 +129,12 @@ impl Queue {
                 .retain(|message| !expired.contains(&message.name));
             self.file(&message_group, now);
         }
-        self.file_all(now, |queue, head| (queue.visible_at(head), head.name));
+        self.passed_to = now;
+        self.file_all(now, |queue, head| {
+            let token_at = queue.next_token(&head.message_group, before);
+            (queue.visible_at(head).max(token_at.unwrap_or(0)), head.name)
+        });
+        self.buckets.retain(|bucket| !bucket.is_full(now));
         for name in timed_out {
             self.back_off(now, name);
         }
@@ -138,6 +147,15 @@ impl Queue {
             .cloned()
     }
 
+    /// Whether a FIFO group can deliver, given a token.
+    pub(super) fn is_ready(&self, message_group: &str, now: u64) -> bool {
+        let (head, paused) = (
+            self.head(message_group),
+            &self.descriptor.paused.message_groups,
+        );
+        !paused.contains(message_group) && head.is_some_and(|head| self.visible_at(&head) <= now)
+    }
+
     /// Puts a group in its place among the turns.
     pub(super) fn file(&mut self, message_group: &str, now: u64) {
         self.watch(now);
@@ -148,10 +166,8 @@ impl Queue {
         {
             (head.is_head, head.passed_over_until) = (true, 0);
         }
-        let head = self.head(message_group);
-        let paused = &self.descriptor.paused.message_groups;
-        let is_paused = paused.contains(message_group);
-        let ready = !is_paused && head.is_some_and(|head| self.visible_at(&head) <= now);
+        let has_token = self.next_token(message_group, self.passed_to).is_none();
+        let ready = has_token && self.is_ready(message_group, now);
         let has_turn = self.turns.iter().any(|turn| turn == message_group);
         if self.is_fifo() && ready && !has_turn {
             self.turns.push(message_group.to_owned());
@@ -184,6 +200,7 @@ impl Queue {
             *self = Self {
                 used_at: self.used_at,
                 moving: self.moving,
+                buckets: std::mem::take(&mut self.buckets),
                 replays: std::mem::take(&mut self.replays),
                 ..Self::new(self.partition, self.later, newer, now)
             };
