@@ -18,7 +18,7 @@ image:
 config: {}
 
 # Queues of the default tenant to create or update, with the attributes of `hikyaku apply`, such as
-#   orders: {VisibilityTimeout: 60}. Removing a queue here does not delete it.
+#   orders: {VisibilityTimeout: 60, Hikyaku.MaxInFlightPerGroup: 5, Hikyaku.Rate: 100/1}. Removing a queue here does not delete it.
 queues: {}
 
 # Topics of the default tenant to create or update, with their subscriptions by queue name or URL, such as

@@ -8,6 +8,7 @@ queues:
   orders-dead:
     RedriveAllowPolicy: {redrivePermission: allowAll}
   jobs: {}
+  limited: {Hikyaku.MaxInFlightPerGroup: 5, Hikyaku.Rate: 100/1}
   jobs.fifo: {ContentBasedDeduplication: true}
 topics:
   events:

@@ -223,3 +223,29 @@ fn show_and_peek_name_the_limit_that_holds_a_group() {
         json!([large])
     );
 }
+
+#[test]
+fn a_limit_moves_between_a_tag_and_an_attribute() {
+    let server = Fixture(Server::start(&[]));
+    let tag = "[\"jobs.fifo\"]\ntags.\"Hikyaku.Rate\" = \"10/1\"\n";
+    for file in [tag, &*tag.replace("tags.", ""), tag] {
+        apply(&server.0, file, &["--reset-omitted"]);
+        let shown = server.json("queue show jobs.fifo");
+        assert_eq!(shown["Attributes"]["Hikyaku.Rate"], "10/1");
+        assert_eq!(export(&server.0), file);
+        assert_unchanged(&server.0, file);
+    }
+}
+
+#[test]
+fn apply_does_not_delete_a_history_to_replace_its_tag() {
+    let server = Server::start(&[]);
+    let file = "[jobs]\ntags.'Hikyaku.HistorySeconds' = '60'";
+    apply(&server, file, &[]);
+    assert_rejected(
+        &server,
+        &file.replace("tags.", ""),
+        &["--reset-omitted"],
+        "keep the tag",
+    );
+}

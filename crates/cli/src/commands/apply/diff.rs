@@ -1,11 +1,13 @@
 //! Compares one queue with its declaration. No I/O.
 
 use super::state::QueueState;
-use crate::definitions::file_entry::{Problem, Strings};
+use super::tag_steps::TagSteps;
+use crate::definitions::file_entry::{Problem, Strings, TAGS};
 use crate::definitions::queue_file::{WantedQueue, explain};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::option_tags::{changes_of, merge};
 use hikyaku_sqs::queue_attributes::table::{DEAD_LETTER, QueueAttributeName as Attribute};
 use hikyaku_sqs::queue_name::QueueName;
 use serde_json::{Value, json};
@@ -26,8 +28,7 @@ pub struct QueueDiff {
     pub redrive: Option<Redrive>,
     /// Attributes that depend on the redrive policy, to set in the same request.
     pub with_redrive: Strings,
-    pub tag: Strings,
-    pub untag: Vec<String>,
+    pub tags: TagSteps,
     /// The attributes afterwards. The ARN of a dead-letter queue that the file names is provisional.
     pub result: QueueAttributes,
     /// The changes as rows of the output, except for the creation.
@@ -77,11 +78,31 @@ impl QueueDiff {
         let name = QueueName::try_new(queue).expect("the names in a parsed file are valid");
         let (is_new, empty) = (current.is_none(), QueueState::default());
         let current = current.unwrap_or(&empty);
-        let typed = current.typed(&name);
-        let mut attributes = wanted.attributes.clone();
+        let (mut tag_changes, mut omitted_tags) = (Vec::new(), Vec::new());
+        let tags = wanted.tags.as_ref().or(reset.then_some(&empty.tags));
+        let (tag, untag) = compare_tags(
+            queue,
+            tags,
+            &current.tags,
+            &mut tag_changes,
+            &mut omitted_tags,
+        );
+        let (mut tagged, mut after_untag) = (current.option_tags(&name), current.clone());
+        for key in &untag {
+            if tagged.remove(key).is_some() {
+                check_history(queue, key, wanted)?;
+                after_untag.attributes.remove(key);
+            }
+        }
+        tagged.extend(tag.clone());
+        let tag_problem = |error| Problem::new(queue, TAGS, explain(error));
+        let tagged = changes_of(&tagged).map_err(tag_problem)?;
+        let (tags, typed) =
+            TagSteps::new(tag, untag, &current.typed(&name), &current.tags).map_err(tag_problem)?;
+        let mut attributes = untagged_attributes(queue, wanted, &tagged)?;
         let mut omitted = Vec::new();
         for (attribute, default) in current.non_default(&name) {
-            if is_declared(wanted, attribute) {
+            if is_declared(wanted, attribute) || tagged.mentions(attribute) {
                 continue;
             }
             if reset {
@@ -95,14 +116,15 @@ impl QueueDiff {
                 ));
             }
         }
+        omitted.extend(omitted_tags);
+        let result = validate(queue, &typed, &with_provisional_policy(&attributes, wanted))?;
         let mut diff = Self {
-            result: validate(queue, &typed, &with_provisional_policy(&attributes, wanted))?,
+            result: result.with(&tagged).map_err(tag_problem)?,
             create: None,
             set: Strings::new(),
             redrive: None,
             with_redrive: Strings::new(),
-            tag: Strings::new(),
-            untag: Vec::new(),
+            tags,
             changes: Vec::new(),
             omitted,
         };
@@ -113,7 +135,7 @@ impl QueueDiff {
             });
             diff.create = Some(initial.collect());
         }
-        diff.compare_attributes(queue, attributes, current);
+        diff.compare_attributes(queue, attributes, &after_untag);
         if let Some((target, receives)) = &wanted.dead_letters
             && wanted.dead_letters != current.dead_letters()
         {
@@ -126,9 +148,7 @@ impl QueueDiff {
         if diff.redrive.is_some() {
             diff.with_redrive.extend(diff.set.remove_entry(ON_EXPIRY));
         }
-        let tags = wanted.tags.as_ref().or(reset.then_some(&empty.tags));
-        let (changes, omitted) = (&mut diff.changes, &mut diff.omitted);
-        (diff.tag, diff.untag) = compare_tags(queue, tags, &current.tags, changes, omitted);
+        diff.changes.extend(tag_changes);
         Ok(diff)
     }
 
@@ -173,6 +193,38 @@ pub fn compare_tags(
     changes.extend(set.iter().map(|(tag, value)| change(tag, value)));
     changes.extend(removed.clone().map(|tag| change(tag, "")));
     (set, removed.cloned().collect())
+}
+
+/// Rejects the removal of an option's tag if that would delete a history that the file still declares.
+fn check_history(queue: &str, tag: &str, wanted: &WantedQueue) -> Result<(), Problem> {
+    let is_wanted = wanted
+        .attributes
+        .get(tag)
+        .is_some_and(|value| !value.is_empty());
+    if is_wanted && tag == Attribute::HistorySeconds.as_str() {
+        let cause = "removing the tag of this name would delete the history; keep the tag";
+        return Err(Problem::new(queue, tag, cause));
+    }
+    Ok(())
+}
+
+/// The declared attributes that no tag sets. The others must agree with their tags.
+fn untagged_attributes(
+    queue: &str,
+    wanted: &WantedQueue,
+    tagged: &AttributeChanges,
+) -> Result<Strings, Problem> {
+    let mut attributes = Strings::new();
+    for (key, value) in &wanted.attributes {
+        if Attribute::from_name(key).is_some_and(|attribute| tagged.mentions(attribute)) {
+            AttributeChanges::parse([(&**key, &**value)])
+                .and_then(|declared| merge(&declared, tagged))
+                .map_err(|error| Problem::new(queue, key, explain(error)))?;
+        } else {
+            attributes.insert(key.clone(), value.clone());
+        }
+    }
+    Ok(attributes)
 }
 
 /// Whether the file determines an attribute, directly or through another key.

@@ -23,7 +23,10 @@ pub async fn execute(sqs: &mut impl Sqs, file: &QueueFile, plan: &Plan) -> anyho
     let stopped = |name: &str| format!("stopped at {}", file.position(name, ""));
     for (name, diff) in &plan.queues {
         if let Some(attributes) = &diff.create {
-            let input = json!({ "QueueName": name, "Attributes": attributes });
+            let mut input = json!({ "QueueName": name, "Attributes": attributes });
+            if !diff.tags.early.is_empty() {
+                input["tags"] = json!(diff.tags.early);
+            }
             sqs.call("CreateQueue", &input)
                 .await
                 .with_context(|| stopped(name))?;
@@ -40,6 +43,9 @@ pub async fn execute(sqs: &mut impl Sqs, file: &QueueFile, plan: &Plan) -> anyho
                 .await
                 .with_context(|| stopped(name))?;
         }
+        tag(sqs, name, &diff.tags.late)
+            .await
+            .with_context(|| stopped(name))?;
     }
     for diff in &plan.topics.declared {
         update_topic(sqs, diff)
@@ -68,17 +74,23 @@ pub async fn execute(sqs: &mut impl Sqs, file: &QueueFile, plan: &Plan) -> anyho
 }
 
 async fn update(sqs: &mut impl Sqs, name: &str, diff: &QueueDiff) -> anyhow::Result<()> {
+    if !diff.tags.remove.is_empty() {
+        let input = json!({ "QueueUrl": name, "TagKeys": diff.tags.remove });
+        sqs.call("UntagQueue", &input).await?;
+    }
+    if diff.create.is_none() {
+        tag(sqs, name, &diff.tags.early).await?;
+    }
     if !diff.set.is_empty() {
         let input = json!({ "QueueUrl": name, "Attributes": diff.set });
         sqs.call("SetQueueAttributes", &input).await?;
     }
-    // Removed first: the old and the new tags together may exceed the limit.
-    if !diff.untag.is_empty() {
-        let input = json!({ "QueueUrl": name, "TagKeys": diff.untag });
-        sqs.call("UntagQueue", &input).await?;
-    }
-    if !diff.tag.is_empty() {
-        let input = json!({ "QueueUrl": name, "Tags": diff.tag });
+    Ok(())
+}
+
+async fn tag(sqs: &mut impl Sqs, name: &str, tags: &Strings) -> anyhow::Result<()> {
+    if !tags.is_empty() {
+        let input = json!({ "QueueUrl": name, "Tags": tags });
         sqs.call("TagQueue", &input).await?;
     }
     Ok(())

@@ -7,6 +7,7 @@ mod origin;
 mod plan;
 mod public_api;
 mod state;
+mod tag_steps;
 #[cfg(test)]
 mod tests;
 mod topic_diff;

@@ -10,6 +10,7 @@ use hikyaku_server::LocalTenant;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::option_tags::{is_controlled, option_of};
 use hikyaku_sqs::queue_attributes::redrive::RedrivePolicy;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
@@ -118,7 +119,16 @@ impl QueueState {
         )
     }
 
-    /// The settable attributes that differ from those of a new queue, each with the value that resets it.
+    /// The tags that control an option.
+    pub fn option_tags(&self, name: &QueueName) -> Strings {
+        let controls = |option| is_controlled(option, &self.typed(name), &self.tags);
+        let mut tags = self.tags.clone();
+        tags.retain(|key, _| option_of(key).is_some_and(controls));
+        tags
+    }
+
+    /// The settable attributes that differ from those of a new queue, each with the value that resets it. Options that a
+    /// tag controls are left out.
     pub fn non_default(&self, name: &QueueName) -> Vec<(Attribute, String)> {
         let differs = |attribute: Attribute| {
             let (definition, value) = (attribute.definition(), self.value(attribute));
@@ -126,7 +136,12 @@ impl QueueState {
             (definition.is_settable(name.is_fifo()) && !value.is_empty() && value != default)
                 .then(|| (attribute, default.to_owned()))
         };
-        Attribute::ALL.into_iter().filter_map(differs).collect()
+        let tagged = self.option_tags(name);
+        Attribute::ALL
+            .into_iter()
+            .filter(|attribute| !tagged.contains_key(attribute.as_str()))
+            .filter_map(differs)
+            .collect()
     }
 }
 

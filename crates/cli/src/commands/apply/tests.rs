@@ -9,13 +9,14 @@ use crate::definitions::file_entry::Strings;
 use crate::definitions::queue_file::QueueFile;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::option_tags::{changes_of, check_controlled, merge, resets_of};
 use hikyaku_sqs::queue_name::QueueName;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const NAMES: &[&str] = &[
     "jobs",
@@ -55,6 +56,12 @@ const ATTRIBUTES: &[(&str, &str)] = &[
     ("Hikyaku.Backoff", r#"{"maxSeconds": "9", "minSeconds": 1}"#),
     ("Hikyaku.HistorySeconds", "60"),
     ("Hikyaku.MaximumBatchSize", "1000"),
+    ("Hikyaku.MaxInFlight", "50"),
+    ("Hikyaku.MaxInFlightPerGroup", "5"),
+    ("Hikyaku.Rate", "100/1"),
+    ("Hikyaku.Rate", "010/60:5"),
+    ("Hikyaku.RatePerGroup", "1/1"),
+    ("Hikyaku.DeduplicationSeconds", "600"),
 ];
 
 /// Small, so that most listings have several pages.
@@ -91,7 +98,9 @@ impl Sqs for Tenant {
         }
         if action == "CreateQueue" {
             let name = QueueName::parse(input["QueueName"].as_str().unwrap())?;
-            let queue = (QueueAttributes::create(&name, &changes)?, Strings::new());
+            let tags = strings(&input["tags"]);
+            let changes = merge(&changes, &changes_of(&tags)?)?;
+            let queue = (QueueAttributes::create(&name, &changes)?, tags);
             assert!(self.0.insert(name.to_string(), queue).is_none());
             return Ok(Value::Null);
         }
@@ -109,10 +118,19 @@ impl Sqs for Tenant {
                 return Ok(json!({ "Attributes": all }));
             }
             "ListQueueTags" => return Ok(json!({ "Tags": tags })),
-            "SetQueueAttributes" => *attributes = attributes.with(&changes)?,
-            "TagQueue" => tags.extend(strings(&input["Tags"])),
+            "SetQueueAttributes" => {
+                check_controlled(&changes, attributes, tags)?;
+                *attributes = attributes.with(&changes)?;
+            }
+            "TagQueue" => {
+                let written = strings(&input["Tags"]);
+                *attributes = attributes.with(&changes_of(&written)?)?;
+                tags.extend(written);
+            }
             "UntagQueue" => {
-                tags.retain(|tag, _| !input["TagKeys"].as_array().unwrap().contains(&json!(tag)))
+                let keys: BTreeSet<String> = serde_json::from_value(input["TagKeys"].clone())?;
+                *attributes = attributes.with(&resets_of(&keys, attributes, tags))?;
+                tags.retain(|tag, _| !keys.contains(tag));
             }
             "DeleteQueue" => drop(self.0.remove(name)),
             other => panic!("unexpected action {other}"),
@@ -145,10 +163,11 @@ fn tenants() -> impl Strategy<Value = Tenant> {
         select(NAMES),
         1..=1_000,
         tags,
+        vec(select(ATTRIBUTES), 0..24),
     );
     btree_map(select(NAMES), queue, 0..8).prop_map(|queues| {
         let mut tenant = Tenant::default();
-        for (name, (pairs, target, receives, tags)) in &queues {
+        for (name, (pairs, target, receives, tags, tagged)) in &queues {
             let name = QueueName::parse(name).unwrap();
             let fifo = name.is_fifo().then_some(("FifoQueue", "true"));
             let mut attributes = QueueAttributes::from_pairs(&name, fifo).unwrap();
@@ -163,12 +182,48 @@ fn tenants() -> impl Strategy<Value = Tenant> {
                     .with(&AttributeChanges::parse([pair]).unwrap())
                     .unwrap_or(attributes);
             }
-            tenant
-                .0
-                .insert(name.to_string(), (attributes, tags.clone()));
+            let mut tags = tags.clone();
+            for (attribute, value) in attributes.to_pairs() {
+                if attribute.is_own() && tagged.iter().any(|(key, _)| *key == attribute.as_str()) {
+                    tags.insert(attribute.as_str().to_owned(), value);
+                }
+            }
+            // No file can replace this tag with its attribute.
+            tags.remove("Hikyaku.HistorySeconds");
+            tenant.0.insert(name.to_string(), (attributes, tags));
         }
         tenant
     })
+}
+
+#[tokio::test]
+async fn an_invalid_option_tag_fails_the_plan() {
+    for (keys, cause) in [
+        ("tags.'Hikyaku.Rate' = 'fast'", "COUNT/SECONDS"),
+        ("tags.'Hikyaku.OnExpiry' = 'DeadLetter'", "RedrivePolicy"),
+        (
+            "tags.'Hikyaku.Rate' = '1/1'\n'Hikyaku.Rate' = '2/1'",
+            "another value",
+        ),
+        (
+            "tags.'Hikyaku.Rate' = '1/1'\n'Hikyaku.Spread' = 2",
+            "cannot be combined",
+        ),
+    ] {
+        let file = QueueFile::parse("file", &format!("[jobs]\n{keys}")).unwrap();
+        let plan = Plan::new(&mut Tenant::default(), &file, PRUNE_ALL).await;
+        let error = plan.unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn a_tag_that_never_set_its_option_is_not_written_again() {
+    let tags = Strings::from([("Hikyaku.Rate".to_owned(), "fast".to_owned())]);
+    let queue = (QueueAttributes::defaults(false), tags);
+    let mut tenant = Tenant(BTreeMap::from([("jobs".to_owned(), queue)]));
+    let file = wait(export(&mut tenant));
+    assert_eq!(apply(&mut tenant, &file, PRUNE_ALL).changes(), []);
 }
 
 const FRAGMENTS: &[&str] = &[
