@@ -48,8 +48,18 @@ fn a_clone_copies_little_and_keeps_its_state_and_a_purge_leaves_the_freeing_to_t
         (QueueKind::Standard, 1_000, Some(60_000)),
         (QueueKind::Standard, 1_000, Some(DAY)),
     ];
-    for shape in shapes {
-        let mut queue = Queue::with_options(shape.0, &[(QueueOptions::MAXIMUM_DELAY, "31622400")]);
+    let delays = [(QueueOptions::MAXIMUM_DELAY, "31622400")];
+    let limits = [
+        (QueueOptions::RATE_PER_GROUP, "1/60"),
+        (QueueOptions::DEDUPLICATION, "60"),
+    ];
+    let limited = ((QueueKind::Standard, MESSAGES / 2, None), &limits[..]);
+    for (shape, options) in shapes
+        .map(|shape| (shape, &delays[..]))
+        .into_iter()
+        .chain([limited])
+    {
+        let mut queue = Queue::with_limits(shape.0, options);
         (0..MESSAGES)
             .step_by(10)
             .for_each(|first| traffic(&mut queue, shape, first));

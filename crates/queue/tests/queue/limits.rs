@@ -3,10 +3,12 @@
 use std::ops::Range;
 
 use hikyaku_queue::{
-    ChangeVisibilityError, ExtensionTag, LIMITED_GROUPS_MAX, MessageState, Operation, QueueKind,
-    QueueOptions, Reply, Restore, RestoredAs, RestoredMessage, SendError, SendMessage, Sent,
+    ChangeVisibilityError, ExtensionTag, LIMITED_GROUPS_MAX, MessageState, Operation, Partition,
+    QueueKind, QueueOptions, Reply, Restore, RestoredAs, RestoredMessage, SendError, SendMessage,
+    Sent,
 };
 
+use crate::encodings::{hex, unhex};
 use crate::options::{DEAD_LETTERS, add_dead_letters};
 use crate::support::{FIFO, HOUR, MINUTE, QUEUE, Queue, SECOND, grouped};
 
@@ -219,6 +221,36 @@ fn an_id_enters_once_per_window() {
             assert!(!queue.send_to(window_ms, "g", "m").duplicate);
             assert_eq!(queue.counts(window_ms), (1, 0, 0));
         }
+    }
+}
+
+#[test]
+fn checkpoints_with_buckets_and_ids_are_pinned() {
+    let pinned: Vec<&str> = include_str!("limits.hex").lines().collect();
+    let mut queues = [STANDARD, FIFO].map(|kind| {
+        let options = [
+            CAP,
+            GROUP_CAP,
+            HOURLY,
+            GROUP_HOURLY,
+            (QueueOptions::DEDUPLICATION, "7200"),
+        ];
+        let mut queue = Queue::with_limits(kind, &options);
+        queue.send_to(0, "g", "m");
+        queue.receive(0, 1);
+        queue
+    });
+    assert_eq!(
+        pinned,
+        queues
+            .each_ref()
+            .map(|queue| hex(&queue.partition.encode()))
+    );
+    for (queue, checkpoint) in queues.iter_mut().zip(pinned) {
+        queue.partition = Partition::decode(&unhex(checkpoint)).unwrap();
+        assert_eq!(queue.receive(HOUR - 1, 1), []);
+        assert_eq!(queue.receive_texts(HOUR, 1), ["m"]);
+        assert!(queue.send_to(HOUR, "g", "m").duplicate);
     }
 }
 
