@@ -42,6 +42,8 @@ pub(crate) struct CarriedOptions {
     pub ttl_seconds: Option<u32>,
     /// Whether it was removed because its time to live had ended.
     pub is_expired: bool,
+    /// Whether its group had a limit. It then keeps the group among any number of others, for the limit after a redrive.
+    pub is_group_limited: bool,
 }
 
 impl RemovedMessage {

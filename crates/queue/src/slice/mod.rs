@@ -213,7 +213,7 @@ impl Slice {
             options: CarriedOptions {
                 priority,
                 ttl_seconds: (ttl_seconds > 0).then_some(ttl_seconds),
-                is_expired: false,
+                ..CarriedOptions::default()
             },
         })
     }

@@ -277,6 +277,22 @@ fn each_of_20_000_groups_keeps_its_limit() {
 }
 
 #[test]
+fn a_limited_dead_letter_keeps_its_group_among_10_000_others() {
+    let mut queue = Queue::with_limits(STANDARD, &[GROUP_CAP]);
+    add_dead_letters(&mut queue, 1);
+    let messages = (0..10_000)
+        .map(|number| grouped(&number.to_string(), "m"))
+        .collect();
+    queue.apply_to(0, DEAD_LETTERS, Operation::Send { messages });
+    queue.send_to(0, "g", "m");
+    assert_eq!(queue.receive(0, 1).len(), 1);
+    assert_eq!(queue.receive(HOUR, 1), []);
+    queue.reopen();
+    let groups = queue.partition.largest_groups(DEAD_LETTERS, 20_000, HOUR);
+    assert_eq!((groups.len(), &*groups[10_000].id), (10_001, "g"));
+}
+
+#[test]
 fn a_send_is_rejected_rather_than_losing_its_group() {
     let mut queue = Queue::with_limits(STANDARD, &[GROUP_CAP]);
     send_to_groups(&mut queue, 0..LIMITED_GROUPS_MAX);

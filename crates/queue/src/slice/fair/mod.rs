@@ -153,13 +153,19 @@ impl FairGroups {
     }
 
     /// The slot of the group `key`, which is made if it is new, for a message that is about to be
-    /// added. `None` when there is no room for another group.
-    pub fn slot(&mut self, key: &str, rates: Option<&GroupRates>, now: u64) -> Option<u32> {
+    /// added. `None` when there is no room for another group. `was_limited`: whether it comes from a queue with a limit per group.
+    pub fn slot(
+        &mut self,
+        key: &str,
+        was_limited: bool,
+        rates: Option<&GroupRates>,
+        now: u64,
+    ) -> Option<u32> {
         if let Some(slot) = self.find_slot(key) {
             self.group_mut(slot).sent_at = now;
             return Some(slot);
         }
-        let groups_max = match self.is_limited() {
+        let groups_max = match self.is_limited() || was_limited {
             true => SLOTS_MAX,
             false => GROUPS_MAX,
         };

@@ -83,7 +83,7 @@ impl Standard {
             self.expiries.insert(name, at);
         }
         let sent_at = now.next_multiple_of(STAMP_MS);
-        let slot = message_group.and_then(|key| self.slot(key, now));
+        let slot = message_group.and_then(|key| self.slot(key, false, now));
         match (slot, &mut self.fair) {
             _ if delay_ms > 0 || expires_at.is_some() => {
                 let tracked = TrackedMessage::unread(sent_at, now.saturating_add(delay_ms));
@@ -96,14 +96,14 @@ impl Standard {
 
     /// The slot of the message group that a new message belongs to; `None` if there is no room for
     /// another group.
-    fn slot(&mut self, key: &str, now: u64) -> Option<u32> {
+    fn slot(&mut self, key: &str, was_limited: bool, now: u64) -> Option<u32> {
         let rates = self.group_rates.as_deref();
         let fair = self.fair.get_or_insert_with(|| {
             let mut fair = Box::new(FairGroups::new(self.tracked.in_flight(), now));
             fair.set_limits(self.group_cap, rates, now);
             fair
         });
-        fair.slot(key, rates, now)
+        fair.slot(key, was_limited, rates, now)
     }
 
     /// Adds a dead letter that was removed from another queue at `now`.
@@ -133,7 +133,8 @@ impl Standard {
         self.transferred_by_age
             .insert((transferred.stamp, name), ());
         let message_group = left.message_group.as_deref();
-        let slot = message_group.and_then(|key| self.slot(key, now));
+        let was_limited = left.options.is_group_limited;
+        let slot = message_group.and_then(|key| self.slot(key, was_limited, now));
         self.add_tracked(name, in_group(tracked, slot), now);
     }
 
@@ -288,6 +289,7 @@ impl Standard {
             transferred: self.forget_transfer(name),
             options: CarriedOptions {
                 priority: self.priority,
+                is_group_limited: self.group_cap.is_some() || self.group_rates.is_some(),
                 ..CarriedOptions::default()
             },
         }
