@@ -1,5 +1,6 @@
 //! The actions of a service: the trait that the protocols need, and a macro that declares them.
 
+use crate::protocol::kind::Protocol;
 use crate::protocol::query::QueryName;
 
 /// The names of a service's actions. [`actions!`](crate::actions) implements it.
@@ -24,6 +25,9 @@ pub trait ApiAction: ActionTable {
 
     /// What precedes an action's name in `X-Amz-Target`; `None` if the service has no JSON protocol.
     const TARGET_PREFIX: Option<&'static str>;
+
+    /// The version of its JSON protocol.
+    const JSON_PROTOCOL: Protocol = Protocol::Json;
 
     /// The XML namespace of Query responses.
     const XML_NAMESPACE: &'static str;

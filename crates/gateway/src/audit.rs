@@ -1,6 +1,8 @@
 //! What the audit records of all services have in common.
 
-use hikyaku_cluster::{AuditActor, AuditRecord, AuditTrail, Node};
+use hikyaku_aws::error::AwsError;
+use hikyaku_aws::protocol::ServiceError;
+use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditRule, AuditTrail, Node};
 
 use crate::context::RequestContext;
 
@@ -14,6 +16,25 @@ impl Drop for Running<'_> {
     fn drop(&mut self) {
         self.trail.abandon(self.node);
     }
+}
+
+/// Runs an action between the records of its intent and its outcome.
+pub(crate) async fn audited<T, E: ServiceError>(
+    node: &Node,
+    trail: AuditTrail,
+    rule: AuditRule,
+    action: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    let trail = &mut Running { node, trail }.trail;
+    let result = match trail.begin(node, rule).await {
+        Ok(()) => action.await,
+        Err(_) => Err(AwsError::service_unavailable().into()),
+    };
+    let outcome = result
+        .as_ref()
+        .map_or_else(|error| error.shape().name, |_| AUDIT_OK);
+    trail.finish(node, outcome).await;
+    result
 }
 
 /// Starts the record of a request, with its caller.

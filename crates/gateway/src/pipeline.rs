@@ -171,7 +171,13 @@ impl Pipeline<'_> {
                 Ok(caller) => self.charge_failure(&caller, unknown_target(name)),
                 Err(error) => error,
             };
-        let outcome = self.reject(Target::new(Protocol::Json, None), error);
+        let service = ServiceId::of_target(name);
+        let target = Target {
+            protocol: service.json_protocol(),
+            service,
+            action: None,
+        };
+        let outcome = self.reject(target, error);
         self.meter(&outcome, begun);
         outcome.response
     }

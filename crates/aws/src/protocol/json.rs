@@ -1,4 +1,4 @@
-//! The JSON protocol (`awsJson1_0`): parses request bodies, and writes responses and errors.
+//! The JSON protocols (`awsJson1_0` and `awsJson1_1`): parses request bodies, and writes responses and errors.
 //!
 //! Members that a struct does not know are ignored, as AWS ignores them. A member of the wrong type fails the request,
 //! with the message of AWS's own parser.
@@ -12,6 +12,9 @@ use crate::error::{AwsError, CommonCode};
 
 /// The content type of requests and responses.
 pub const JSON_CONTENT_TYPE: &str = "application/x-amz-json-1.0";
+
+/// The content type of version 1.1.
+pub const JSON_1_1_CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 
 /// How deep objects and lists of a request body may nest; the API needs five.
 const MAX_JSON_DEPTH: usize = 32;
@@ -121,6 +124,25 @@ impl Reply {
             headers: json_headers(request_id),
             body,
         }
+    }
+
+    pub(super) fn json_1_1(status: u16, request_id: &str, body: Vec<u8>) -> Self {
+        let headers = vec![
+            ("x-amzn-RequestId", request_id.to_owned()),
+            ("Content-Type", JSON_1_1_CONTENT_TYPE.to_owned()),
+        ];
+        Self {
+            status,
+            headers,
+            body,
+        }
+    }
+
+    /// In version 1.1 the type of an error has no namespace.
+    pub(super) fn json_1_1_error(request_id: &str, error: &impl ServiceError) -> Self {
+        let (shape, message) = (error.shape(), error.message(Protocol::Json11));
+        let body = Members([("__type", shape.name), ("message", &*message)]).to_json();
+        Self::json_1_1(shape.status, request_id, body)
     }
 
     /// An error in the JSON protocol.

@@ -5,6 +5,8 @@
 pub enum Protocol {
     /// JSON in both directions.
     Json,
+    /// JSON 1.1, which differs from 1.0 in its content type and its errors.
+    Json11,
     /// A form, with a response in XML.
     Query,
     /// A form from a client that accepts JSON: the response is the XML tree, written as JSON.

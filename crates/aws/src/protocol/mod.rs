@@ -5,7 +5,7 @@
 
 pub mod json;
 mod json_text;
-mod kind;
+pub(crate) mod kind;
 pub mod members;
 pub mod query;
 mod reply;
@@ -50,7 +50,7 @@ impl Protocol {
     #[must_use]
     pub fn answer(self, action: impl ApiAction, answer: &impl Answer) -> Vec<u8> {
         match self {
-            Self::Json => answer.to_json(),
+            Self::Json | Self::Json11 => answer.to_json(),
             Self::Query => {
                 let mut result = Vec::new();
                 to_xml(action, answer, &mut result);
@@ -72,6 +72,7 @@ impl Reply {
     ) -> Self {
         match protocol {
             Protocol::Json => Self::json(request_id, answer),
+            Protocol::Json11 => Self::json_1_1(200, request_id, answer),
             Protocol::Query => Self::xml(request_id, action, &answer),
             Protocol::QueryJson => Self::tree(request_id, action, &answer),
         }
@@ -82,6 +83,7 @@ impl Reply {
     pub fn error(protocol: Protocol, request_id: &str, error: &impl ServiceError) -> Self {
         match protocol {
             Protocol::Json => Self::json_error(request_id, error),
+            Protocol::Json11 => Self::json_1_1_error(request_id, error),
             Protocol::Query => Self::xml_error(request_id, error),
             Protocol::QueryJson => Self::tree_error(request_id, error),
         }

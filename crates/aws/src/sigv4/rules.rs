@@ -5,7 +5,7 @@
 
 use super::head::RequestHead;
 use super::refusal::Refusal;
-use crate::protocol::json::JSON_CONTENT_TYPE;
+use crate::protocol::json::{JSON_1_1_CONTENT_TYPE, JSON_CONTENT_TYPE};
 
 /// A signed header: its name in lower case, and its value.
 pub(super) type SignedHeader<'a> = (&'a str, &'a [u8]);
@@ -67,7 +67,7 @@ fn check_unsigned(head: &RequestHead<'_>, signed: &[&str]) -> Result<(), Refusal
 fn is_implied_content_type(head: &RequestHead<'_>) -> Result<bool, Refusal> {
     let value = head.only("content-type")?.unwrap_or_default();
     Ok(if head.has("x-amz-target") {
-        value == JSON_CONTENT_TYPE.as_bytes()
+        value == JSON_CONTENT_TYPE.as_bytes() || value == JSON_1_1_CONTENT_TYPE.as_bytes()
     } else {
         FORM_CONTENT_TYPES
             .iter()

@@ -159,7 +159,7 @@ fn an_unsigned_content_type_may_only_be_the_implied_one() {
     assert_eq!(of(true, form), unsigned("content-type"));
     assert_eq!(of(false, json), unsigned("content-type"));
     assert_eq!(
-        of(true, "application/x-amz-json-1.1"),
+        of(true, "application/x-amz-json-1.2"),
         unsigned("content-type")
     );
 }

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering;
 
-use hikyaku_aws::protocol::Protocol;
 use hikyaku_cluster::Turn;
 use http::header::{CONNECTION, HeaderValue};
 use http::request::Parts;
@@ -79,7 +78,11 @@ impl Gateway {
                 self.startup_gate.wait().await.ok();
                 self.readiness(is_stopping())
             }
-            Route::Json(action) => pipeline.handle(Protocol::Json, Some(action), body).await,
+            Route::Json(action) => {
+                pipeline
+                    .handle(action.service.json_protocol(), Some(action), body)
+                    .await
+            }
             Route::Query(protocol) => pipeline.handle(protocol, None, body).await,
             Route::UnknownTarget(name) => pipeline.reject_target(&name, body).await,
             Route::Unknown => pipeline.reject_route(),

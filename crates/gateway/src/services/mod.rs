@@ -9,6 +9,7 @@ mod sts;
 use std::future::Future;
 
 use hikyaku_aws::action::{ActionTable, ApiAction};
+use hikyaku_aws::protocol::Protocol;
 use hikyaku_aws::protocol::query::Form;
 
 use crate::action_label::ActionLabel;
@@ -57,6 +58,21 @@ macro_rules! services {
                     return Self::$service;
                 })+
                 Self::DEFAULT
+            }
+
+            /// The service whose prefix an `X-Amz-Target` header has, whether or not the action exists.
+            pub(crate) fn of_target(target: &str) -> Self {
+                $(if <$module::$service as Service>::Action::TARGET_PREFIX.is_some_and(|prefix| target.starts_with(prefix)) {
+                    return Self::$service;
+                })+
+                Self::DEFAULT
+            }
+
+            /// The version of its JSON protocol.
+            pub(crate) fn json_protocol(self) -> Protocol {
+                match self {
+                    $(Self::$service => <$module::$service as Service>::Action::JSON_PROTOCOL),+
+                }
             }
 
             /// The service's actions, in the order of its table.

@@ -1,6 +1,6 @@
 //! Audits the SNS actions that change a topic or a subscription. Publishes and reads are never audited.
 
-use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditRule, AuditTrail};
+use hikyaku_cluster::{AuditRecord, AuditRule, AuditTrail};
 use hikyaku_metadata::SubscriptionState;
 use hikyaku_sns::action::Action;
 use hikyaku_sns::error::SnsError;
@@ -9,8 +9,7 @@ use hikyaku_sns::request::{Request, Target};
 
 use super::actions;
 use super::call::{Call, label};
-use super::errors::unavailable;
-use crate::audit::{Running, set_list, trail};
+use crate::audit::{audited, set_list, trail};
 
 /// The rule of an audited action.
 pub(super) fn rule(action: Action) -> Option<AuditRule> {
@@ -81,20 +80,7 @@ pub(super) async fn run(request: Request<'_>, call: &Call<'_>) -> Result<Vec<u8>
         return actions::run(request, call).await;
     };
     let trail = described(&request, call);
-    let trail = &mut Running { node, trail }.trail;
-    let result = match trail.begin(node, rule).await {
-        Ok(()) => actions::run(request, call).await,
-        Err(_) => Err(unavailable()),
-    };
-    trail
-        .finish(
-            node,
-            result
-                .as_ref()
-                .map_or_else(|it| it.code.shape().name, |_| AUDIT_OK),
-        )
-        .await;
-    result
+    audited(node, trail, rule, actions::run(request, call)).await
 }
 
 fn described(request: &Request<'_>, call: &Call<'_>) -> AuditTrail {
