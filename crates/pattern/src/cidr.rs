@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use crate::error::PatternError;
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Cidr {
     address: IpAddr,
     mask_bits: u32,

@@ -25,7 +25,7 @@ pub(crate) const OPERATORS: [&str; 8] = [
     "wildcard",
 ];
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Condition {
     Null,
     Bool(bool),
@@ -33,8 +33,10 @@ pub(crate) enum Condition {
     String(String),
     Prefix(String),
     Suffix(String),
-    /// Holds the operand in lower case.
+    /// Holds the operand in lower case, like the next two.
     EqualsIgnoreCase(String),
+    PrefixIgnoreCase(String),
+    SuffixIgnoreCase(String),
     Wildcard(Wildcard),
     Cidr(Cidr),
     Numeric(Interval),
@@ -43,6 +45,8 @@ pub(crate) enum Condition {
         strings: Vec<String>,
         numbers: Vec<Number>,
     },
+    /// An operator with a list, inside `anything-but`.
+    AnyOf(Vec<Condition>),
     AnythingBut(Box<Condition>),
     Exists {
         even_if_empty: bool,
@@ -77,6 +81,12 @@ impl Condition {
             (Self::EqualsIgnoreCase(expected), Scalar::String(text)) => {
                 lower_case(text).eq(expected.chars())
             }
+            (Self::PrefixIgnoreCase(prefix), Scalar::String(text)) => {
+                starts_with(lower_case(text), prefix.chars())
+            }
+            (Self::SuffixIgnoreCase(suffix), Scalar::String(text)) => {
+                starts_with(lower_case(text).rev(), suffix.chars().rev())
+            }
             (Self::Wildcard(wildcard), Scalar::String(text)) => wildcard.matches(text),
             (Self::Cidr(block), Scalar::String(text)) => block.contains(text),
             (Self::Numeric(interval), Scalar::Number(number)) => interval.contains(&number),
@@ -86,10 +96,22 @@ impl Condition {
             (Self::OneOf { numbers, .. }, Scalar::Number(number)) => {
                 numbers.binary_search(&number).is_ok()
             }
+            (Self::AnyOf(conditions), _) => {
+                conditions.iter().any(|condition| condition.matches(value))
+            }
             (Self::AnythingBut(excluded), _) => !excluded.matches(value),
             (Self::Exists { even_if_empty }, Scalar::Null | Scalar::String("")) => *even_if_empty,
             (Self::Exists { .. }, _) => true,
             _ => false,
+        }
+    }
+
+    /// How many tests of a value it stands for.
+    pub(crate) fn tests(&self) -> usize {
+        match self {
+            Self::AnythingBut(excluded) => excluded.tests(),
+            Self::AnyOf(conditions) => conditions.len(),
+            _ => 1,
         }
     }
 
@@ -105,16 +127,23 @@ impl Condition {
 }
 
 /// Unlike `str::to_lowercase`, maps a character regardless of its position and allocates nothing.
-fn lower_case(text: &str) -> impl Iterator<Item = char> {
+fn lower_case(text: &str) -> impl DoubleEndedIterator<Item = char> {
     let lower = text.chars().flat_map(char::to_lowercase);
     lower.map(|c| if c == 'ς' { 'σ' } else { c })
+}
+
+fn starts_with(
+    mut text: impl Iterator<Item = char>,
+    mut start: impl Iterator<Item = char>,
+) -> bool {
+    start.all(|expected| text.next() == Some(expected))
 }
 
 /// Parses `{"OPERATOR":OPERAND}`.
 fn parse_expression(
     object: Json<'_>,
     rules: &Rules,
-    parse: fn(&str, Json<'_>, &Rules) -> Result<Condition, PatternError>,
+    parse: impl FnOnce(&str, Json<'_>, &Rules) -> Result<Condition, PatternError>,
 ) -> Result<Condition, PatternError> {
     let mut members = object.members();
     let (operator, operand) = members.next().ok_or(PatternError::NoOperator)?;
@@ -135,6 +164,9 @@ fn parse_operator(
         text.ok_or_else(|| PatternError::OperandNotString(name.to_owned()))
     };
     Ok(match operator {
+        "prefix" | "suffix" if rules.allows_compound_operands && operand.is_object() => {
+            parse_affix_ignoring_case(operator, operand, rules)?
+        }
         "prefix" => Condition::Prefix(string(operator)?.to_owned()),
         "suffix" => Condition::Suffix(string(operator)?.to_owned()),
         "equals-ignore-case" => {
@@ -156,18 +188,74 @@ fn parse_operator(
     })
 }
 
+/// Parses `{"equals-ignore-case":TEXT}` as the operand of `prefix` or `suffix`.
+fn parse_affix_ignoring_case(
+    affix: &str,
+    object: Json<'_>,
+    rules: &Rules,
+) -> Result<Condition, PatternError> {
+    parse_expression(object, rules, |operator, operand, _| {
+        if operator != "equals-ignore-case" {
+            return Err(PatternError::OperandNotString(affix.to_owned()));
+        }
+        let text = operand
+            .as_str()
+            .ok_or_else(|| PatternError::OperandNotString(operator.to_owned()))?;
+        let text = lower_case(text).collect();
+        Ok(match affix {
+            "prefix" => Condition::PrefixIgnoreCase(text),
+            _ => Condition::SuffixIgnoreCase(text),
+        })
+    })
+}
+
 /// Parses the operand of `anything-but`.
 fn parse_excluded(operand: Json<'_>, rules: &Rules) -> Result<Condition, PatternError> {
     match operand.node() {
         Node::Null | Node::Bool(_) => Err(PatternError::AnythingButOperand),
         Node::Number(_) | Node::String(_) => Condition::parse(operand, rules),
         Node::Array { .. } => parse_list(operand),
+        Node::Object { .. } if rules.allows_compound_operands => {
+            parse_expression(operand, rules, parse_excluded_strings)
+        }
         Node::Object { .. } => parse_expression(operand, rules, |operator, operand, rules| {
             if !matches!(operator, "prefix" | "suffix" | "wildcard") {
                 return Err(PatternError::AnythingButOperator(operator.to_owned()));
             }
             parse_operator(operator, operand, rules)
         }),
+    }
+}
+
+/// Parses an operator inside `anything-but`, with one string or a list of them.
+fn parse_excluded_strings(
+    operator: &str,
+    operand: Json<'_>,
+    rules: &Rules,
+) -> Result<Condition, PatternError> {
+    if !matches!(
+        operator,
+        "prefix" | "suffix" | "wildcard" | "equals-ignore-case"
+    ) {
+        return Err(PatternError::AnythingButOperator(operator.to_owned()));
+    }
+    let parse = |element: Json<'_>| match (operator, element.as_str()) {
+        ("prefix" | "suffix", None) => {
+            Err(PatternError::OperandNotString("prefix/suffix".to_owned()))
+        }
+        ("prefix" | "suffix", Some("")) => Err(PatternError::AnythingButEmptyAffix),
+        ("equals-ignore-case", None) => Err(PatternError::AnythingButIgnoreCase),
+        _ => parse_operator(operator, element, rules),
+    };
+    match operand.node() {
+        Node::Object { .. } => Err(PatternError::AnythingButOperand),
+        Node::Array { .. } if operand.elements().next().is_none() => Err(PatternError::EmptyArray),
+        Node::Array { .. } => operand
+            .elements()
+            .map(parse)
+            .collect::<Result<_, _>>()
+            .map(Condition::AnyOf),
+        Node::Null | Node::Bool(_) | Node::Number(_) | Node::String(_) => parse(operand),
     }
 }
 

@@ -34,6 +34,12 @@ pub enum PatternError {
     AnythingButElement,
     #[error("Unsupported anything-but pattern: {0}")]
     AnythingButOperator(String),
+    #[error("Null prefix/suffix not allowed")]
+    AnythingButEmptyAffix,
+    #[error(
+        "Inside anything-but/equals-ignore-case list, number|start|null|boolean is not supported."
+    )]
+    AnythingButIgnoreCase,
 
     #[error("Consecutive wildcard characters at pos {0}")]
     ConsecutiveStars(usize),

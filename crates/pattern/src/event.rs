@@ -10,6 +10,9 @@ use std::ops::Range;
 use crate::json::{Document, Json, Node, Span};
 use crate::number::Number;
 
+/// Scanning this many bytes of a string costs about as much as testing one value.
+pub(crate) const BYTES_PER_TEST: usize = 16;
+
 /// A JSON object that patterns are matched against.
 #[derive(Debug)]
 pub struct Event {
@@ -32,7 +35,7 @@ pub enum FieldValue<'a> {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Field {
+struct Field {
     name: Span,
     scalars: Span,
     objects: Span,
@@ -94,26 +97,56 @@ impl Event {
         }
     }
 
-    pub(crate) fn field(&self, object: usize, name: &str) -> Option<Field> {
+    /// The most tests that one condition can need. A long string counts as several values.
+    #[must_use]
+    pub fn tests_per_condition(&self) -> usize {
+        let tests = |scalar: &Scalar<Span>| match scalar {
+            Scalar::String(text) => 1 + text.range().len() / BYTES_PER_TEST,
+            Scalar::Null | Scalar::Bool(_) | Scalar::Number(_) => 1,
+        };
+        let by_field = self.fields.iter().map(|field| {
+            self.scalars[field.scalars.range()]
+                .iter()
+                .map(tests)
+                .sum::<usize>()
+        });
+        // Without an array of objects, a path leads to one field.
+        match self
+            .fields
+            .iter()
+            .any(|field| field.objects.range().len() > 1)
+        {
+            true => self.objects.len() + by_field.sum::<usize>(),
+            false => by_field.fold(1, usize::max),
+        }
+    }
+
+    /// The objects under a name.
+    pub(crate) fn objects(&self, parent: usize, name: &str) -> Range<usize> {
+        self.field(parent, name)
+            .map_or(0..0, |field| field.objects.range())
+    }
+
+    fn field(&self, object: usize, name: &str) -> Option<Field> {
         let fields = &self.fields[self.objects[object].range()];
         let found = fields.binary_search_by(|field| self.text[field.name.range()].cmp(name));
         found.ok().map(|index| fields[index])
     }
 
-    pub(crate) fn scalars(&self, field: Field) -> impl ExactSizeIterator<Item = Scalar<&str>> {
-        let scalars = self.scalars[field.scalars.range()].iter();
+    /// The values under a name.
+    pub(crate) fn scalars(
+        &self,
+        parent: Option<usize>,
+        name: &str,
+    ) -> impl ExactSizeIterator<Item = Scalar<&str>> {
+        let field = parent.and_then(|parent| self.field(parent, name));
+        let scalars = self.scalars[field.map_or(0..0, |field| field.scalars.range())].iter();
         scalars.map(|scalar| match *scalar {
             Scalar::Null => Scalar::Null,
             Scalar::Bool(value) => Scalar::Bool(value),
             Scalar::Number(number) => Scalar::Number(number),
             Scalar::String(span) => Scalar::String(&self.text[span.range()]),
         })
-    }
-}
-
-impl Field {
-    pub(crate) fn objects(self) -> Range<usize> {
-        self.objects.range()
     }
 }
 

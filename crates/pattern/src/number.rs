@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 const HALF_DIGITS: u32 = 19;
 
 /// The value `sign × 0.SIGNIFICAND × 10^exponent`, whose first digit is not zero. Equal numbers have equal fields.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Number {
     /// How it compares with zero.
     sign: Ordering,

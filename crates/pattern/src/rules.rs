@@ -9,6 +9,8 @@ pub struct Rules {
     pub max_keys: usize,
     /// The limit of the product over leaves of (conditions × depth), summed over `$or` alternatives.
     pub max_complexity: usize,
+    /// The most leaf keys, counting those again that have to be tested in several branches of a `$or`.
+    pub max_key_tests: usize,
     /// The most stars in one wildcard.
     pub max_stars: usize,
     /// The limit of the sum over leaves of (points of its wildcards and `anything-but`s × their number).
@@ -17,4 +19,8 @@ pub struct Rules {
     pub allows_nesting: bool,
     /// Whether null and the empty string satisfy `"exists":true`.
     pub empty_values_exist: bool,
+    /// Whether one element of an array without the key satisfies `"exists":false`, although another has it.
+    pub is_absence_per_element: bool,
+    /// Whether `prefix`, `suffix` and `anything-but` take `equals-ignore-case`, and the operators in `anything-but` lists.
+    pub allows_compound_operands: bool,
 }

@@ -2,7 +2,7 @@
 
 use crate::error::PatternError;
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Wildcard {
     /// The literal texts before, between and after the stars.
     parts: Vec<String>,

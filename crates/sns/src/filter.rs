@@ -110,10 +110,13 @@ impl FilterScope {
             max_bytes: 256 * 1024,
             max_keys: 5,
             max_complexity: 150,
+            max_key_tests: usize::MAX,
             max_stars: 3,
             max_wildcard_points: 100,
             allows_nesting: self == Self::MessageBody,
             empty_values_exist: false,
+            is_absence_per_element: true,
+            allows_compound_operands: false,
         }
     }
 }

@@ -6,4 +6,5 @@ mod json;
 mod matching;
 mod number;
 mod reference;
+mod set;
 mod support;

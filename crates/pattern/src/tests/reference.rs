@@ -115,7 +115,7 @@ fn object(
     collection::vec(member, 1..4).prop_map(|members| Map::from_iter(members).into())
 }
 
-fn event() -> impl Strategy<Value = Value> {
+pub(super) fn event() -> impl Strategy<Value = Value> {
     let value = scalar().prop_recursive(4, 24, 2, |inner| {
         let array = collection::vec(inner.clone(), 0..4).prop_map(Value::from);
         prop_oneof![array, object(&["a", "b"], inner)]
@@ -137,7 +137,7 @@ fn condition() -> impl Strategy<Value = Value> {
     ]
 }
 
-fn pattern() -> impl Strategy<Value = Value> {
+pub(super) fn pattern() -> impl Strategy<Value = Value> {
     const KEYS: &[&str] = &["a", "b", "a", "b", "a.a", "a.b"];
     let leaf = || collection::vec(condition(), 1..5).prop_map(Value::from);
     object(KEYS, leaf()).prop_recursive(2, 12, 2, move |inner| {
