@@ -49,7 +49,9 @@ impl PolicyCache {
             return Some(policy);
         }
         let limits = match record.role() {
-            QueueRole::Queue | QueueRole::Buffer => PolicyLimits::QUEUE,
+            QueueRole::Queue | QueueRole::Buffer | QueueRole::Bus | QueueRole::ScheduleGroup => {
+                PolicyLimits::QUEUE
+            }
             QueueRole::Topic => hikyaku_sns::policy::LIMITS,
         };
         let policy = match ResourcePolicy::parse_within(text, limits) {

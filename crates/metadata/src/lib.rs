@@ -5,7 +5,8 @@
 //! no clock, no randomness, no hash order, no I/O. Time comes with the entries, queue ids are
 //! counted, and the partitions of a queue follow from the state and a fixed hash.
 //!
-//! It has a record for every queue, topic, subscription, tenant, plan, token and node, and for the [`Replicas`] of every Raft group.
+//! It has a record for every queue, topic, subscription, event bus, rule, schedule group, tenant, plan, token and node,
+//! and for the [`Replicas`] of every Raft group.
 //! [`plan`] says which replicas and leaders should move; the metadata leader carries that out.
 //! Secrets of access keys and [data keys](KeyRing) are [encrypted](SealedSecret) with a key that is not part of the metadata.
 //!
@@ -49,6 +50,10 @@ pub use command::encryption::enable::{BootstrapEncrypted, EnableEncryption};
 pub use command::encryption::error::EncryptionError;
 pub use command::encryption::merge_key_ring::MergeKeyRing;
 pub use command::encryption::reseal::Reseal;
+pub use command::event::change_rule::{ChangeRule, RuleChange};
+pub use command::event::change_source::{ChangeSource, SourceChange};
+pub use command::event::create_source::CreateSource;
+pub use command::event::error::EventError;
 pub use command::move_task::cancel_move_task::{CancelMoveTask, CancelMoveTaskError};
 pub use command::move_task::move_task_blocked::MoveTaskBlocked;
 pub use command::move_task::move_task_reported::MoveTaskReported;
@@ -76,6 +81,7 @@ pub use command::replica::replica_removed::ReplicaRemoved;
 pub use command::replica::start_move::{StartMove, StartMoveError};
 pub use command::restore::error::RestoreError;
 pub use command::restore::queue::{FinishRestore, RestoreQueue};
+pub use command::restore::rule::RestoreRule;
 pub use command::restore::subscription::RestoreSubscription;
 pub use command::restore::tenant::RestoreTenant;
 pub use command::tenant::change::{Change, ChangeError};
@@ -118,6 +124,7 @@ pub use reconcile::LOST_AND_FOUND;
 pub use record::attributes::{AttributeError, AttributeName, Attributes};
 pub use record::certificate::CertificateRecord;
 pub use record::cluster::{ClusterRecord, ClusterSettings};
+pub use record::event_source::{DEFAULT_SOURCE_NAME, SourceKind};
 pub use record::fingerprint::Fingerprint;
 pub use record::hidden::QueueRole;
 pub use record::key_ring::{
@@ -138,6 +145,7 @@ pub use record::replicas::{
     Role,
 };
 pub use record::restore_origin::RestoreOrigin;
+pub use record::rule::{RuleKey, RuleRecord, RuleSchedule};
 pub use record::sealed_secret::{
     SEALING_KEY_BYTES, SealedSecret, SealingKey, SealingKeys, StaysSealed,
 };

@@ -159,6 +159,11 @@ impl ClusterState {
     pub fn plan_restore(&self, lost: &QueueRecord) -> Option<Command> {
         match lost.role() {
             QueueRole::Queue | QueueRole::Topic => {}
+            role @ (QueueRole::Bus | QueueRole::ScheduleGroup) => {
+                if role.level() > self.formats {
+                    return None;
+                }
+            }
             // The subscription of a buffer is lost too.
             QueueRole::Buffer => return None,
         }

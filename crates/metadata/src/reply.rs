@@ -7,6 +7,7 @@ use crate::command::cluster::join_node::{JoinNodeError, Joined};
 use crate::command::cluster::set_node_state::SetNodeStateError;
 use crate::command::cluster::set_replication::SetReplicationError;
 use crate::command::encryption::error::EncryptionError;
+use crate::command::event::error::EventError;
 use crate::command::move_task::cancel_move_task::CancelMoveTaskError;
 use crate::command::move_task::start_move_task::StartMoveTaskError;
 use crate::command::queue::change_options::ChangeOptionsError;
@@ -119,7 +120,7 @@ pub enum Reply {
     TopicChanged(Result<u64, TopicError>),
     /// To `AddCertificate`.
     CertificateAdded(Result<(), TopicError>),
-    /// To `RestoreTenant` and `RestoreSubscription`.
+    /// To `RestoreTenant`, `RestoreSubscription` and `RestoreRule`.
     RecordRestored(Result<(), RestoreError>),
     /// To `RestoreQueue`.
     QueueRestored(Result<QueueId, RestoreError>),
@@ -131,6 +132,10 @@ pub enum Reply {
     Changed(Result<bool, ChangeError>),
     /// To `ChangeOptions`.
     OptionsChanged(Result<u64, ChangeOptionsError>),
+    /// To `CreateSource`.
+    SourceCreated(Result<QueueId, EventError>),
+    /// To `ChangeSource` and `ChangeRule`.
+    SourceChanged(Result<u64, EventError>),
 }
 
 versioned!(Reply, 1);
@@ -182,4 +187,6 @@ variants!(Reply, "reply", {
     64 => ReplayReplaced(version),
     70 => Changed(result),
     71 => OptionsChanged(result),
+    72 => SourceCreated(result),
+    73 => SourceChanged(result),
 });

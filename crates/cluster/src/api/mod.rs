@@ -4,6 +4,7 @@ mod background;
 pub mod backup;
 mod conditional;
 pub mod encryption;
+mod event_sources;
 mod finalize;
 pub mod inspection;
 pub mod key_check;

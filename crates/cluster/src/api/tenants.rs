@@ -35,7 +35,7 @@ impl Node {
     }
 
     /// Runs a command of a feature, or fails with `too_early` while some member could not decode it.
-    async fn execute_with<T, E: std::error::Error>(
+    pub(super) async fn execute_with<T, E: std::error::Error>(
         &self,
         feature: Feature,
         too_early: E,

@@ -4,6 +4,7 @@
 //! also kept in a store of this node with its revision, so that a restart fetches only what has changed. The
 //! store may be deleted at any time: the copy is then fetched as a whole.
 
+mod events;
 mod tenants;
 mod topics;
 

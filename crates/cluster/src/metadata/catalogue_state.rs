@@ -7,8 +7,8 @@ use std::io;
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    ClusterRecord, DecodeError, Endpoint, QueueRecord, RecordChange, RecordKind, Records,
-    SubscriptionKey, SubscriptionRecord, TenantId, TenantRecord, TenantState, Update,
+    ClusterRecord, DecodeError, Endpoint, QueueRecord, QueueRole, RecordChange, RecordKind,
+    Records, SubscriptionKey, SubscriptionRecord, TenantId, TenantRecord, TenantState, Update,
 };
 use hikyaku_queue::{HandleKey, HandleSealer, QueueId, SubscriptionId};
 
@@ -36,6 +36,8 @@ pub struct CatalogueState {
     pub names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
     /// Like `names`, for topics and the buffers of HTTP subscriptions.
     pub hidden_names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
+    /// Like `names`, for event buses and schedule groups.
+    pub source_names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
     pub subscription_topics: BTreeMap<SubscriptionId, QueueId>,
     /// Subscriptions by the tenant that made them.
     pub subscribers: BTreeSet<(TenantId, SubscriptionId)>,
@@ -108,9 +110,10 @@ impl CatalogueState {
     }
 
     fn names_for(&mut self, record: &QueueRecord) -> &mut BTreeMap<String, QueueId> {
-        let names = match record.role().is_hidden() {
-            true => &mut self.hidden_names,
-            false => &mut self.names,
+        let names = match record.role() {
+            QueueRole::Queue => &mut self.names,
+            QueueRole::Topic | QueueRole::Buffer => &mut self.hidden_names,
+            QueueRole::Bus | QueueRole::ScheduleGroup => &mut self.source_names,
         };
         names.entry(record.tenant).or_default()
     }

@@ -16,6 +16,7 @@ pub fn describe(
     let has_groups = match queue.role() {
         QueueRole::Queue => true,
         QueueRole::Buffer => false,
+        QueueRole::Bus | QueueRole::ScheduleGroup => return None,
         QueueRole::Topic => {
             let publication = Publication::decode(&body)?;
             let published = publication.message();

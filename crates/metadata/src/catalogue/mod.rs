@@ -23,6 +23,7 @@ use crate::record::limits::Limits;
 use crate::record::plan::{DEFAULT_PLAN_NAME, PlanRecord};
 use crate::record::queue::QueueRecord;
 use crate::record::replicas::{GroupKey, Replicas};
+use crate::record::rule::RuleRecord;
 use crate::record::subscription::SubscriptionRecord;
 use crate::record::tenant::TenantRecord;
 use crate::record::tenant_id::TenantId;
@@ -162,6 +163,7 @@ kinds! {
     b'k' Token(TokenRecord) in tokens since Feature::AdminTokens.level(), restored WithTenants,
     b's' Subscription(SubscriptionRecord) in subscriptions since Feature::Topics.level(), restored WithQueues,
     b'x' Certificate(CertificateRecord) in certificates since Feature::Topics.level(), restored WithTenants,
+    b'r' Rule(RuleRecord) in rules since Feature::Events.level(), restored WithQueues,
     #[cfg(test)]
     b'~' Note(note::Note) in notes since FormatLevel::LATEST, restored Never,
 }

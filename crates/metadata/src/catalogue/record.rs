@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use hikyaku_queue::{Feature, FormatLevel, PartitionId, QueueId};
+use hikyaku_queue::{FormatLevel, PartitionId, QueueId};
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
@@ -28,9 +28,9 @@ pub trait Record: Fingerprint + Clone + Debug + Eq {
     /// Removes the fields that a process of this level cannot decode.
     fn downgrade(&mut self, level: FormatLevel);
 
-    /// Whether processes below [`Feature::Topics`] must not see it, although they know its kind.
-    fn is_hidden(&self) -> bool {
-        false
+    /// Processes below this level must not see it, although they know its kind.
+    fn visible_from(&self) -> FormatLevel {
+        FormatLevel::FIRST
     }
 }
 
@@ -126,7 +126,7 @@ impl<R: Record> Update<R> {
         if let Self::Put(record) = &mut self
             && level < FormatLevel::LATEST
         {
-            if record.is_hidden() && !level.supports(Feature::Topics) {
+            if level.max(FormatLevel::FIRST) < record.visible_from() {
                 return None;
             }
             Arc::make_mut(record).downgrade(level);

@@ -23,11 +23,8 @@ pub struct Table<R: Record> {
     records: BTreeMap<R::Key, Arc<R>>,
     /// The keys of `records`, by revision.
     revisions: BTreeMap<u64, R::Key>,
-    /// The XOR of the fingerprints of `records`.
-    fingerprints: u64,
-    extended_fingerprints: u64,
-    /// The part of `fingerprints` that is of hidden records.
-    hidden_fingerprints: u64,
+    /// The XOR of the fingerprints of `records`, by the lowest format level whose digest includes them.
+    fingerprints: BTreeMap<FormatLevel, u64>,
     /// Removals by revision, as long as they are remembered. A copy has none.
     pub(crate) removals: BTreeMap<u64, Removal<R::Key, R::Remains>>,
 }
@@ -96,9 +93,7 @@ impl<R: Record> Default for Table<R> {
         Self {
             records: BTreeMap::new(),
             revisions: BTreeMap::new(),
-            fingerprints: 0,
-            extended_fingerprints: 0,
-            hidden_fingerprints: 0,
+            fingerprints: BTreeMap::new(),
             removals: BTreeMap::new(),
         }
     }
@@ -155,11 +150,16 @@ impl<R: Record> Table<R> {
     }
 
     fn toggle_fingerprints(&mut self, record: &R) {
-        let fingerprint = record.fingerprint();
-        self.fingerprints ^= fingerprint;
-        self.extended_fingerprints ^= record.extended_fingerprint();
-        if record.is_hidden() {
-            self.hidden_fingerprints ^= fingerprint;
+        for (level, fingerprint) in [
+            (record.visible_from(), record.fingerprint()),
+            (Feature::TenantLimits.level(), record.extended_fingerprint()),
+            (Feature::Events.level(), record.event_limits_fingerprint()),
+        ] {
+            // Without zeros, equal tables compare equal whatever they held before.
+            match self.fingerprints.get(&level).unwrap_or(&0) ^ fingerprint {
+                0 => self.fingerprints.remove(&level),
+                combined => self.fingerprints.insert(level, combined),
+            };
         }
     }
 
@@ -185,14 +185,8 @@ impl<R: Kind + Checkpointed> AnyTable<R::Change> for Table<R> {
     }
 
     fn fingerprints(&self, level: FormatLevel) -> u64 {
-        let visible = match level.supports(Feature::Topics) {
-            true => self.fingerprints,
-            false => self.fingerprints ^ self.hidden_fingerprints,
-        };
-        match level.supports(Feature::TenantLimits) {
-            true => visible ^ self.extended_fingerprints,
-            false => visible,
-        }
+        let visible = self.fingerprints.range(..=level);
+        visible.fold(0, |digest, (_, part)| digest ^ part)
     }
 
     fn all(&self, changes: &mut Vec<R::Change>) {

@@ -4,6 +4,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod encryption;
+pub(crate) mod event;
 pub(crate) mod move_task;
 pub(crate) mod queue;
 pub(crate) mod replica;
@@ -15,10 +16,15 @@ use hikyaku_queue::QueueId;
 
 use crate::codec::{DecodeError, Reader};
 use crate::coded::variants;
+use crate::command::event::change_rule::ChangeRule;
+use crate::command::event::change_source::ChangeSource;
+use crate::command::event::create_source::CreateSource;
+use crate::command::event::error::EventError;
 use crate::command::queue::change_options::{ChangeOptions, ChangeOptionsError};
 use crate::command::queue::replace_replay::ReplaceReplay;
 use crate::command::restore::error::RestoreError;
 use crate::command::restore::queue::{FinishRestore, RestoreQueue};
+use crate::command::restore::rule::RestoreRule;
 use crate::command::restore::subscription::RestoreSubscription;
 use crate::command::restore::tenant::RestoreTenant;
 use crate::command::tenant::change::ChangeError;
@@ -235,6 +241,14 @@ commands! {
     70 Conditional -> Changed(Result<bool, ChangeError>),
     /// Changes attributes and tags of a queue if its record has not changed.
     71 ChangeOptions -> OptionsChanged(Result<u64, ChangeOptionsError>),
+    /// Creates an event bus or a schedule group.
+    72 CreateSource -> SourceCreated(Result<QueueId, EventError>),
+    /// Changes or removes an event bus or a schedule group.
+    73 ChangeSource -> SourceChanged(Result<u64, EventError>),
+    /// Creates, changes or removes a rule.
+    74 ChangeRule -> SourceChanged(Result<u64, EventError>),
+    /// Restores a rule.
+    75 RestoreRule -> RecordRestored(Result<(), RestoreError>),
 }
 
 /// For callers that choose the command at run time.
@@ -262,7 +276,10 @@ impl Command {
         self.new_queue().is_some()
             || matches!(
                 self,
-                Self::CreateTopic(_) | Self::Subscribe(_) | Self::RestoreQueue(_)
+                Self::CreateTopic(_)
+                    | Self::Subscribe(_)
+                    | Self::RestoreQueue(_)
+                    | Self::CreateSource(_)
             )
     }
 

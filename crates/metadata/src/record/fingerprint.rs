@@ -18,6 +18,11 @@ pub trait Fingerprint {
     fn extended_fingerprint(&self) -> u64 {
         0
     }
+
+    /// The same for the limits that format level 13 added.
+    fn event_limits_fingerprint(&self) -> u64 {
+        0
+    }
 }
 
 /// 64-bit FNV-1a.

@@ -1,11 +1,11 @@
-//! Hidden queues: topics, and the buffers of HTTP subscriptions.
+//! Hidden queues: topics, the buffers of HTTP subscriptions, event buses and schedule groups.
 //!
 //! As queue records they get partitions, descriptors, tags, a policy and an owner whose limits they count towards. Their
 //! names have a colon, so no SQS request can name one.
 
 use std::fmt::Display;
 
-use hikyaku_queue::{ExtensionTag, Feature};
+use hikyaku_queue::{ExtensionTag, Feature, FormatLevel};
 
 /// What a queue record is used for. Code that treats roles differently matches all of them, so that a new role does not
 /// compile until it is listed, authorised, counted, backed up and restored on purpose.
@@ -17,6 +17,10 @@ pub enum QueueRole {
     Topic,
     /// The buffer of an HTTP subscription.
     Buffer,
+    /// An event bus.
+    Bus,
+    /// A group of schedules.
+    ScheduleGroup,
 }
 
 /// Precedes the name of a topic in its queue record.
@@ -25,7 +29,10 @@ const TOPIC_PREFIX: &str = "topic:";
 /// Precedes the id of an HTTP subscription in the name of its buffer.
 const BUFFER_PREFIX: &str = "webhook:";
 
-/// In the descriptor of a hidden queue: for a topic, the revision of the last change of its subscriptions, so that each
+const BUS_PREFIX: &str = "bus:";
+const SCHEDULE_GROUP_PREFIX: &str = "schedules:";
+
+/// In the descriptor of a hidden queue: the revision of the last change of its subscriptions or rules, so that each
 /// such change raises the descriptor's version. The numbers from 16 on hold a topic's attributes.
 pub(crate) const SUBSCRIPTIONS_REVISION: ExtensionTag = ExtensionTag::new(Feature::Topics, 1);
 
@@ -35,6 +42,8 @@ impl QueueRole {
         let strip = |role, prefix| Some((role, record_name.strip_prefix(prefix)?));
         strip(Self::Topic, TOPIC_PREFIX)
             .or_else(|| strip(Self::Buffer, BUFFER_PREFIX))
+            .or_else(|| strip(Self::Bus, BUS_PREFIX))
+            .or_else(|| strip(Self::ScheduleGroup, SCHEDULE_GROUP_PREFIX))
             .unwrap_or((Self::Queue, record_name))
     }
 
@@ -44,6 +53,8 @@ impl QueueRole {
             Self::Queue => "",
             Self::Topic => TOPIC_PREFIX,
             Self::Buffer => BUFFER_PREFIX,
+            Self::Bus => BUS_PREFIX,
+            Self::ScheduleGroup => SCHEDULE_GROUP_PREFIX,
         };
         let record_name = format!("{prefix}{name}");
         debug_assert_eq!(
@@ -58,7 +69,24 @@ impl QueueRole {
     pub const fn is_hidden(self) -> bool {
         match self {
             Self::Queue => false,
-            Self::Topic | Self::Buffer => true,
+            Self::Topic | Self::Buffer | Self::Bus | Self::ScheduleGroup => true,
+        }
+    }
+
+    /// Whether it counts towards its tenant's limit on queues. The others have limits of their own.
+    pub const fn counts_as_queue(self) -> bool {
+        match self {
+            Self::Queue | Self::Topic | Self::Buffer => true,
+            Self::Bus | Self::ScheduleGroup => false,
+        }
+    }
+
+    /// The lowest level that knows the role. An older process would take the record for a queue.
+    pub const fn level(self) -> FormatLevel {
+        match self {
+            Self::Queue => FormatLevel::FIRST,
+            Self::Topic | Self::Buffer => Feature::Topics.level(),
+            Self::Bus | Self::ScheduleGroup => Feature::Events.level(),
         }
     }
 }
@@ -73,6 +101,8 @@ mod tests {
             (QueueRole::Queue, "topic"),
             (QueueRole::Topic, "topic:topic"),
             (QueueRole::Buffer, "webhook:topic"),
+            (QueueRole::Bus, "bus:topic"),
+            (QueueRole::ScheduleGroup, "schedules:topic"),
         ] {
             assert_eq!(role.record_name("topic"), stored);
             assert_eq!(QueueRole::split(stored), (role, "topic"));

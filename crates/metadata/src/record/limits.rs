@@ -2,6 +2,8 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, variants};
+use crate::record::fingerprint::Fnv;
+use hikyaku_queue::{Feature, FormatLevel};
 use std::fmt;
 
 /// The value that lifts a plan's limit for one tenant.
@@ -35,6 +37,14 @@ pub enum Limit {
     Connections,
     /// The tenant's share of a contended resource, relative to other tenants.
     Weight,
+    /// The number of event buses besides the default one.
+    EventBuses,
+    /// The number of rules on all event buses.
+    Rules,
+    /// The number of schedule groups besides the default one.
+    ScheduleGroups,
+    /// The number of schedules in all groups.
+    Schedules,
 }
 
 variants!(Limit, "limit", {
@@ -46,11 +56,15 @@ variants!(Limit, "limit", {
     6 => Queues,
     7 => Connections,
     8 => Weight,
+    9 => EventBuses,
+    10 => Rules,
+    11 => ScheduleGroups,
+    12 => Schedules,
 });
 
 impl Limit {
     /// All limits, in the order in which they are stored.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 12] = [
         Self::RequestsPerSecond,
         Self::RequestBurst,
         Self::BytesPerSecond,
@@ -59,6 +73,10 @@ impl Limit {
         Self::Queues,
         Self::Connections,
         Self::Weight,
+        Self::EventBuses,
+        Self::Rules,
+        Self::ScheduleGroups,
+        Self::Schedules,
     ];
 
     /// Its name in the admin API, in metrics and in errors.
@@ -72,6 +90,20 @@ impl Limit {
             Self::Queues => "queues",
             Self::Connections => "connections",
             Self::Weight => "weight",
+            Self::EventBuses => "event_buses",
+            Self::Rules => "rules",
+            Self::ScheduleGroups => "schedule_groups",
+            Self::Schedules => "schedules",
+        }
+    }
+
+    /// The lowest level that can decode it.
+    pub fn level(self) -> FormatLevel {
+        match self {
+            Self::EventBuses | Self::Rules | Self::ScheduleGroups | Self::Schedules => {
+                Feature::Events.level()
+            }
+            _ => Feature::TenantLimits.level(),
         }
     }
 
@@ -80,7 +112,12 @@ impl Limit {
     pub fn range(self) -> (u64, u64) {
         match self {
             Self::Weight => (1, WEIGHT_MAX),
-            Self::StoredBytes | Self::Queues => (0, LIMIT_MAX),
+            Self::StoredBytes
+            | Self::Queues
+            | Self::EventBuses
+            | Self::Rules
+            | Self::ScheduleGroups
+            | Self::Schedules => (0, LIMIT_MAX),
             _ => (1, LIMIT_MAX),
         }
     }
@@ -134,6 +171,42 @@ impl Limits {
     pub fn iter(&self) -> impl Iterator<Item = (Limit, u64)> {
         let all = Limit::ALL.into_iter();
         all.filter_map(|limit| Some((limit, self.configured(limit)?)))
+    }
+
+    /// The lowest level that can decode them.
+    pub fn required_level(&self) -> FormatLevel {
+        let levels = self.iter().map(|(limit, _)| limit.level());
+        levels.max().unwrap_or(FormatLevel::FIRST)
+    }
+
+    /// Those that a feature added.
+    pub(crate) fn added_by(&self, feature: Feature) -> Self {
+        self.iter()
+            .filter(|(limit, _)| limit.level() == feature.level())
+            .collect()
+    }
+
+    /// Unsets those that a process of this level cannot decode.
+    pub(crate) fn downgrade(&mut self, level: FormatLevel) {
+        *self = self
+            .iter()
+            .filter(|(limit, _)| limit.level() <= level)
+            .collect();
+    }
+
+    /// Identifies those of [`Feature::Events`] in the record with this revision; 0 without any.
+    pub(crate) fn event_fingerprint(&self, revision: u64) -> u64 {
+        let hash = |(limit, value): (Limit, u64)| {
+            Fnv::EMPTY
+                .number(revision)
+                .bytes(limit.name().as_bytes())
+                .number(value)
+                .0
+        };
+        self.added_by(Feature::Events)
+            .iter()
+            .map(hash)
+            .fold(0, u64::wrapping_add)
     }
 
     /// The first limit whose value is out of range.

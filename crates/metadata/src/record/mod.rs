@@ -3,6 +3,7 @@
 pub(crate) mod attributes;
 pub(crate) mod certificate;
 pub(crate) mod cluster;
+pub(crate) mod event_source;
 pub(crate) mod fingerprint;
 pub(crate) mod flow_control;
 pub(crate) mod hidden;
@@ -15,6 +16,7 @@ pub(crate) mod queue;
 pub(crate) mod redrive_permission;
 pub(crate) mod replicas;
 pub(crate) mod restore_origin;
+pub(crate) mod rule;
 pub(crate) mod sealed_secret;
 pub(crate) mod subscription;
 pub(crate) mod tenant;

@@ -5,7 +5,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, versioned};
 use crate::record::fingerprint::{Fingerprint, Fnv};
 use crate::record::limits::Limits;
-use hikyaku_queue::FormatLevel;
+use hikyaku_queue::{Feature, FormatLevel};
 
 /// The most plans of a cluster.
 pub const PLANS_MAX: usize = 1_000;
@@ -30,8 +30,13 @@ versioned!(PlanRecord, 1);
 impl Fingerprint for PlanRecord {
     fn fingerprint(&self) -> u64 {
         let hash = Fnv::EMPTY.bytes(self.name.as_bytes()).number(self.revision);
-        let values = self.limits.iter().map(|(_, value)| value);
+        let limits = self.limits.added_by(Feature::TenantLimits);
+        let values = limits.iter().map(|(_, value)| value);
         values.fold(hash, Fnv::number).0
+    }
+
+    fn event_limits_fingerprint(&self) -> u64 {
+        self.limits.event_fingerprint(self.revision)
     }
 }
 
@@ -47,7 +52,9 @@ impl Record for PlanRecord {
         self.revision
     }
 
-    fn downgrade(&mut self, _: FormatLevel) {}
+    fn downgrade(&mut self, level: FormatLevel) {
+        self.limits.downgrade(level);
+    }
 }
 
 impl Checkpointed for PlanRecord {

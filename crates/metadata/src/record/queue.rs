@@ -168,6 +168,11 @@ impl QueueRecord {
         QueueRole::split(&self.name).0
     }
 
+    /// Its name without the prefix of its role.
+    pub fn own_name(&self) -> &str {
+        QueueRole::split(&self.name).1
+    }
+
     /// The name of the topic, if it is the record of one.
     pub fn topic_name(&self) -> Option<&str> {
         let (role, name) = QueueRole::split(&self.name);
@@ -257,8 +262,8 @@ impl Record for QueueRecord {
         self.descriptor.downgrade(level);
     }
 
-    fn is_hidden(&self) -> bool {
-        self.role().is_hidden()
+    fn visible_from(&self) -> FormatLevel {
+        self.role().level()
     }
 }
 

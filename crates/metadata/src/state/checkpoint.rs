@@ -3,6 +3,7 @@
 //! Indexes are not written but made again on reading.
 
 use super::queues::count_topic;
+use super::rule_totals::RuleTotals;
 use super::{ClusterState, DeletedQueue};
 use crate::catalogue::record::Layout;
 use crate::codec::{DecodeError, Reader, Writer};
@@ -126,6 +127,7 @@ impl ClusterState {
         for record in self.records.subscriptions.values() {
             self.subscription_index.index(record);
         }
+        self.rule_totals = RuleTotals::of(self.records.rules.values());
         for token in self.records.tokens.values() {
             self.tenants.index_token(token, true);
         }

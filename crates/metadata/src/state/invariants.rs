@@ -30,6 +30,7 @@ impl ClusterState {
         self.check_nodes()?;
         self.check_tenants()?;
         self.check_subscriptions()?;
+        self.check_rules()?;
         for replicas in self.records.groups.values() {
             self.check_replicas(replicas)?;
         }

@@ -6,6 +6,7 @@
 pub(crate) mod changes;
 mod checkpoint;
 mod deliveries;
+mod events;
 mod groups;
 pub(crate) mod idempotency_keys;
 pub(crate) mod invariants;
@@ -15,6 +16,7 @@ mod occupancy;
 mod queues;
 pub(crate) mod redrive;
 mod removals;
+pub(crate) mod rule_totals;
 pub(crate) mod subscription_index;
 mod subscriptions;
 mod tenant_index;
@@ -27,6 +29,7 @@ use hikyaku_queue::{Descriptor, FormatLevel, PartitionId, QueueId};
 use idempotency_keys::IdempotencyKeys;
 use occupancy::Occupancy;
 use redrive::sources::Sources;
+use rule_totals::RuleTotals;
 use std::collections::{BTreeMap, BTreeSet};
 use subscription_index::SubscriptionIndex;
 use tenant_index::Tenants;
@@ -58,6 +61,7 @@ pub struct ClusterState {
     pub(crate) day_offset_ms: i64,
     pub(crate) tenants: Tenants,
     pub(crate) subscription_index: SubscriptionIndex,
+    pub(crate) rule_totals: RuleTotals,
     /// How many live topics there are, by owner and by whether they are FIFO.
     pub(crate) topic_counts: BTreeMap<(TenantId, bool), u32>,
     /// Live queues by owner and name.
@@ -107,6 +111,7 @@ impl ClusterState {
             day_offset_ms: 0,
             tenants: Tenants::default(),
             subscription_index: SubscriptionIndex::default(),
+            rule_totals: RuleTotals::default(),
             topic_counts: BTreeMap::new(),
             names: BTreeMap::new(),
             sources: Sources::default(),

@@ -186,6 +186,7 @@ impl ClusterState {
     /// Removes a live queue and returns the version of the descriptor that marks it as deleted.
     pub(crate) fn remove(&mut self, queue: QueueId) -> Option<u64> {
         self.remove_subscriptions_of(queue);
+        self.remove_rules_of(queue);
         let record = self.records.queues.remove(&queue)?;
         self.draining.remove(&queue);
         self.moving.remove(&(record.tenant, queue));

@@ -99,7 +99,7 @@ impl ClusterState {
         }
     }
 
-    /// Raises the version of a topic's descriptor after a change of a record, and returns it. The descriptor orders the
+    /// Raises the version of a topic's or bus's descriptor after a change of a record, and returns it. The descriptor orders the
     /// replays of its subscriptions.
     pub(crate) fn touch_topic(&mut self, topic: QueueId) -> u64 {
         let mut record = self.records.queues[&topic].clone();

@@ -26,6 +26,8 @@ pub(super) fn largest(
         let (kind, name) = match record.role() {
             QueueRole::Queue => ("queue", record.name.clone()),
             QueueRole::Topic => ("topic", record.topic_name()?.to_owned()),
+            QueueRole::Bus => ("bus", record.own_name().to_owned()),
+            QueueRole::ScheduleGroup => ("schedule_group", record.own_name().to_owned()),
             QueueRole::Buffer => {
                 let names = webhooks.get_or_insert_with(|| webhook_names(tenant, catalogue));
                 ("webhook", names.remove(&queue)?)

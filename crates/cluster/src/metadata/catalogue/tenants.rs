@@ -62,7 +62,8 @@ impl Catalogue {
             .tenant_names
             .values()
             .chain(state.names.keys())
-            .chain(state.hidden_names.keys());
+            .chain(state.hidden_names.keys())
+            .chain(state.source_names.keys());
         ids.copied().chain([TenantId::DEFAULT]).collect()
     }
 

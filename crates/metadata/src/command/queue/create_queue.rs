@@ -12,6 +12,7 @@ use crate::placement::spread::{first_width, spread_from};
 use crate::record::attributes::{AttributeError, AttributeName, Attributes};
 use crate::record::cluster::ClusterRecord;
 use crate::record::flow_control;
+use crate::record::hidden::QueueRole;
 use crate::record::limits::Limit;
 use crate::record::queue::{IN_FLIGHT_LIMIT, QueueRecord, Settings};
 use crate::record::tenant_id::TenantId;
@@ -158,9 +159,9 @@ impl CreateQueue {
             return Err(CreateQueueError::DeletedRecently { wait_ms });
         }
         let own_limit = state.records.limits_of(self.tenant).get(Limit::Queues);
-        let queues = state.names.get(&self.tenant).map_or(0, BTreeMap::len);
         if let Some(limit) = limit.into_iter().chain(own_limit).min()
-            && queues as u64 >= limit
+            && QueueRole::split(&self.name).0.counts_as_queue()
+            && state.limited_queues(self.tenant) as u64 >= limit
         {
             return Err(CreateQueueError::TooManyQueues { limit });
         }

@@ -2,5 +2,6 @@
 
 pub(crate) mod error;
 pub(crate) mod queue;
+pub(crate) mod rule;
 pub(crate) mod subscription;
 pub(crate) mod tenant;

@@ -10,6 +10,7 @@ use super::update_tenant::{ProvisionTenant, UpdateTenant, UpdateTenantError};
 use crate::coded::variants;
 use crate::command::encryption::add_data_key::AddDataKey;
 use crate::command::encryption::error::EncryptionError;
+use crate::record::limits::{Limit, Limits};
 use crate::state::ClusterState;
 use crate::state::idempotency_keys::Affected;
 
@@ -98,6 +99,22 @@ impl Change {
             Self::AddDataKey(command) => command.apply(state)?,
         }
         Ok(false)
+    }
+
+    /// The limits that it sets or unsets.
+    pub fn limits(&self) -> Vec<Limit> {
+        match self {
+            Self::ProvisionTenant(ProvisionTenant { patch, .. })
+            | Self::UpdateTenant(UpdateTenant { patch, .. }) => {
+                patch.limits.keys().copied().collect()
+            }
+            Self::UpdatePlan(command) => command.limits.keys().copied().collect(),
+            Self::SetPlan(command) => {
+                let values = command.limits.iter().flat_map(Limits::iter);
+                values.map(|(limit, _)| limit).collect()
+            }
+            _ => Vec::new(),
+        }
     }
 
     pub(super) fn affected(&self) -> Affected {

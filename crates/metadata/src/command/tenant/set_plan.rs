@@ -63,6 +63,9 @@ impl SetPlan {
         let Some(limits) = self.limits else {
             return delete(self.name, state).map(|()| true);
         };
+        if limits.required_level() > state.formats {
+            return Err(SetPlanError::NotFinalized);
+        }
         if !is_name(&self.name) {
             return Err(SetPlanError::InvalidName);
         }

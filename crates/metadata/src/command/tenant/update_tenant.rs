@@ -106,6 +106,9 @@ impl SettingsPatch {
             return Err(UpdateTenantError::NotFinalized);
         }
         let settings = self.applied_to(settings);
+        if settings.limits.required_level() > state.formats {
+            return Err(UpdateTenantError::NotFinalized);
+        }
         let (plans, labels) = (&state.records.plans, &settings.labels);
         if let Some(limit) = settings.limits.first_invalid() {
             Err(UpdateTenantError::InvalidLimit(limit))

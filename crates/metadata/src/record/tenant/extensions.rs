@@ -17,6 +17,7 @@ const RESTRICTED_KEYS: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys,
 const KEY_USE: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys, 3);
 const RING: ExtensionTag = ExtensionTag::new(Feature::Encryption, 16);
 const LINEAGE: ExtensionTag = ExtensionTag::new(Feature::TenantLineage, 1);
+const EVENT_LIMITS: ExtensionTag = ExtensionTag::new(Feature::Events, 64);
 
 const VERSION: u8 = 1;
 
@@ -39,7 +40,13 @@ impl TenantRecord {
             used.extend(key.last_used_at_ms.map(|at_ms| (id.clone(), at_ms)));
         }
         let mut block = self.extensions.clone();
-        block.set(SETTINGS, pack(&self.settings));
+        let mut settings = self.settings.clone();
+        block.set(
+            EVENT_LIMITS,
+            pack(&settings.limits.added_by(Feature::Events)),
+        );
+        settings.limits.downgrade(SETTINGS.level());
+        block.set(SETTINGS, pack(&settings));
         block.set(RESTRICTED_KEYS, pack(&restricted));
         block.set(KEY_USE, pack(&used));
         block.set(RING, pack(&self.ring));
@@ -50,6 +57,8 @@ impl TenantRecord {
     /// Moves the fields of a block that was just read to their places.
     pub(super) fn unpack_extensions(&mut self) -> Result<(), DecodeError> {
         self.settings = unpack(&mut self.extensions, SETTINGS)?;
+        let event_limits = unpack(&mut self.extensions, EVENT_LIMITS)?;
+        self.settings.limits = self.settings.limits.or(event_limits);
         self.ring = unpack(&mut self.extensions, RING)?;
         self.lineage = unpack(&mut self.extensions, LINEAGE)?;
         let restricted: RestrictedKeys = unpack(&mut self.extensions, RESTRICTED_KEYS)?;
@@ -68,6 +77,7 @@ impl TenantRecord {
 
     pub(super) fn downgrade_extensions(&mut self, level: FormatLevel) {
         self.extensions.downgrade(level);
+        self.settings.limits.downgrade(level);
         if !level.supports(Feature::TenantLineage) {
             self.lineage = Lineage::default();
         }

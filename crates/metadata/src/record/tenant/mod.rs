@@ -282,6 +282,10 @@ impl Fingerprint for TenantRecord {
         let hash = |(_, value)| Fnv::EMPTY.number(self.tenant.number()).bytes(value).0;
         values.map(hash).fold(0, u64::wrapping_add)
     }
+
+    fn event_limits_fingerprint(&self) -> u64 {
+        self.settings.limits.event_fingerprint(self.revision)
+    }
 }
 
 impl Record for TenantRecord {

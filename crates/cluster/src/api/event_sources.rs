@@ -1,0 +1,92 @@
+//! Event buses, schedule groups and rules, for the gateway: their records.
+
+use std::sync::Arc;
+
+use hikyaku_metadata::{
+    ChangeRule, ChangeSource, CreateSource, DEFAULT_SOURCE_NAME, EventError, Feature, QueueRecord,
+    RuleChange, RuleKey, SourceChange, SourceKind, TenantId, TypedCommand,
+};
+use hikyaku_queue::QueueId;
+
+use super::queues::ControlError;
+use crate::metadata::control_plane::ControlUnavailable;
+use crate::node::Node;
+
+impl Node {
+    /// The source of that name; `None` also for a default one that was never written. The metadata leader is consulted only
+    /// when this node's copy lacks it.
+    pub async fn find_source(
+        &self,
+        kind: SourceKind,
+        tenant: TenantId,
+        name: &str,
+    ) -> Result<Option<Arc<QueueRecord>>, ControlUnavailable> {
+        if let Some(source) = self.catalogue().source(kind, tenant, name) {
+            return Ok(Some(source));
+        }
+        self.read_barrier().await?;
+        Ok(self.catalogue().source(kind, tenant, name))
+    }
+
+    /// Like [`Node::find_source`], but creates the record of a default source.
+    pub async fn source_for_write(
+        &self,
+        kind: SourceKind,
+        tenant: TenantId,
+        name: &str,
+    ) -> Result<Arc<QueueRecord>, ControlError<EventError>> {
+        if name == DEFAULT_SOURCE_NAME && self.catalogue().source(kind, tenant, name).is_none() {
+            match self
+                .execute_for_events(CreateSource::new(kind, tenant, name))
+                .await
+            {
+                Ok(_) | Err(ControlError::Refused(EventError::Exists)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let source = self.find_source(kind, tenant, name).await?;
+        source.ok_or(ControlError::Refused(EventError::NoSuchSource))
+    }
+
+    /// Creates a bus or a schedule group.
+    pub async fn create_source(
+        &self,
+        create: CreateSource,
+    ) -> Result<QueueId, ControlError<EventError>> {
+        if create.name == DEFAULT_SOURCE_NAME {
+            return Err(ControlError::Refused(EventError::Exists));
+        }
+        self.execute_for_events(create).await
+    }
+
+    /// Changes or removes a source. Returns when all its partitions have applied the change.
+    pub async fn change_source(
+        &self,
+        source: QueueId,
+        change: SourceChange,
+    ) -> Result<(), ControlError<EventError>> {
+        let version = self
+            .execute_for_events(ChangeSource { source, change })
+            .await?;
+        Ok(self.control().wait_delivered(source, version).await?)
+    }
+
+    /// Creates, changes or removes a rule. Returns when the change applies to every later event and tick.
+    pub async fn change_rule(
+        &self,
+        key: RuleKey,
+        change: RuleChange,
+    ) -> Result<(), ControlError<EventError>> {
+        let bus = key.bus;
+        let version = self.execute_for_events(ChangeRule { key, change }).await?;
+        Ok(self.control().wait_delivered(bus, version).await?)
+    }
+
+    async fn execute_for_events<T>(
+        &self,
+        command: impl TypedCommand<Reply = Result<T, EventError>>,
+    ) -> Result<T, ControlError<EventError>> {
+        self.execute_with(Feature::Events, EventError::NotFinalized, command)
+            .await
+    }
+}
