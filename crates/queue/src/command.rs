@@ -11,8 +11,10 @@ use crate::format::{Feature, FormatLevel};
 use crate::handle::ReceiptHandle;
 use crate::ids::{MoveTaskId, Name, ORDINAL_LIMIT, QueueId, RequestId, SubscriptionId};
 use crate::outbox::commands::{Deliver, Destination, Publish, Redirect, Report};
+use crate::outbox::emit::{Emission, Emit};
 use crate::replay::ReplayStep;
 use crate::send_message::SendMessage;
+use crate::timer::{PutTimers, TimerCondition, TimerQuery};
 
 const COMMAND_VERSION: u8 = 1;
 const HEAD_VERSION: u8 = 1;
@@ -149,6 +151,19 @@ pub enum Operation {
     },
     /// Replaces [`Operation::Abandon`] from [`Feature::OrderedDeadLetters`] on.
     Redirect(Redirect),
+    /// Creates or replaces keyed timers.
+    PutTimers(PutTimers),
+    /// Cancels a keyed timer.
+    DeleteTimer {
+        /// The timer.
+        key: String,
+        /// What it requires of the timer, besides that it exists.
+        condition: TimerCondition,
+    },
+    /// Reads keyed timers. A leader responds without a log entry.
+    ReadTimers(TimerQuery),
+    /// Appends events and ticks to the outboxes of their targets.
+    Emit(Emit),
 }
 
 impl Operation {
@@ -174,6 +189,9 @@ impl Operation {
             Self::Redirect(_) => Feature::OrderedDeadLetters.level(),
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
             Self::Discard { .. } => Feature::DiscardBacklog.level(),
+            Self::PutTimers(_) | Self::DeleteTimer { .. } | Self::ReadTimers(_) | Self::Emit(_) => {
+                Feature::Events.level()
+            }
             Self::Restore(_) => Feature::Restore.level(),
             Self::Send { messages } if messages.iter().any(SendMessage::has_options) => of_options,
             Self::Deliver(it) if it.messages.iter().any(|(_, it)| it.has_options()) => of_options,
@@ -213,6 +231,8 @@ impl Operation {
             Self::Restore(restore) => 320 * restore.messages.len(),
             Self::Redirect(redirect) => 24 * redirect.dead_letters.len(),
             Self::Discard { items, .. } => 10 * items.len(),
+            Self::PutTimers(puts) => puts.timers.iter().map(|put| 64 + put.key.len()).sum(),
+            Self::Emit(emit) => emit.events.iter().map(Emission::encoded_bytes).sum(),
             Self::Trim { taken } => 24 * taken.len(),
             Self::Replay(step) => 64 * step.items.len(),
             _ => 0,
@@ -262,6 +282,8 @@ impl Command {
             }
             Operation::Deliver(deliver) => deliver.messages.len(),
             Operation::Restore(restore) => restore.messages.len(),
+            Operation::PutTimers(puts) => puts.timers.len(),
+            Operation::Emit(emit) => emit.body_count(),
             _ => 0,
         }
     }
@@ -293,6 +315,10 @@ variants!(Operation {
     21 => Restore(restore),
     23 => Discard { destination, items },
     24 => Redirect(redirect),
+    25 => PutTimers(puts),
+    26 => DeleteTimer { key, condition },
+    27 => ReadTimers(query),
+    28 => Emit(emit),
 });
 
 fields! { ChosenMessage { name, message_group } }

@@ -9,7 +9,7 @@
 //! Start with [`Partition::apply_entry`]. `partition/` has the state machine, `operation/` one file
 //! per operation, `slice/` the state of one queue with its two kinds `standard.rs` and `fifo/`, and
 //! `messages/` the compact tables of messages that both kinds use. `outbox/` carries the messages of
-//! topics and replays to other partitions. `shared/` has the copy-on-write collections that hold it all.
+//! topics, buses, timers and replays to other partitions. `shared/` has the copy-on-write collections that hold it all.
 
 mod applied;
 mod backup;
@@ -35,6 +35,7 @@ mod requests;
 mod send_message;
 mod shared;
 mod slice;
+mod timer;
 
 pub use applied::Applied;
 pub use backup::{ExportedMessage, MessageState, Restore, RestoredAs, RestoredMessage};
@@ -57,6 +58,7 @@ pub use options::{Backoff, MessageOptions, OnExpiry, Priority, QueueOptions, SHO
 pub use outbox::commands::{
     Deliver, Destination, Failure, Publish, Purpose, Redirect, Report, Route, Subscriber, Target,
 };
+pub use outbox::emit::{Emission, Emit, EmitError, EmitRoute};
 pub use outbox::flows::Flow;
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
 pub use outbox::{Item, Outboxes};
@@ -70,3 +72,7 @@ pub use send_message::SendMessage;
 pub use slice::backlogs::GroupBacklog;
 pub use slice::counts::{Counts, QuietCounts};
 pub use slice::peek::{BlockedGroup, Look, PeekFilter, PeekPage, Peeked, Place, WaitsFor};
+pub use timer::{
+    AfterTick, PutTimer, PutTimers, Tick, TickGuard, Timer, TimerCondition, TimerError, TimerPage,
+    TimerQuery,
+};

@@ -6,8 +6,10 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::handle::ReceiptHandle;
 use crate::ids::{MessageId, Name, QueueId, SubscriptionId};
+use crate::outbox::emit::EmitError;
 use crate::outbox::statistics::StatisticsPage;
 use crate::replay::ReplayProgress;
+use crate::timer::{TimerError, TimerPage};
 use std::sync::Arc;
 
 const VERSION: u8 = 1;
@@ -119,7 +121,7 @@ pub enum Reply {
     Removed(Vec<bool>),
     /// Which of the chosen messages were moved; the others are in flight, or gone.
     Moved(Vec<bool>),
-    /// The publish was matched against older subscriptions, or the replay is elsewhere: no effect. Read them again.
+    /// The command was matched against older subscriptions or rules, or the replay is elsewhere: no effect. Read them again.
     Outdated,
     /// A subscription has no room for the publish, or a replay for its step: no effect.
     BacklogFull(SubscriptionId),
@@ -153,6 +155,12 @@ pub enum Reply {
     },
     /// The progress of the replays that the descriptor orders.
     Replays(Vec<ReplayProgress>),
+    /// One result per timer that was put or deleted.
+    TimersChanged(Vec<Result<(), TimerError>>),
+    /// The timers that a query selects.
+    Timers(TimerPage),
+    /// One result per event.
+    Emitted(Vec<Result<(), EmitError>>),
 }
 
 /// Why a dead letter cannot move back yet, or ever.
@@ -391,6 +399,9 @@ variants!(Reply {
     31 => TimersRun { has_more },
     32 => Replays(progress),
     34 => Restored { mark },
+    35 => TimersChanged(results),
+    36 => Timers(page),
+    37 => Emitted(results),
     else Received, MoveBlocked
 });
 

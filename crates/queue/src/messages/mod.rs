@@ -4,6 +4,7 @@
 pub(crate) mod chunked_map;
 pub(crate) mod expiries;
 pub(crate) mod history;
+pub(crate) mod keyed_timers;
 pub(crate) mod live_run;
 pub(crate) mod oldest;
 pub(crate) mod scheduled;

@@ -64,6 +64,10 @@ pub(crate) fn apply(
         | Operation::Replay(_)
         | Operation::ReadReplays
         | Operation::Restore(_)
+        | Operation::PutTimers(_)
+        | Operation::DeleteTimer { .. }
+        | Operation::ReadTimers(_)
+        | Operation::Emit(_)
         | Operation::Publish(_)
         | Operation::Deliver(_)
         | Operation::Redirect(_)

@@ -10,6 +10,8 @@ mod abandon;
 mod checkpoint;
 pub(crate) mod commands;
 mod discard;
+pub(crate) mod emit;
+mod events;
 pub(crate) mod flows;
 pub(crate) mod statistics;
 
@@ -236,16 +238,11 @@ impl Outboxes {
     /// The first subscription that has no room for a message of this publish, not even among its dead letters.
     pub(crate) fn first_full(&self, topic: QueueId, publish: &Publish) -> Option<SubscriptionId> {
         let known = &self.topics.get(&topic)?.subscriptions;
-        let is_full = |backlog: Backlog| is_full(backlog, publish.backlog_max);
         let mut subscribers = publish.subscribers.iter();
         let full = subscribers.find(|subscriber| {
             known.get(&subscriber.id).is_some_and(|it| {
                 subscriber.routes.iter().any(|route| {
-                    let overflows = route.target.is_ok() && is_full(it.backlog);
-                    match route.dead_letter {
-                        None => overflows,
-                        Some(_) => (overflows || route.target.is_err()) && is_full(it.dead_letters),
-                    }
+                    has_no_room(it, &route.target, route.dead_letter, publish.backlog_max)
                 })
             })
         });
@@ -486,6 +483,20 @@ impl Outboxes {
             self.subscription_count += 1;
             SubscriptionStatistics::default()
         })
+    }
+}
+
+/// Whether a message fits neither into a subscription's backlog nor among its dead letters.
+fn has_no_room(
+    known: &SubscriptionStatistics,
+    target: &Result<Target, Failure>,
+    dead_letter: Option<Target>,
+    messages_max: u32,
+) -> bool {
+    let overflows = target.is_ok() && is_full(known.backlog, messages_max);
+    match dead_letter {
+        None => overflows,
+        Some(_) => (overflows || target.is_err()) && is_full(known.dead_letters, messages_max),
     }
 }
 

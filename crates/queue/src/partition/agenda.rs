@@ -1,4 +1,4 @@
-//! The queues that have work for the leader, by when it is due. A queue without options is never here.
+//! The queues that have work for the leader, by when it is due. A queue without options or keyed timers is never here.
 
 use std::collections::BTreeSet;
 
@@ -10,6 +10,8 @@ use crate::slice::timers::NextWork;
 pub(super) struct Agenda {
     /// One order for each clock.
     pub timers: [BTreeSet<(u64, QueueId)>; 2],
+    /// By the wall-clock time of their next keyed timer.
+    pub ticks: BTreeSet<(u64, QueueId)>,
     pub replaying: BTreeSet<QueueId>,
 }
 
@@ -19,7 +21,8 @@ impl Agenda {
         if before == after {
             return;
         }
-        for ((order, before), after) in self.timers.iter_mut().zip(before.timers).zip(after.timers)
+        let timers = self.timers.iter_mut().zip(before.timers).zip(after.timers);
+        for ((order, before), after) in timers.chain([((&mut self.ticks, before.tick), after.tick)])
         {
             if let Some(at) = before {
                 order.remove(&(at, queue));

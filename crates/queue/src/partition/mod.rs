@@ -13,8 +13,10 @@ mod backup;
 mod checkpoint;
 mod chosen;
 mod dead_letters;
+mod emit;
 mod forced;
 mod housekeeping;
+mod keyed_timers;
 mod lost_handles;
 mod queries;
 mod redrive;
@@ -193,8 +195,30 @@ impl Partition {
             Operation::RunTimers => self.run_timers(&command),
             Operation::Replay(step) => self.replay(command.queue, step),
             Operation::Restore(restore) => self.restore(command.queue, restore, first_ordinal),
+            Operation::ReadTimers(query) => {
+                without_effect(Reply::Timers(self.timers(command.queue, query)))
+            }
+            Operation::PutTimers(puts) => {
+                let reply = self.put_timers(command.queue, puts, first_ordinal);
+                self.finish(&command, reply)
+            }
+            Operation::DeleteTimer { key, condition } => {
+                let result = self.delete_timer(command.queue, key, *condition);
+                self.finish(&command, Reply::TimersChanged(vec![result]))
+            }
+            Operation::Emit(emit) => {
+                let reply = self.emit(&command, emit, first_ordinal);
+                self.finish(&command, reply)
+            }
             _ => self.apply_on_slice(&command, first_ordinal),
         }
+    }
+
+    /// Ends a command that makes no message receivable. A rejection is kept too, so that a delayed attempt cannot succeed after it.
+    fn finish(&mut self, command: &Command, reply: Reply) -> Outcome {
+        self.reindex(command.queue);
+        self.requests.remember(command, &reply);
+        without_effect(reply)
     }
 
     /// The reply to a command that is too late, was answered before, or knows a newer descriptor

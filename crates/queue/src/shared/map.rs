@@ -55,9 +55,16 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        self.get_key_value(key).map(|(_, value)| value)
+    }
+
+    pub fn get_key_value<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&(K, V)>
+    where
+        K: Borrow<Q>,
+    {
         let leaf = self.root.descend(|children| child_for(children, key));
         let leaf = leaf.leaf.as_slice();
-        Some(&leaf[position(leaf, key).ok()?].1)
+        Some(&leaf[position(leaf, key).ok()?])
     }
 
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool

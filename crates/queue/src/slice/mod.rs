@@ -30,6 +30,7 @@ use crate::descriptor::{Descriptor, QueueKind};
 use crate::ids::{MoveTaskId, PackedName};
 use crate::messages::expiries::Expiries;
 use crate::messages::history::History;
+use crate::messages::keyed_timers::KeyedTimers;
 use crate::messages::live_run::LiveRun;
 use crate::messages::scheduled::{Scheduled, ScheduledMessages};
 use crate::messages::tracked::TrackedMessage;
@@ -136,6 +137,17 @@ impl Slice {
 
     fn scheduled(&self) -> Option<&ScheduledMessages> {
         self.option_state.as_ref().map(|it| &it.scheduled)
+    }
+
+    pub fn keyed_timers(&self) -> Option<&KeyedTimers> {
+        self.option_state.as_ref().map(|state| &state.timers)
+    }
+
+    /// Its scheduled messages and keyed timers, which both count as delayed messages.
+    fn scheduled_count(&self) -> u64 {
+        self.option_state
+            .as_ref()
+            .map_or(0, |state| state.scheduled.len() + state.timers.len())
     }
 
     pub fn history(&self) -> Option<&History> {
@@ -392,7 +404,7 @@ impl Slice {
     }
 
     pub fn counts(&self, now: u64) -> Counts {
-        let delayed = self.scheduled().map_or(0, ScheduledMessages::len);
+        let delayed = self.scheduled_count();
         let mut counts = Counts {
             held: self.held(now),
             delayed,
@@ -424,8 +436,7 @@ impl Slice {
 
     /// How many messages it holds, in any state.
     pub fn len(&self) -> u64 {
-        let scheduled = self.scheduled().map_or(0, ScheduledMessages::len);
-        self.by_priority().map(Messages::len).sum::<u64>() + scheduled
+        self.by_priority().map(Messages::len).sum::<u64>() + self.scheduled_count()
     }
 
     /// Whether the slice can be dropped without losing anything.
@@ -440,7 +451,7 @@ impl Slice {
     pub fn stored_bytes(&self) -> u64 {
         let state = self.option_state.as_ref();
         let others = state.map_or(0, |it| {
-            it.scheduled.stored_bytes() + it.history.stored_bytes()
+            it.scheduled.stored_bytes() + it.timers.stored_bytes() + it.history.stored_bytes()
         });
         self.by_priority().map(|it| it.sizes().total()).sum::<u64>() + others
     }
@@ -455,8 +466,9 @@ impl Slice {
     /// Adds the positions of its messages' bodies to `live`, in any order, but not those of its history.
     pub fn collect_live_runs(&self, live: &mut Vec<LiveRun>) {
         self.by_priority().for_each(|it| it.collect_live_runs(live));
-        if let Some(scheduled) = self.scheduled() {
-            scheduled.collect_live_runs(live);
+        if let Some(state) = &self.option_state {
+            state.scheduled.collect_live_runs(live);
+            state.timers.collect_live_runs(live);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The state that a slice has only because of its queue's options. A queue without options has none.
+//! The state that a slice has only because of its queue's options or keyed timers. A plain queue has none.
 //!
 //! It outlives an option: when one is turned off, its messages are still delivered.
 
@@ -8,6 +8,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
 use crate::ids::SubscriptionId;
 use crate::messages::history::History;
+use crate::messages::keyed_timers::KeyedTimers;
 use crate::messages::scheduled::ScheduledMessages;
 use crate::options::{Priority, QueueOptions};
 use crate::slice::deduplication::Deduplication;
@@ -15,6 +16,9 @@ use crate::slice::messages::Messages;
 use crate::slice::replay::Replay;
 use crate::slice::standard::Standard;
 use crate::slice::token_bucket::TokenBucket;
+
+/// Announces keyed timers. It stands where the number of priorities does otherwise, which is at most 3.
+const HAS_TIMERS: u8 = 64;
 
 /// See the module.
 #[derive(Debug, Default, Clone)]
@@ -24,6 +28,7 @@ pub(crate) struct OptionState {
     /// The messages of priorities other than the default, the highest first.
     pub prioritized: Vec<Messages>,
     pub scheduled: ScheduledMessages,
+    pub timers: KeyedTimers,
     pub history: History,
     /// One for each order in the descriptor.
     pub replays: BTreeMap<SubscriptionId, Replay>,
@@ -38,6 +43,7 @@ impl OptionState {
     pub fn is_empty(&self) -> bool {
         self.prioritized.is_empty()
             && self.scheduled.len() == 0
+            && self.timers.len() == 0
             && self.history.is_empty()
             && self.replays.is_empty()
     }
@@ -69,7 +75,11 @@ impl OptionState {
     /// Estimated memory besides that of `prioritized`, in bytes.
     pub fn bytes(&self) -> usize {
         let replays: usize = self.replays.values().map(Replay::bytes).sum();
-        self.scheduled.bytes() + self.history.bytes() + self.deduplication.bytes() + replays
+        self.scheduled.bytes()
+            + self.timers.bytes()
+            + self.history.bytes()
+            + self.deduplication.bytes()
+            + replays
     }
 
     pub fn check(&self) -> Result<(), &'static str> {
@@ -85,6 +95,10 @@ impl OptionState {
     }
 
     pub fn write(&self, writer: &mut Writer) {
+        if self.timers.len() > 0 {
+            writer.byte(HAS_TIMERS);
+            self.timers.write(writer);
+        }
         writer.length(self.prioritized.len());
         for messages in &self.prioritized {
             if let Messages::Standard(standard) = messages {
@@ -105,6 +119,10 @@ impl OptionState {
     pub fn read(reader: &mut Reader<'_>, options: QueueOptions) -> Result<Self, DecodeError> {
         Ok(Self {
             options,
+            timers: match reader.skips(HAS_TIMERS) {
+                true => KeyedTimers::read(reader)?,
+                false => KeyedTimers::default(),
+            },
             prioritized: reader.list("priorities", |reader| {
                 Ok(Messages::Standard(Box::new(Standard::read_whole(reader)?)))
             })?,

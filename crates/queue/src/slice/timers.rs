@@ -13,6 +13,8 @@ const TRIMMED_MAX: usize = 10_000;
 pub(crate) struct NextWork {
     /// For its timers, by [`Clock`].
     pub timers: [Option<u64>; 2],
+    /// For its keyed timers, in wall-clock time. Only an `Emit` fires these.
+    pub tick: Option<u64>,
     pub is_replaying: bool,
 }
 
@@ -31,6 +33,7 @@ impl Slice {
         if self.descriptor.holds_timers() {
             return NextWork {
                 timers: [None; 2],
+                tick: None,
                 is_replaying: state.is_replaying(),
             };
         }
@@ -51,6 +54,7 @@ impl Slice {
                 by_log.min(),
                 by_day.chain(state.scheduled.next_due(Clock::Day)).min(),
             ],
+            tick: state.timers.next_due(),
             is_replaying: state.is_replaying(),
         }
     }

@@ -1,0 +1,186 @@
+//! The commands and queries of keyed timers, which hold schedules and scheduled rules.
+//!
+//! A timer's definition is a body in the log, which the state machine never reads: its leader computes the ticks, because
+//! releases differ in their time zone rules. All times are wall-clock times, in ms since the epoch.
+
+use std::sync::Arc;
+
+use crate::coded::{fields, variants};
+use crate::ids::Name;
+
+/// A keyed timer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Timer {
+    /// Unique in its slice.
+    pub key: Arc<str>,
+    /// The name under which the log has its definition. Every put changes it.
+    pub version: Name,
+    /// What it counts towards stored bytes.
+    pub size_bytes: u32,
+    /// A disabled timer is never due.
+    pub is_enabled: bool,
+    /// `None` once it has finished.
+    pub next: Option<Tick>,
+    /// The scheduled time of the last tick that fired, under any version. No tick up to this one fires again.
+    pub last_tick_ms: Option<u64>,
+}
+
+/// One occurrence of a timer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tick {
+    /// The scheduled time, which identifies it.
+    pub at_ms: u64,
+    /// When it fires: later than scheduled in a flexible window, or after a postponement.
+    pub due_ms: u64,
+}
+
+/// Creates or replaces timers; each succeeds or fails alone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PutTimers {
+    /// Each has one body, its definition.
+    pub timers: Vec<PutTimer>,
+    /// The slice accepts no new key while it has this many timers.
+    pub timers_max: Option<u64>,
+}
+
+/// One timer of a [`PutTimers`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PutTimer {
+    /// See [`Timer::key`].
+    pub key: String,
+    /// What it requires of the existing timer.
+    pub condition: TimerCondition,
+    /// See [`Timer::size_bytes`].
+    pub size_bytes: u32,
+    /// See [`Timer::is_enabled`].
+    pub is_enabled: bool,
+    /// Its first tick.
+    pub next: Option<Tick>,
+    /// For a restore. A replaced timer keeps its own if that is later.
+    pub last_tick_ms: Option<u64>,
+}
+
+/// The precondition of a put or delete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimerCondition {
+    /// None.
+    Any,
+    /// No timer has the key.
+    Absent,
+    /// A timer has the key.
+    Present,
+    /// The timer has this version.
+    Version(Name),
+}
+
+/// Why a timer was not put or deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TimerError {
+    /// The key is taken.
+    #[error("the timer already exists")]
+    Exists,
+    /// No timer has the key.
+    #[error("the timer does not exist")]
+    NotFound,
+    /// The timer has another version.
+    #[error("the timer was changed concurrently")]
+    Changed,
+    /// See [`PutTimers::timers_max`].
+    #[error("too many timers")]
+    TooMany,
+}
+
+/// Makes an event depend on a tick being due, and advances its timer in the same step, so that the tick fires once.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TickGuard {
+    /// The timer.
+    pub key: String,
+    /// The version from which the event was made.
+    pub version: Name,
+    /// The scheduled time of its next tick.
+    pub tick_ms: u64,
+    /// What happens to the timer if the guard holds.
+    pub then: AfterTick,
+}
+
+/// See [`TickGuard::then`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AfterTick {
+    /// It fires and stays.
+    Advance {
+        /// Becomes [`Timer::last_tick_ms`]: the guard's tick, or the latest of several that were collapsed.
+        fired_ms: u64,
+        /// See [`Timer::next`].
+        next: Option<Tick>,
+    },
+    /// It fires and is deleted.
+    Delete,
+    /// It does not fire, and keeps its tick.
+    Postpone {
+        /// See [`Tick::due_ms`].
+        due_ms: u64,
+    },
+}
+
+/// Selects timers of a slice.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TimerQuery {
+    /// The one with this key.
+    Key(String),
+    /// A page, by key. It also ends after 4 MiB of definitions.
+    Page {
+        /// What the keys start with.
+        prefix: String,
+        /// The last key of the previous page.
+        after: Option<String>,
+        /// Only enabled or only disabled ones.
+        is_enabled: Option<bool>,
+        /// The most timers.
+        max: u32,
+    },
+}
+
+/// The result of a [`TimerQuery`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TimerPage {
+    /// By key.
+    pub timers: Vec<Timer>,
+    /// Whether more match.
+    pub has_more: bool,
+    /// How many timers the slice has, whatever the query.
+    pub total: u64,
+}
+
+impl Tick {
+    /// A tick that is due at its scheduled time.
+    pub const fn at(at_ms: u64) -> Self {
+        Self {
+            at_ms,
+            due_ms: at_ms,
+        }
+    }
+}
+
+impl TimerCondition {
+    /// Checks it against the version of the existing timer.
+    pub(crate) fn check(self, existing: Option<Name>) -> Result<(), TimerError> {
+        match (self, existing) {
+            (Self::Absent, Some(_)) => Err(TimerError::Exists),
+            (Self::Present | Self::Version(_), None) => Err(TimerError::NotFound),
+            (Self::Version(expected), Some(found)) if expected != found => Err(TimerError::Changed),
+            _ => Ok(()),
+        }
+    }
+}
+
+fields! { Timer { key, version, size_bytes, is_enabled, next, last_tick_ms } }
+fields! { Tick { at_ms, due_ms } }
+fields! { PutTimers { timers, timers_max } }
+fields! { PutTimer { key, condition, size_bytes, is_enabled, next, last_tick_ms } }
+fields! { TickGuard { key, version, tick_ms, then } }
+fields! { TimerPage { timers, has_more, total } }
+
+variants!(TimerCondition { 1 => Any, 2 => Absent, 3 => Present, 4 => Version(version), });
+variants!(TimerError { 1 => Exists, 2 => NotFound, 3 => Changed, 4 => TooMany, });
+variants!(AfterTick { 1 => Advance { fired_ms, next }, 2 => Delete, 3 => Postpone { due_ms }, });
+variants!(TimerQuery { 1 => Key(key), 2 => Page { prefix, after, is_enabled, max }, });
