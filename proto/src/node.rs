@@ -381,6 +381,9 @@ pub struct TenantBytes {
     pub backlog: u64,
     #[prost(uint64, tag = "73")]
     pub inherited: u64,
+    /// of schedules and scheduled rules
+    #[prost(uint64, tag = "74")]
+    pub definitions: u64,
 }
 /// What active tenants did on a node since its last report of each; sent to the metadata leader.
 #[derive(Clone, PartialEq, ::prost::Message)]

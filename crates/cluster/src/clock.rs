@@ -14,8 +14,8 @@
 //! the wall clocks show. Only the log time of a new group starts from the wall clocks.
 //!
 //! The time of day is log time plus an offset, which follows the median of the voters' wall clocks. Followers
-//! hear it from the leader. It is written into messages and dates for people to read. Only delays over 900 s
-//! and the age of histories depend on it.
+//! hear it from the leader. It is written into messages and dates for people to read. Only delays over 900 s,
+//! ticks and the age of histories depend on it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -184,6 +184,16 @@ impl LogClock {
     /// The time of day at log time `time_ms`, in milliseconds since the epoch.
     pub fn time_of_day_ms(&self, time_ms: u64) -> u64 {
         time_ms.saturating_add_signed(self.day_offset_ms())
+    }
+
+    /// The latest time of day that both the median of the wall clocks and a new entry have reached, whichever way they
+    /// use their tolerance; `None` on a follower.
+    pub fn passed_time_of_day_ms(&self) -> Option<u64> {
+        self.leading_for()?;
+        Some(
+            self.time_of_day_ms(self.now_ms()?)
+                .saturating_sub(DAY_TOLERANCE_MS),
+        )
     }
 
     /// How long this replica has been the leader; `None` on a follower.

@@ -3,6 +3,7 @@
 mod background;
 pub mod backup;
 mod conditional;
+pub mod emit;
 pub mod encryption;
 mod event_sources;
 mod finalize;
@@ -17,4 +18,6 @@ pub mod status;
 pub mod storage_quota;
 pub mod tenant_limits;
 pub mod tenants;
+pub mod ticks;
+pub mod timers;
 pub mod topics;

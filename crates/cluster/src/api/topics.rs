@@ -12,7 +12,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{
     Failure, Operation, PartitionId, Publish, QueueId, Reply, Report, Sent, SubscriptionId,
-    SubscriptionStatus,
+    SubscriptionStatus, Target,
 };
 
 use super::messages::unexpected;
@@ -161,13 +161,17 @@ impl Node {
         if let Operation::Publish(publish) = &request.operation {
             count(&mut self.relays().counts(), publish, &sent);
             if awaits_delivery {
-                Box::pin(self.wait_for_delivery(partition, publish)).await;
+                let routes = publish.subscribers.iter().flat_map(|it| &it.routes);
+                let targets =
+                    routes.filter_map(|it| it.target.as_ref().ok().or(it.dead_letter.as_ref()));
+                let targets = targets.copied().collect();
+                Box::pin(self.wait_for_delivery(partition, targets)).await;
             }
         }
         Ok(sent)
     }
 
-    async fn wait_for_delivery(&self, partition: PartitionId, publish: &Publish) {
+    pub(super) async fn wait_for_delivery(&self, partition: PartitionId, targets: Vec<Target>) {
         let Some(source) = self
             .router()
             .partition(partition)
@@ -175,9 +179,8 @@ impl Node {
         else {
             return;
         };
-        let routes = publish.subscribers.iter().flat_map(|it| &it.routes);
-        let targets = routes.filter_map(|it| it.target.as_ref().ok().or(it.dead_letter.as_ref()));
         let queues: Vec<_> = targets
+            .iter()
             .filter(|it| !it.is_buffer)
             .map(|it| it.destination)
             .collect();

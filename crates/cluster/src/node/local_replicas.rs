@@ -470,6 +470,7 @@ impl LocalReplicas {
             busy: self.busy.clone(),
             relay: Arc::clone(&self.relays.of(partition).wake),
             replays: Arc::clone(&self.relays.replays),
+            firing: Arc::clone(&self.relays.firing),
         };
         let (handle, serve) = LeaderTask::start(parts, open.stop.subscribe());
         open.tasks.spawn(serve);

@@ -45,6 +45,11 @@ impl Call {
         is_probe(&self.command.operation)
     }
 
+    /// Whether it emits the ticks of timers, rather than a client's events.
+    pub fn fires_ticks(&self) -> bool {
+        matches!(&self.command.operation, Operation::Emit(emit) if emit.events.iter().any(|event| event.guard.is_some()))
+    }
+
     pub fn finish(self, result: Result<Answered, SubmitError>) {
         if let Some(answer) = self.answer {
             // Nothing is lost when the caller has gone: deliveries that are dropped return to their queue.

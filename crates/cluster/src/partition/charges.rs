@@ -23,6 +23,8 @@ pub struct StorageCharge {
     pub backlog: u64,
     /// In outboxes, on their way to it from deleted topics and ended subscriptions.
     pub inherited: u64,
+    /// The part of `messages` that is the definitions of timers, which no consumer can free.
+    pub definitions: u64,
 }
 
 impl StorageCharge {
@@ -38,6 +40,7 @@ impl AddAssign for StorageCharge {
         self.history += more.history;
         self.backlog += more.backlog;
         self.inherited += more.inherited;
+        self.definitions += more.definitions;
     }
 }
 
@@ -56,6 +59,12 @@ impl PartitionHandle {
                     let charge = StorageCharge {
                         messages: bytes - history,
                         history,
+                        // A bus or schedule group has no messages.
+                        definitions: if partition.timer_count(queue) > 0 {
+                            bytes
+                        } else {
+                            0
+                        },
                         ..StorageCharge::default()
                     };
                     (queue, charge)

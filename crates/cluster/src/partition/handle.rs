@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use hikyaku_queue::{Command, Counts, Delivery, Name, Outboxes, PartitionId, QueueId};
+use hikyaku_queue::{Command, Counts, Delivery, Name, Operation, Outboxes, PartitionId, QueueId};
 use hikyaku_raft::{Group, Leadership, ReadError};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -107,6 +107,9 @@ impl PartitionHandle {
             command.message_count() == bodies.len(),
             "one body per message"
         );
+        if let Operation::ReadTimers(query) = &command.operation {
+            return Box::pin(self.read_timers(command.queue, query)).await;
+        }
         let (answer, waiting) = oneshot::channel();
         let call = Call {
             command,

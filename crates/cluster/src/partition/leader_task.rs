@@ -40,6 +40,7 @@ use super::timer_rounds::TimerRounds;
 use super::unconfirmed_deliveries::ReturnPath;
 use super::waiting_calls::WaitingCalls;
 use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
+use crate::firing::Firing;
 use crate::limits::memory_budget::MemoryShare;
 use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
@@ -137,6 +138,7 @@ pub struct LeaderTask {
     busy: mpsc::Sender<BusyQueue>,
     relay: Arc<Notify>,
     replays: Arc<Notify>,
+    firing: Arc<Firing>,
     timers: TimerRounds,
     last_housekeeping: Instant,
     housekeeping_at: Instant,
@@ -178,6 +180,8 @@ pub struct LeaderTaskParts {
     pub relay: Arc<Notify>,
     /// Notified while the partition has a replay that needs steps.
     pub replays: Arc<Notify>,
+    /// Notified of due ticks and of elections.
+    pub firing: Arc<Firing>,
 }
 
 impl LeaderTask {
@@ -239,6 +243,7 @@ impl LeaderTask {
             busy: parts.busy,
             relay: parts.relay,
             replays: parts.replays,
+            firing: parts.firing,
             timers: TimerRounds::default(),
             last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
@@ -329,6 +334,7 @@ impl LeaderTask {
             self.holders.clear();
             self.lead_by = None;
             self.serving = true;
+            self.firing.elected.notify_one();
             self.wake_relay_if_needed();
             tracing::info!(
                 partition = self.partition.0,
@@ -477,6 +483,7 @@ impl LeaderTask {
             self.long_polls.remove_abandoned();
             self.advancing.clear();
             self.wake_relay_if_needed();
+            self.report_due_ticks();
             self.pending_deliveries.prune(now);
             self.report_busy_queues(since, now_ms);
             self.message_rates.close_period(since);

@@ -21,6 +21,7 @@ mod charges;
 mod expirations;
 mod handle;
 mod holders;
+mod keyed_timers;
 mod largest_groups;
 mod leader_task;
 mod long_polls;

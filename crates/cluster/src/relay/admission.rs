@@ -78,7 +78,9 @@ impl<'a> Quota<'a> {
         let topic = self.catalogue.get(item.topic);
         if topic.is_some_and(|topic| topic.tenant == self.owner) {
             let ceiling = self.limit.saturating_mul(OWN_LIMIT_FACTOR);
-            return self.admit_if(size_bytes, |charge| charge.messages <= ceiling);
+            return self.admit_if(size_bytes, |charge| {
+                charge.messages.saturating_sub(charge.definitions) <= ceiling
+            });
         }
         self.admit_foreign(size_bytes)
     }
@@ -86,6 +88,14 @@ impl<'a> Quota<'a> {
     /// The same for a message from another tenant.
     pub fn admit_foreign(self, size_bytes: u32) -> bool {
         self.admit_if(size_bytes, |charge| !self.is_full(charge))
+    }
+
+    /// Whether a tick may enter the outboxes, which count here as they do for a publish. The definitions of timers do not:
+    /// a tenant that has filled its limit with schedules would have nothing to consume.
+    pub fn admit_tick(self, bytes: u64) -> bool {
+        let has_room =
+            |charge: StorageCharge| charge.total().saturating_sub(charge.definitions) < self.limit;
+        self.stored.admit_if(self.owner, bytes, has_room).is_ok()
     }
 
     /// The fraction of its inherited bytes by which the owner exceeds its limit, if the leaders report its queues as full

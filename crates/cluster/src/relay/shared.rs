@@ -9,6 +9,7 @@ use hikyaku_queue::{DeliveryCounts, Destination, Item, Name, PartitionId, SendMe
 use tokio::sync::{Notify, Semaphore};
 
 use super::grace::GracePeriods;
+use crate::firing::Firing;
 use crate::partition::PartitionHandle;
 use crate::router::stored_bytes::StoredBytes;
 
@@ -56,6 +57,8 @@ pub struct TopicCounts {
 pub struct Relays {
     /// Notified while a partition that this node leads has a replay that needs steps.
     pub replays: Arc<Notify>,
+    /// For the ticks that fill outboxes.
+    pub firing: Arc<Firing>,
     partitions: Vec<PartitionRelay>,
     settings: OnceLock<RelaySettings>,
     counts: Mutex<TopicCounts>,
@@ -88,6 +91,7 @@ impl Relays {
         Self {
             partitions: (0..partitions).map(relay).collect(),
             replays: Arc::default(),
+            firing: Arc::default(),
             settings: OnceLock::new(),
             counts: Mutex::default(),
             stored_bytes: StoredBytes::default(),

@@ -291,6 +291,7 @@ fn charge_to_wire(
         history: charge.history,
         backlog: charge.backlog,
         inherited: charge.inherited,
+        definitions: charge.definitions,
     }
 }
 
@@ -301,6 +302,7 @@ fn charge_from_wire(row: &wire::TenantBytes) -> Option<((TenantId, QueueId), Sto
         history: row.history,
         backlog: row.backlog,
         inherited: row.inherited,
+        definitions: row.definitions,
     };
     Some((
         (TenantId::parse(&row.tenant).ok()?, QueueId(row.queue)),
@@ -345,6 +347,7 @@ mod tests {
             history: 20,
             backlog: 300,
             inherited: 4_000,
+            definitions: 1,
         };
         let row = ((tenant(1), QueueId(7)), charge);
         assert_eq!(charge_to_wire(row).bytes, 4_321);

@@ -179,7 +179,10 @@ impl LeaderTask {
     fn shortage(&self, call: &Call) -> Option<Shortage> {
         if !self.raft.has_room() || self.group.refuses_messages() {
             Some(Shortage::Disk)
-        } else if self.is_out_of_memory_for(call.command.queue) && !self.feeds_short_queue(call) {
+        } else if self.is_out_of_memory_for(call.command.queue)
+            && !self.feeds_short_queue(call)
+            && !self.fires_without_backlog(call)
+        {
             Some(Shortage::Memory)
         } else {
             None
@@ -194,6 +197,16 @@ impl LeaderTask {
         let is_short = |it: Counts| it.visible + it.in_flight + it.delayed < SHORT_QUEUE_MESSAGES;
         matches!(call.command.operation, Operation::Deliver(_))
             && self.group.with_machine(counts).is_none_or(is_short)
+    }
+
+    /// Whether a call fires ticks of a source whose earlier ticks are all delivered. It must not wait for memory either,
+    /// which may be held by the very timers that it completes.
+    fn fires_without_backlog(&self, call: &Call) -> bool {
+        call.fires_ticks()
+            && self.group.with_machine(|machine| {
+                let mut flows = machine.0.waiting_bytes();
+                flows.all(|(flow, _)| flow.source != call.command.queue)
+            })
     }
 
     fn refuse_send(&self, call: Call, shortage: Shortage) {

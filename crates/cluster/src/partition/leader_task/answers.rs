@@ -29,6 +29,11 @@ impl LeaderTask {
                 self.rates.count(queue, *inserted as usize);
                 self.message_rates.count_sent(queue, *inserted as usize);
             }
+            Reply::Emitted(results) if !call.fires_ticks() => {
+                self.rates.count(queue, results.len());
+                self.message_rates
+                    .count_sent(queue, results.iter().flatten().count());
+            }
             Reply::Deleted(results) => {
                 let deleted = results.iter().flatten().count();
                 self.message_rates.count_deleted(queue, deleted);
@@ -41,6 +46,7 @@ impl LeaderTask {
                 self.pending_deliveries.returned(queue, receive)
             }
             Operation::Publish(_)
+            | Operation::Emit(_)
             | Operation::Redirect(_)
             | Operation::Abandon { .. }
             | Operation::Discard { .. }
@@ -48,6 +54,7 @@ impl LeaderTask {
             Operation::AskEmpty => {
                 self.advancing.remove(&queue);
             }
+            Operation::PutTimers(_) => self.report_due_ticks(),
             Operation::PutDescriptor(_) => self.wake_relay_if_needed(),
             _ => {}
         }

@@ -23,6 +23,16 @@ impl LeaderTask {
         self.timers.not_before.max(Some(due_at))
     }
 
+    /// Wakes the task that fires the ticks of keyed timers, if one is due. That task has no timer of its own.
+    pub(super) fn report_due_ticks(&self) {
+        let next = self
+            .group
+            .with_machine(|machine| machine.0.next_ticks().next());
+        if next.is_some_and(|(due_ms, _)| Some(due_ms) <= self.clock.passed_time_of_day_ms()) {
+            self.firing.due.notify_one();
+        }
+    }
+
     /// Starts a round, if the previous one is over. Each command waits for the turn of its tenant.
     pub(super) fn run_timers(&mut self, now: Instant) {
         let has_timers = self
