@@ -48,6 +48,11 @@ pub trait ApiAction: ActionTable {
         true
     }
 
+    /// Finds the action of a REST request, if the service has that protocol.
+    fn from_route(_method: &str, _path: &str) -> Option<Self> {
+        None
+    }
+
     /// Finds the action that an `X-Amz-Target` header names.
     fn from_target(target: &str) -> Option<Self> {
         Self::from_name(target.strip_prefix(Self::TARGET_PREFIX?)?)

@@ -3,7 +3,7 @@
 //! | module | provides | the service supplies |
 //! |---|---|---|
 //! | [`sigv4`] | signing and signature verification | its signing name |
-//! | [`protocol`] | the JSON and Query protocols | an [`action::ApiAction`]: action and member names, XML namespace |
+//! | [`protocol`] | the JSON, Query and REST protocols | an [`action::ApiAction`]: action and member names, XML namespace |
 //! | [`policy`] | IAM policy parsing and evaluation | a [`policy::PolicyAction`] and the resource's ARN |
 //! | [`error`] | the errors that any request can cause | a [`protocol::ServiceError`], which adds its own |
 //! | [`constraint`], [`page`], [`tag_list`] | validation of members, pages and tags | the bounds in its model |

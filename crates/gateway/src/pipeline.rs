@@ -4,7 +4,7 @@
 //! 2. **Limit** the tenant's request rate. This follows authentication, so that no client can use up another tenant's
 //!    rate, and precedes parsing, so that malformed requests count too. Cluster-wide rate limits are charged to
 //!    the resource's owner after authorisation, and actions check the quotas: see [`crate::limits`].
-//! 3. **Select** the service, by `X-Amz-Target` or by the parameters of the form.
+//! 3. **Select** the service, by `X-Amz-Target`, by the path, or by the parameters of the form.
 //! 4. **Parse**, **authorise** and **run** the request, through the [`Service`], in its tenant's [`Turn`]. A large request
 //!    takes the turn earlier, before its body is hashed.
 //! 5. **Meter** it: every outcome is counted, timed, logged and added to its span. Those that the service bills
@@ -25,6 +25,7 @@ use hikyaku_aws::arn::Regions;
 use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
 use hikyaku_aws::protocol::query::Form;
+use hikyaku_aws::protocol::rest::RestRequest;
 use hikyaku_aws::protocol::{self, Input, Protocol, Reply, ServiceError};
 use hikyaku_cluster::{BYTES_PER_COST, BodyPermit, Entropy, Node, SystemEntropy, Turn, draw_uuid};
 use hikyaku_delivery::cpu_bound;
@@ -71,7 +72,7 @@ pub(crate) struct Pipeline<'a> {
 struct Target {
     protocol: Protocol,
     service: ServiceId,
-    /// JSON requests name it in their head. That of a Query request is unknown until its form is parsed.
+    /// JSON and REST requests name it in their head. That of a Query request is unknown until its form is parsed.
     action: Option<ActionId>,
 }
 
@@ -219,8 +220,15 @@ impl Pipeline<'_> {
             *target = Target::new(query, None);
         }
         let query = self.head.uri.query().unwrap_or_default();
-        let form;
-        let input = if target.action.is_some() {
+        let (form, rest);
+        let input = if target.protocol == Protocol::RestJson {
+            rest = RestRequest {
+                path: self.head.uri.path(),
+                query,
+                body: &body,
+            };
+            Input::Rest(&rest)
+        } else if target.action.is_some() {
             Input::Json(&body)
         } else {
             form =
@@ -341,10 +349,10 @@ impl Pipeline<'_> {
         request.caller.check_scope(S::Action::SERVICE)?;
         match request.input {
             Input::Query(form) => form.action(self.head.uri.path()),
-            Input::Json(_) => {
+            Input::Json(_) | Input::Rest(_) => {
                 let action = request.target.action;
                 Ok(action
-                    .expect("the head of a JSON request names its action")
+                    .expect("the head of a JSON or REST request names its action")
                     .of::<S>())
             }
         }

@@ -7,6 +7,8 @@ pub enum Protocol {
     Json,
     /// JSON 1.1, which differs from 1.0 in its content type and its errors.
     Json11,
+    /// A method, a path and a query, with JSON in both directions.
+    RestJson,
     /// A form, with a response in XML.
     Query,
     /// A form from a client that accepts JSON: the response is the XML tree, written as JSON.

@@ -1,6 +1,6 @@
-//! The wire protocols: [`json`] and [`query`].
+//! The wire protocols: [`json`], [`query`] and [`rest`].
 //!
-//! A service defines one serde struct for each request and response, and both protocols use it. A [`Reply`] carries
+//! A service defines one serde struct for each request and response, and all its protocols use it. A [`Reply`] carries
 //! its own headers; the server adds only `Content-Length` and `Date`.
 
 pub mod json;
@@ -9,6 +9,7 @@ pub(crate) mod kind;
 pub mod members;
 pub mod query;
 mod reply;
+pub mod rest;
 
 use serde::Deserialize;
 
@@ -16,6 +17,7 @@ use self::json::from_json;
 pub use self::kind::Protocol;
 use self::query::{Form, from_form, to_tree, to_xml};
 pub use self::reply::{Answer, Reply, ServiceError};
+use self::rest::RestRequest;
 use crate::action::ApiAction;
 use crate::error::{AwsError, CommonCode};
 use crate::hex::HexText;
@@ -27,6 +29,8 @@ pub enum Input<'a> {
     Json(&'a [u8]),
     /// The parameters of a Query request.
     Query(&'a Form<'a>),
+    /// A REST request, of which [`Self::parse`] reads only the body.
+    Rest(&'a RestRequest<'a>),
 }
 
 impl<'a> Input<'a> {
@@ -34,6 +38,7 @@ impl<'a> Input<'a> {
     pub fn parse<T: Deserialize<'a>>(self, action: impl ApiAction) -> Result<T, AwsError> {
         match self {
             Self::Json(body) => from_json(body),
+            Self::Rest(request) => from_json(request.body),
             Self::Query(form) => from_form(action, form),
         }
     }
@@ -50,7 +55,7 @@ impl Protocol {
     #[must_use]
     pub fn answer(self, action: impl ApiAction, answer: &impl Answer) -> Vec<u8> {
         match self {
-            Self::Json | Self::Json11 => answer.to_json(),
+            Self::Json | Self::Json11 | Self::RestJson => answer.to_json(),
             Self::Query => {
                 let mut result = Vec::new();
                 to_xml(action, answer, &mut result);
@@ -73,6 +78,7 @@ impl Reply {
         match protocol {
             Protocol::Json => Self::json(request_id, answer),
             Protocol::Json11 => Self::json_1_1(200, request_id, answer),
+            Protocol::RestJson => Self::rest(200, request_id, answer),
             Protocol::Query => Self::xml(request_id, action, &answer),
             Protocol::QueryJson => Self::tree(request_id, action, &answer),
         }
@@ -84,6 +90,7 @@ impl Reply {
         match protocol {
             Protocol::Json => Self::json_error(request_id, error),
             Protocol::Json11 => Self::json_1_1_error(request_id, error),
+            Protocol::RestJson => Self::rest_error(request_id, error),
             Protocol::Query => Self::xml_error(request_id, error),
             Protocol::QueryJson => Self::tree_error(request_id, error),
         }

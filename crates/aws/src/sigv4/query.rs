@@ -8,7 +8,10 @@ use percent_encoding::percent_decode_str;
 
 use super::refusal::Refusal;
 
-/// Names and values as they came, in the order in which they came; every name once.
+/// The only parameter that may be repeated. It is a set, so the order, which is not signed, has no meaning.
+const REPEATABLE: &str = "TagKeys";
+
+/// Names and values as they came, in the order in which they came; every name but [`REPEATABLE`] once.
 #[derive(Default)]
 pub(super) struct Query<'a>(Vec<(&'a str, &'a str)>);
 
@@ -27,7 +30,10 @@ impl<'a> Query<'a> {
         }
         let mut names: Vec<&str> = pairs.iter().map(|(name, _)| *name).collect();
         names.sort_unstable();
-        if names.windows(2).any(|two| two[0] == two[1]) {
+        if names
+            .windows(2)
+            .any(|two| two[0] == two[1] && two[0] != REPEATABLE)
+        {
             return Err(Refusal::QueryForm);
         }
         Ok(Self(pairs))
@@ -111,6 +117,12 @@ mod tests {
         let raw = "b=1&X-Amz-Signature=00&a-b=3&a=%2F&%E1%88%B4=";
         assert_eq!(canonical(raw).unwrap(), "%E1%88%B4=&a=%2F&a-b=3&b=1");
         assert_eq!(Query::read(None).unwrap().0, []);
+    }
+
+    #[test]
+    fn sorts_repeated_tag_keys_by_value() {
+        let sorted = canonical("TagKeys=b&TagKeys=a").unwrap();
+        assert_eq!(sorted, "TagKeys=a&TagKeys=b");
     }
 
     #[test]

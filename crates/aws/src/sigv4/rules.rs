@@ -6,6 +6,7 @@
 use super::head::RequestHead;
 use super::refusal::Refusal;
 use crate::protocol::json::{JSON_1_1_CONTENT_TYPE, JSON_CONTENT_TYPE};
+use crate::protocol::rest::REST_CONTENT_TYPE;
 
 /// A signed header: its name in lower case, and its value.
 pub(super) type SignedHeader<'a> = (&'a str, &'a [u8]);
@@ -63,15 +64,16 @@ fn check_unsigned(head: &RequestHead<'_>, signed: &[&str]) -> Result<(), Refusal
 ///
 /// The PHP SDK never signs it. That is safe as long as no client can choose it freely: with a target
 /// (which is signed, like every `x-amz-*` header) it must be that of JSON, and otherwise that of a
-/// form.
+/// form or of REST, between which the path and the body decide.
 fn is_implied_content_type(head: &RequestHead<'_>) -> Result<bool, Refusal> {
     let value = head.only("content-type")?.unwrap_or_default();
     Ok(if head.has("x-amz-target") {
         value == JSON_CONTENT_TYPE.as_bytes() || value == JSON_1_1_CONTENT_TYPE.as_bytes()
     } else {
-        FORM_CONTENT_TYPES
-            .iter()
-            .any(|form| value == form.as_bytes())
+        value == REST_CONTENT_TYPE.as_bytes()
+            || FORM_CONTENT_TYPES
+                .iter()
+                .any(|form| value == form.as_bytes())
     })
 }
 

@@ -156,6 +156,8 @@ fn an_unsigned_content_type_may_only_be_the_implied_one() {
     assert_eq!(of(true, json), Ok(()));
     assert_eq!(of(false, form), Ok(()));
     assert_eq!(of(false, &format!("{form}; charset=utf-8")), Ok(()));
+    assert_eq!(of(false, "application/json"), Ok(()));
+    assert_eq!(of(true, "application/json"), unsigned("content-type"));
     assert_eq!(of(true, form), unsigned("content-type"));
     assert_eq!(of(false, json), unsigned("content-type"));
     assert_eq!(

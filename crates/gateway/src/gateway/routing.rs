@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use hikyaku_aws::protocol::Protocol;
 use hikyaku_cluster::Turn;
 use http::header::{CONNECTION, HeaderValue};
 use http::request::Parts;
@@ -81,6 +82,11 @@ impl Gateway {
             Route::Json(action) => {
                 pipeline
                     .handle(action.service.json_protocol(), Some(action), body)
+                    .await
+            }
+            Route::Rest(action) => {
+                pipeline
+                    .handle(Protocol::RestJson, Some(action), body)
                     .await
             }
             Route::Query(protocol) => pipeline.handle(protocol, None, body).await,

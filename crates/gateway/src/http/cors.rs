@@ -21,7 +21,7 @@ const ANY: &str = "*";
 const MAX_AGE: &str = "7200";
 
 /// The headers of an answer that pages may read.
-const EXPOSED: &str = "x-amzn-requestid, x-amzn-query-error, date";
+const EXPOSED: &str = "x-amzn-requestid, x-amzn-query-error, x-amzn-errortype, date";
 
 /// The origin of the page that sent the request, if it is one of `origins`.
 pub(crate) fn allowed_origin<'r>(
@@ -74,7 +74,7 @@ pub(crate) fn preflight_response(request: &Parts) -> Response {
     let mut response = Response::default();
     *response.status_mut() = StatusCode::NO_CONTENT;
     let headers = response.headers_mut();
-    let methods = HeaderValue::from_static("GET, HEAD, POST");
+    let methods = HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE");
     headers.insert(ACCESS_CONTROL_ALLOW_METHODS, methods);
     if let Some(wanted) = request.headers.get(ACCESS_CONTROL_REQUEST_HEADERS) {
         headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, wanted.clone());

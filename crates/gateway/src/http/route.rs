@@ -23,6 +23,8 @@ pub(crate) enum Route {
     Certificate(String),
     /// An action in the JSON protocol.
     Json(ActionId),
+    /// An action in the REST protocol.
+    Rest(ActionId),
     /// An action in the Query protocol, named by its parameters; and how it is answered.
     Query(Protocol),
     /// A target in the JSON protocol that is no action of any service.
@@ -32,8 +34,14 @@ pub(crate) enum Route {
 }
 
 impl Route {
-    /// Finds a request's route. Both protocols are served at `/` and at a queue's path.
+    /// Finds a request's route. JSON and Query are served at any path, so they take precedence over REST.
     pub(crate) fn of(request: &Parts) -> Self {
+        if let Some(action) = ActionId::from_route(request.method.as_str(), request.uri.path())
+            && !request.headers.contains_key("x-amz-target")
+            && !names_action(request)
+        {
+            return Self::Rest(action);
+        }
         if matches!(request.method, Method::GET | Method::HEAD) {
             return match request.uri.path() {
                 "/livez" => Self::Live,
@@ -64,7 +72,7 @@ impl Route {
         }
     }
 
-    /// The Query protocol, if the body is a form although `X-Amz-Target` names a JSON action. The content type alone does
+    /// The Query protocol, if the body is a form although the head names a JSON or REST action. The content type alone does
     /// not decide, because `curl -d` labels JSON as a form.
     pub(crate) fn protocol_of_form(request: &Parts, body: &[u8]) -> Option<Protocol> {
         let starts_with_name = body.first().is_some_and(u8::is_ascii_alphabetic);

@@ -107,6 +107,14 @@ macro_rules! services {
                 None
             }
 
+            /// Finds the action of a REST request.
+            pub(crate) fn from_route(method: &str, path: &str) -> Option<Self> {
+                $(if let Some(action) = <$module::$service as Service>::Action::from_route(method, path) {
+                    return Some(Self { service: ServiceId::$service, index: action.index() });
+                })+
+                None
+            }
+
             pub(crate) fn label(self) -> ActionLabel {
                 match self.service {
                     $(ServiceId::$service => self.label_in::<$module::$service>()),+

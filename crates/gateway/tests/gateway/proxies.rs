@@ -118,6 +118,9 @@ async fn pages_of_configured_origins_may_send_requests() {
     assert_eq!(headers["access-control-allow-origin"], page);
     let allowed = "authorization,x-amz-date";
     assert_eq!(headers["access-control-allow-headers"], allowed);
+    let text = |name: &str| headers[name].to_str().unwrap();
+    assert!(text("access-control-allow-methods").contains("PUT, DELETE"));
+    assert!(text("access-control-expose-headers").contains("x-amzn-errortype"));
     let request = http::Request::post("/")
         .header("Origin", page)
         .header("X-Amz-Target", "AmazonSQS.ListQueues");
