@@ -1,0 +1,98 @@
+//! The stored definition of a schedule. Its timer has the name, the state and the ticks.
+//!
+//! The format is a version byte, one line of JSON, and the target's input, which escapes could make six times as long.
+
+use serde::{Deserialize, Serialize};
+
+use crate::arn::ScheduleArn;
+use crate::target::Target;
+
+const VERSION: &str = "\x01";
+
+/// A valid definition. The names of the fields are a stored format, and times are milliseconds since the epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Schedule {
+    /// The region in its ARN.
+    pub region: String,
+    /// The endpoint that its writer used, for the URLs in what it sends.
+    pub base_url: String,
+    /// When it was created.
+    pub created_ms: u64,
+    /// When it was last written. A rate without a start counts from here.
+    pub modified_ms: u64,
+    /// `ScheduleExpression`, as written.
+    pub expression: String,
+    /// `ScheduleExpressionTimezone`, as written.
+    pub timezone: String,
+    /// `StartDate`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_ms: Option<u64>,
+    /// `EndDate`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end_ms: Option<u64>,
+    /// The length of its flexible window.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub window_minutes: Option<u32>,
+    /// Whether its last tick deletes it.
+    pub deletes_after_completion: bool,
+    /// `Description`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// Only stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kms_key_arn: Option<String>,
+    /// Where it sends, and what.
+    pub target: Target,
+}
+
+/// A definition that is corrupt, or needs a later release, for example for a new time zone.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the definition of the schedule is unreadable: {0}")]
+pub struct UnreadableSchedule(pub(crate) String);
+
+impl UnreadableSchedule {
+    pub(crate) fn because(cause: impl ToString) -> Self {
+        Self(cause.to_string())
+    }
+}
+
+impl Schedule {
+    /// The body of its timer.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let json = serde_json::to_string(self).expect("a definition has no maps");
+        let input = self.target.input.as_deref().unwrap_or_default();
+        [VERSION, &json, "\n", input].concat().into_bytes()
+    }
+
+    /// Reads what [`Self::encode`] wrote.
+    pub fn decode(bytes: &[u8]) -> Result<Self, UnreadableSchedule> {
+        let parts = || {
+            str::from_utf8(bytes)
+                .ok()?
+                .strip_prefix(VERSION)?
+                .split_once('\n')
+        };
+        let (json, input) = parts().ok_or_else(|| UnreadableSchedule::because("unknown format"))?;
+        let mut schedule: Self = serde_json::from_str(json).map_err(UnreadableSchedule::because)?;
+        schedule.target.input = (!input.is_empty()).then(|| input.to_owned());
+        Ok(schedule)
+    }
+
+    /// Whether its expression is an `at`.
+    #[must_use]
+    pub fn is_one_time(&self) -> bool {
+        self.expression.starts_with("at(")
+    }
+
+    /// Its ARN in what it sends.
+    #[must_use]
+    pub fn arn(&self, account: &str, group: &str, name: &str) -> ScheduleArn {
+        ScheduleArn {
+            region: self.region.clone(),
+            account: account.to_owned(),
+            group: group.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The target of a schedule.
+
+use hikyaku_aws::constraint::is_name;
+use serde::{Deserialize, Serialize};
+
+use crate::arn::regional;
+
+/// The universal targets, whose input is the JSON request of their action.
+pub(crate) const SEND_MESSAGE: &str = "arn:aws:scheduler:::aws-sdk:sqs:sendMessage";
+pub(crate) const PUBLISH: &str = "arn:aws:scheduler:::aws-sdk:sns:publish";
+
+/// Where a schedule sends, and what. The names of the fields are a stored format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    /// A queue, a topic, a bus or a universal target.
+    pub arn: String,
+    /// Only stored.
+    pub role_arn: String,
+    /// The payload with its placeholders; never empty. It is stored after the JSON.
+    #[serde(skip)]
+    pub input: Option<String>,
+    /// The queue for ticks that cannot be delivered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_arn: Option<String>,
+    /// The message group, for a queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_group: Option<String>,
+    /// Present exactly for a bus.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub event: Option<EventParameters>,
+    /// Only stored.
+    pub retry_attempts: u32,
+    /// Only stored.
+    pub event_age_seconds: u32,
+}
+
+/// The fields of the event that a bus gets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventParameters {
+    /// Its `source`.
+    pub source: String,
+    /// Its `detail-type`.
+    pub detail_type: String,
+}
+
+/// The kinds of resources that ticks are sent to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TargetKind {
+    /// A standard or FIFO queue.
+    Queue,
+    /// A standard topic.
+    Topic,
+    /// An event bus.
+    Bus,
+}
+
+impl TargetKind {
+    /// The kind of resource that an ARN names.
+    pub(crate) fn of(arn: &str) -> Option<Self> {
+        let arn = regional(arn)?;
+        let (kind, name) = match arn.service {
+            "sqs" => (Self::Queue, arn.resource),
+            "sns" => (Self::Topic, arn.resource),
+            "events" => (Self::Bus, arn.resource.strip_prefix("event-bus/")?),
+            _ => return None,
+        };
+        (is_name(name) && name.len() <= 256).then_some(kind)
+    }
+
+    /// A dead letter's `ERROR_CODE` if the resource does not exist.
+    #[must_use]
+    pub const fn missing_code(self) -> &'static str {
+        match self {
+            Self::Queue => "AWS.SimpleQueueService.NonExistentQueue",
+            Self::Topic => "NotFound",
+            Self::Bus => "ResourceNotFoundException",
+        }
+    }
+
+    /// A dead letter's `ERROR_CODE` if the resource's policy does not allow the schedule.
+    #[must_use]
+    pub const fn denied_code(self) -> &'static str {
+        match self {
+            Self::Queue => "AccessDenied",
+            Self::Topic => "AuthorizationError",
+            Self::Bus => "AccessDeniedException",
+        }
+    }
+}
