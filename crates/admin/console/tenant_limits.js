@@ -20,6 +20,7 @@ const NEAR = 0.8;
  * @property {string} title
  * @property {(value: number) => string} format
  * @property {"request_burst" | "byte_burst"} [burst]
+ * @property {number} [unset] The value of the limit while it is not set.
  */
 
 /** @type {Meter[]} */
@@ -29,6 +30,10 @@ const METERS = [
   { name: "stored_bytes", title: "Stored", format: size },
   { name: "queues", title: "Queues", format: count },
   { name: "connections", title: "Connections", format: count },
+  { name: "event_buses", title: "Event buses", format: count, unset: 100 },
+  { name: "rules", title: "Rules", format: count },
+  { name: "schedule_groups", title: "Schedule groups", format: count, unset: 500 },
+  { name: "schedules", title: "Schedules", format: count },
 ];
 
 /** @param {string} tenant */
@@ -61,7 +66,7 @@ export function limitsPanel(tenant) {
 }
 
 /** @param {Meter} meter */
-function meter({ name, title, format, burst }) {
+function meter({ name, title, format, burst, unset = -1 }) {
   const mark = element("span");
   const value = element("strong");
   const maximum = element("small");
@@ -76,7 +81,7 @@ function meter({ name, title, format, burst }) {
   );
   /** @param {TenantLimits} limits */
   const show = ({ usage, effective_limits: limits }) => {
-    const [used, limit = -1] = [usage[name], limits[name]];
+    const [used = null, limit = unset] = [usage[name], limits[name]];
     const hasShare = limit >= 0 && used !== null;
     const share = !hasShare ? 0 : used >= limit ? 1 : used / limit;
     const level = share >= 1 ? "blocked" : share >= NEAR ? "delayed" : "";

@@ -229,6 +229,10 @@ export interface TenantLimits {
     stored_bytes: number | null;
     queues: number;
     connections: number | null;
+    event_buses: number | null;
+    rules: number | null;
+    schedule_groups: number | null;
+    schedules: number | null;
   };
 }
 

@@ -44,6 +44,22 @@ pub struct Limits {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 1000)]
     pub weight: Option<i64>,
+    /// The number of event buses besides `default`. Default: 100.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = -1, maximum = 9007199254740991_i64)]
+    pub event_buses: Option<i64>,
+    /// The number of rules on all event buses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = -1, maximum = 9007199254740991_i64)]
+    pub rules: Option<i64>,
+    /// The number of schedule groups besides `default`. Default: 500.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = -1, maximum = 9007199254740991_i64)]
+    pub schedule_groups: Option<i64>,
+    /// The number of schedules.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = -1, maximum = 9007199254740991_i64)]
+    pub schedules: Option<i64>,
 }
 
 /// Changes of limits. An absent limit stays, null unsets it so that a tenant inherits its plan's, and -1 is unlimited.
@@ -82,6 +98,22 @@ pub struct LimitsPatch {
     #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 1000)]
     pub weight: Option<Option<i64>>,
+    /// The number of event buses besides `default`. Default: 100.
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = -1, maximum = 9007199254740991_i64)]
+    pub event_buses: Option<Option<i64>>,
+    /// The number of rules on all event buses.
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = -1, maximum = 9007199254740991_i64)]
+    pub rules: Option<Option<i64>>,
+    /// The number of schedule groups besides `default`. Default: 500.
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = -1, maximum = 9007199254740991_i64)]
+    pub schedule_groups: Option<Option<i64>>,
+    /// The number of schedules.
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = -1, maximum = 9007199254740991_i64)]
+    pub schedules: Option<Option<i64>>,
 }
 
 /// Lists the limits once for both types.
@@ -89,18 +121,21 @@ macro_rules! fields {
     ($($field:ident),+) => {
         impl Limits {
             /// Every field with its name.
-            pub fn fields(&mut self) -> [(&'static str, &mut Option<i64>); 8] {
+            pub fn fields(&mut self) -> [(&'static str, &mut Option<i64>); 12] {
                 [$((stringify!($field), &mut self.$field)),+]
             }
         }
 
         impl LimitsPatch {
             /// Every field with its name.
-            pub fn fields(&mut self) -> [(&'static str, &mut Option<Option<i64>>); 8] {
+            pub fn fields(&mut self) -> [(&'static str, &mut Option<Option<i64>>); 12] {
                 [$((stringify!($field), &mut self.$field)),+]
             }
         }
     };
 }
 
-fields! { requests_per_second, request_burst, bytes_per_second, byte_burst, stored_bytes, queues, connections, weight }
+fields! {
+    requests_per_second, request_burst, bytes_per_second, byte_burst, stored_bytes, queues, connections, weight,
+    event_buses, rules, schedule_groups, schedules
+}

@@ -186,14 +186,14 @@ pub struct TenantLimits {
     pub storage: Vec<StorageUsage>,
 }
 
-/// The stored bytes that a tenant is charged for one queue, topic or HTTP subscription.
+/// The stored bytes that a tenant is charged for one queue, topic, HTTP subscription, event bus or schedule group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StorageUsage {
-    /// `queue`, `topic` or `webhook`.
+    /// `queue`, `topic`, `webhook`, `bus` or `schedule_group`.
     pub kind: String,
-    /// The name of the queue or topic. For a webhook, `TOPIC:ID`, with the start of its subscription's id.
+    /// Its name. For a webhook, `TOPIC:ID`, with the start of its subscription's id.
     pub name: String,
-    /// Messages in the queue, or in the webhook's buffer.
+    /// Messages in the queue or in the webhook's buffer, or the group's schedules.
     pub message_bytes: u64,
     /// The queue's history, or the topic's archive.
     pub history_bytes: u64,
@@ -216,4 +216,12 @@ pub struct LimitUsage {
     pub queues: u64,
     /// The number of open client connections.
     pub connections: Option<u64>,
+    /// The number of event buses besides `default`.
+    pub event_buses: Option<u64>,
+    /// The number of rules on all event buses.
+    pub rules: Option<u64>,
+    /// The number of schedule groups besides `default`.
+    pub schedule_groups: Option<u64>,
+    /// The number of schedules.
+    pub schedules: Option<u64>,
 }

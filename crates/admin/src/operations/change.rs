@@ -71,9 +71,10 @@ pub(super) fn rejected(name: &str, error: ChangeError) -> Status {
         }
         ChangeError::TenantState(SetTenantStateError::NoSuchTenant(_))
         | ChangeError::KeyState(_) => Status::not_found(message),
-        ChangeError::NotFinalized | ChangeError::TenantState(_) | ChangeError::DataKey(_) => {
-            Status::failed_precondition(message)
-        }
+        ChangeError::NotFinalized
+        | ChangeError::LimitNotFinalized(_)
+        | ChangeError::TenantState(_)
+        | ChangeError::DataKey(_) => Status::failed_precondition(message),
         ChangeError::Tenant(error) => of_tenant(error),
         ChangeError::Plan(error) => of_plan(name, error),
         ChangeError::NewKey(error) => of_new_key(error),

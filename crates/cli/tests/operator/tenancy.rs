@@ -26,10 +26,11 @@ fn limits_come_from_the_tenant_its_plan_or_the_default() {
     server.ok("tenant update acme --plan pro");
     let limits = "tenant limits acme -o csv --no-headers --columns limit,value,source";
     assert_eq!(
-        server.ok(&format!("{limits} --queues unlimited --byte-burst 1KiB")),
+        server.ok(&format!("{limits} --queues unlimited --byte-burst 1KiB --schedule-groups unlimited --schedules 9")),
         "requests_per_second,100,plan pro\nrequest_burst,100,default\nbytes_per_second,unlimited,default\n\
          byte_burst,1024,tenant\nstored_bytes,10737418240,plan pro\nqueues,unlimited,tenant\n\
-         connections,unlimited,default\nweight,1,default"
+         connections,unlimited,default\nweight,1,default\nevent_buses,100,default\nrules,unlimited,default\n\
+         schedule_groups,unlimited,tenant\nschedules,9,tenant"
     );
     assert!(
         server

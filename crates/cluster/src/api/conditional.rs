@@ -12,6 +12,7 @@ impl Node {
     /// Until the cluster is finalized, each change is a command of its own, and the idempotency key is not stored. Whether
     /// the resource exists is then checked beforehand, and a condition on its version is rejected.
     pub async fn change(&self, request: Conditional) -> Result<bool, ControlError<ChangeError>> {
+        self.check_limits(&request.changes).await?;
         let conditions = &request.preconditions;
         let needs_feature = conditions
             .iter()
@@ -40,6 +41,24 @@ impl Node {
             existed |= self.change_separately(change).await?;
         }
         Ok(existed)
+    }
+
+    /// Keeps a limit out of the log while some member could not decode it. The first limits have the gates of their commands.
+    async fn check_limits(&self, changes: &[Change]) -> Result<(), ControlError<ChangeError>> {
+        let newest = changes
+            .iter()
+            .flat_map(Change::limits)
+            .max_by_key(|limit| limit.level());
+        if let Some(limit) = newest
+            && limit.level() > Feature::TenantLimits.level()
+            && !self.wait_for_level(limit.level()).await
+        {
+            self.read_barrier().await?;
+            if self.catalogue().formats() < limit.level() {
+                return Err(ControlError::Refused(ChangeError::LimitNotFinalized(limit)));
+            }
+        }
+        Ok(())
     }
 
     fn has_resource(&self, resource: &Resource) -> bool {

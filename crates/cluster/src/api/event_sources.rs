@@ -1,16 +1,18 @@
-//! Event buses, schedule groups and rules, for the gateway: their records.
+//! Event buses, schedule groups and rules, for the gateway: their records and limits.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    ChangeRule, ChangeSource, CreateSource, DEFAULT_SOURCE_NAME, EventError, Feature, QueueRecord,
-    RuleChange, RuleKey, SourceChange, SourceKind, TenantId, TypedCommand,
+    ChangeRule, ChangeSource, CreateSource, DEFAULT_SOURCE_NAME, EventError, Feature, Limit,
+    QueueRecord, RuleChange, RuleKey, SourceChange, SourceKind, TenantId, TypedCommand,
 };
 use hikyaku_queue::QueueId;
 
 use super::queues::ControlError;
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::node::Node;
+use crate::router::queue_numbers::QueueSet;
 
 impl Node {
     /// The source of that name; `None` also for a default one that was never written. The metadata leader is consulted only
@@ -56,7 +58,12 @@ impl Node {
         if create.name == DEFAULT_SOURCE_NAME {
             return Err(ControlError::Refused(EventError::Exists));
         }
-        self.execute_for_events(create).await
+        let (tenant, limit) = (create.tenant, create.kind.limit());
+        let created = self.execute_for_events(create).await;
+        if let Err(ControlError::Refused(EventError::TooManySources { .. })) = created {
+            self.limit_rejections().count(tenant, limit);
+        }
+        created
     }
 
     /// Changes or removes a source. Returns when all its partitions have applied the change.
@@ -78,8 +85,54 @@ impl Node {
         change: RuleChange,
     ) -> Result<(), ControlError<EventError>> {
         let bus = key.bus;
-        let version = self.execute_for_events(ChangeRule { key, change }).await?;
-        Ok(self.control().wait_delivered(bus, version).await?)
+        let version = self.execute_for_events(ChangeRule { key, change }).await;
+        if let Err(ControlError::Refused(EventError::TooManyRules { .. })) = version
+            && let Some(record) = self.catalogue().get(bus)
+        {
+            self.limit_rejections().count(record.tenant, Limit::Rules);
+        }
+        Ok(self.control().wait_delivered(bus, version?).await?)
+    }
+
+    /// Checks that a tenant may create another schedule; the error is its limit. Concurrent calls do not count each other.
+    pub async fn admit_schedule(&self, tenant: TenantId) -> Result<(), u64> {
+        match self.catalogue().limits_of(tenant).get(Limit::Schedules) {
+            Some(limit) if self.schedule_count_of(tenant).await >= limit => {
+                self.limit_rejections().count(tenant, Limit::Schedules);
+                Err(limit)
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// The number of a tenant's schedules. Those at a leader that does not respond are missing.
+    pub async fn schedule_count_of(&self, tenant: TenantId) -> u64 {
+        self.schedule_counts(&[tenant]).await.values().sum()
+    }
+
+    /// The same for several tenants, with one request to each leader.
+    pub(super) async fn schedule_counts(&self, tenants: &[TenantId]) -> BTreeMap<TenantId, u64> {
+        let (catalogue, mut counts) = (self.catalogue(), BTreeMap::new());
+        let groups: Vec<_> = tenants
+            .iter()
+            .flat_map(|tenant| {
+                catalogue.sources(SourceKind::ScheduleGroup, *tenant, "", None, usize::MAX)
+            })
+            .collect();
+        if groups.is_empty() {
+            return counts;
+        }
+        let ids: Vec<_> = groups.iter().map(|group| group.descriptor.id).collect();
+        let all = self
+            .router()
+            .queue_numbers(QueueSet::Ids(&ids), catalogue)
+            .await;
+        for group in groups {
+            if let Some(numbers) = all.queues.get(&group.descriptor.id) {
+                *counts.entry(group.tenant).or_default() += numbers.counts.delayed;
+            }
+        }
+        counts
     }
 
     async fn execute_for_events<T>(

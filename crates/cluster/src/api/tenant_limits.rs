@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_metadata::{Limit, TenantId};
+use hikyaku_metadata::{Limit, SourceKind, TenantId};
 use tokio::time::Instant;
 
 use crate::limits::tenants::rates::{LimitExceeded, RequestClass, TenantLoad};
@@ -75,6 +75,9 @@ impl Node {
         } else {
             BTreeMap::new()
         };
+        let mut limited = tenants.clone();
+        limited.retain(|tenant| catalogue.limits_of(*tenant).get(Limit::Schedules).is_some());
+        let schedules = self.schedule_counts(&Vec::from_iter(limited)).await;
         let now = Instant::now();
         let of_tenant = |tenant| {
             let (limits, load) = (
@@ -82,12 +85,20 @@ impl Node {
                 self.demand().ledger.load(tenant, now),
             );
             let stored_bytes = stored.get(&tenant).copied().unwrap_or(0);
+            let sources = |kind| catalogue.source_count_of(kind, tenant) as f64;
             let used = [
                 (Limit::RequestsPerSecond, load.requests_per_second),
                 (Limit::BytesPerSecond, load.bytes_per_second),
                 (Limit::StoredBytes, stored_bytes as f64),
                 (Limit::Queues, catalogue.limited_count_of(tenant) as f64),
                 (Limit::Connections, load.connections as f64),
+                (Limit::EventBuses, sources(SourceKind::Bus)),
+                (Limit::Rules, catalogue.rule_count_of(tenant) as f64),
+                (Limit::ScheduleGroups, sources(SourceKind::ScheduleGroup)),
+                (
+                    Limit::Schedules,
+                    schedules.get(&tenant).copied().unwrap_or(0) as f64,
+                ),
             ];
             used.into_iter().filter_map(move |(limit, used)| {
                 Some(LimitUsage {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hikyaku_admin_api::v1;
-use hikyaku_metadata::{Limit, Limits, UNLIMITED};
+use hikyaku_metadata::{Limit, Limits, SourceKind, UNLIMITED};
 use tonic::Status;
 
 use super::storage;
@@ -21,6 +21,8 @@ pub(crate) async fn get(
     let record = record.ok_or_else(|| no_such_tenant(&request.tenant))?;
     let charges = node.storage_of(tenant).await;
     let load = node.tenant_load(tenant).await;
+    let schedules = node.schedule_count_of(tenant).await;
+    let sources = |kind| Some(node.catalogue().source_count_of(kind, tenant) as u64);
     call.version = Some(record.version());
     Ok(v1::TenantLimits {
         tenant: tenant.to_string(),
@@ -33,6 +35,10 @@ pub(crate) async fn get(
             requests_per_second: load.map(|it| rounded(it.requests_per_second)),
             bytes_per_second: load.map(|it| rounded(it.bytes_per_second)),
             connections: load.map(|it| it.connections),
+            event_buses: sources(SourceKind::Bus),
+            rules: Some(node.catalogue().rule_count_of(tenant) as u64),
+            schedule_groups: sources(SourceKind::ScheduleGroup),
+            schedules: Some(schedules),
         },
         storage: storage::largest(tenant, charges, node.catalogue()),
     })
@@ -52,9 +58,13 @@ pub(super) fn to_json(limits: Limits) -> v1::Limits {
     json
 }
 
-/// Only the limits that apply.
+/// Only the limits that apply, and those that lift a default.
 pub(super) fn effective(limits: Limits) -> v1::Limits {
-    to_json(limits.iter().filter(|(_, it)| *it != UNLIMITED).collect())
+    let with_default = SourceKind::ALL.map(SourceKind::limit);
+    let shown = limits
+        .iter()
+        .filter(|(limit, value)| *value != UNLIMITED || with_default.contains(limit));
+    to_json(shown.collect())
 }
 
 pub(super) fn from_json(mut json: v1::Limits) -> Result<Limits, Status> {

@@ -40,6 +40,22 @@ pub struct LimitArgs {
     /// The share of contended resources relative to other tenants, 1 to 1000. Defaults to 1.
     #[arg(long, value_name = "NUMBER", value_parser = count)]
     weight: Option<Setting>,
+
+    /// The number of event buses besides `default`. Defaults to 100.
+    #[arg(long, value_name = "COUNT", value_parser = count, allow_negative_numbers = true)]
+    event_buses: Option<Setting>,
+
+    /// The number of rules on all event buses.
+    #[arg(long, value_name = "COUNT", value_parser = count, allow_negative_numbers = true)]
+    rules: Option<Setting>,
+
+    /// The number of schedule groups besides `default`. Defaults to 500.
+    #[arg(long, value_name = "COUNT", value_parser = count, allow_negative_numbers = true)]
+    schedule_groups: Option<Setting>,
+
+    /// The number of schedules.
+    #[arg(long, value_name = "COUNT", value_parser = count, allow_negative_numbers = true)]
+    schedules: Option<Setting>,
 }
 
 /// The value of a flag as the API has it; `None` unsets the limit.
@@ -59,6 +75,10 @@ impl LimitArgs {
             queues: value(self.queues),
             connections: value(self.connections),
             weight: value(self.weight),
+            event_buses: value(self.event_buses),
+            rules: value(self.rules),
+            schedule_groups: value(self.schedule_groups),
+            schedules: value(self.schedules),
         }
     }
 
@@ -97,6 +117,7 @@ pub fn cell(name: &str, value: i64) -> Cell {
 pub fn table(tenant: &TenantLimits) -> Table {
     let (mut own, mut effective, used) = (tenant.limits, tenant.effective_limits, &tenant.usage);
     let plan = format!("plan {}", tenant.plan.as_deref().unwrap_or("default"));
+    let number = |count: u64| Cell::from(count.to_string());
     let mut table = Table::new(&["LIMIT", "VALUE", "SOURCE", "USED"]);
     for ((name, own), (_, value)) in own.fields().into_iter().zip(effective.fields()) {
         let source = match (own, &value) {
@@ -116,6 +137,10 @@ pub fn table(tenant: &TenantLimits) -> Table {
             "queues" => (None, Some(used.queues.to_string().into())),
             "connections" => (None, used.connections.map(|it| it.to_string().into())),
             "weight" => (Some(1), None),
+            "event_buses" => (Some(100), used.event_buses.map(number)),
+            "rules" => (None, used.rules.map(number)),
+            "schedule_groups" => (Some(500), used.schedule_groups.map(number)),
+            "schedules" => (None, used.schedules.map(number)),
             _ => (None, None),
         };
         let default = default.filter(|_| source == "default");

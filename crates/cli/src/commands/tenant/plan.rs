@@ -128,6 +128,10 @@ fn table(plans: &[v1::Plan]) -> Table {
         "QUEUES",
         "CONNECTIONS",
         "WEIGHT",
+        "EVENT BUSES",
+        "RULES",
+        "SCHEDULE GROUPS",
+        "SCHEDULES",
     ])
     .csv_name("REQUESTS/S", "requests_per_second")
     .csv_name("BYTES/S", "bytes_per_second");

@@ -47,6 +47,9 @@ pub enum ChangeError {
     /// The cluster's format level is too low.
     #[error("conditions on entity tags and patches of plans require `hikyaku cluster finalize`")]
     NotFinalized,
+    /// The cluster's format level lacks this limit.
+    #[error("the limit {0} requires `hikyaku cluster finalize`")]
+    LimitNotFinalized(Limit),
     /// The resource has another version.
     #[error("the resource's current version does not meet the precondition")]
     PreconditionFailed,
@@ -162,4 +165,5 @@ variants!(ChangeError, "error of a conditional change", {
     11 => KeyState(error),
     12 => Token(error),
     13 => DataKey(error),
+    14 => LimitNotFinalized(limit),
 });
