@@ -32,7 +32,7 @@ pub struct SavedMessage {
     /// of its body
     #[prost(uint64, tag = "3")]
     pub name: u64,
-    #[prost(oneof = "saved_message::Kind", tags = "4, 5, 6")]
+    #[prost(oneof = "saved_message::Kind", tags = "4, 5, 6, 7")]
     pub kind: ::core::option::Option<saved_message::Kind>,
 }
 /// Nested message and enum types in `SavedMessage`.
@@ -45,6 +45,8 @@ pub mod saved_message {
         HistoryAtMs(u64),
         #[prost(message, tag = "6")]
         Item(super::SavedItem),
+        #[prost(message, tag = "7")]
+        Timer(super::SavedTimer),
     }
 }
 /// Where a body is in the packs.
@@ -104,6 +106,22 @@ pub struct SavedItem {
     pub format: u32,
     #[prost(enumeration = "SavedPurpose", tag = "5")]
     pub purpose: i32,
+}
+/// A schedule. Its body is its definition.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SavedTimer {
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub is_enabled: bool,
+    /// absent: it has finished
+    #[prost(uint64, optional, tag = "3")]
+    pub next_tick_ms: ::core::option::Option<u64>,
+    /// when that tick fires
+    #[prost(uint64, tag = "4")]
+    pub due_at_ms: u64,
+    #[prost(uint64, optional, tag = "5")]
+    pub last_tick_ms: ::core::option::Option<u64>,
 }
 /// The bodies of one pack, in order.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

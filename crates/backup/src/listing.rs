@@ -36,6 +36,10 @@ pub struct ListedTenant {
     pub queues: Vec<ListedQueue>,
     /// Its topics, ordered by name.
     pub topics: Vec<ListedQueue>,
+    /// The number of rules of each of its event buses, by name.
+    pub event_buses: BTreeMap<String, u64>,
+    /// The number of schedules of each of its schedule groups, by name.
+    pub schedule_groups: BTreeMap<String, u64>,
 }
 
 /// A queue or topic in a backup.
@@ -77,13 +81,20 @@ pub async fn listing(repository: &Repository, backup: &Backup) -> Result<Listing
                 ..ListedTenant::default()
             });
         let queue = ListedQueue {
-            name: record.topic_name().unwrap_or(&record.name).to_owned(),
+            name: record.own_name().to_owned(),
             ..counts.remove(&record.descriptor.id.0).unwrap_or_default()
         };
         match record.role() {
             QueueRole::Queue => tenant.queues.push(queue),
             QueueRole::Topic => tenant.topics.push(queue),
             QueueRole::Buffer => tenant.http_messages += queue.messages,
+            QueueRole::Bus => {
+                let rules = records.rules.of_bus(record.descriptor.id).count();
+                tenant.event_buses.insert(queue.name, rules as u64);
+            }
+            QueueRole::ScheduleGroup => {
+                _ = tenant.schedule_groups.insert(queue.name, queue.messages)
+            }
         }
     }
     tenants.remove(&TenantId::SYSTEM);

@@ -68,6 +68,9 @@ pub struct Contents {
     pub messages: u64,
     /// Messages of histories and archives.
     pub history: u64,
+    /// Schedules.
+    #[serde(default)]
+    pub schedules: u64,
     /// Messages that are left out because no replica could read them.
     pub corrupted: u64,
     /// The backups that were still being restored into the cluster. Their queues are left out.
@@ -90,6 +93,7 @@ pub(crate) struct Section {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SectionKind {
     History,
+    /// Also schedules: an older `prune` would take a manifest with a new kind for corrupted.
     Messages,
     Outboxes,
 }

@@ -100,7 +100,7 @@ async fn a_restore_that_stopped_before_its_subscriptions_is_reported_until_it_is
         id,
     )?;
 
-    let abandoned = json!([{"backup": id, "queues": 1, "topics": 1, "buffers": 1}]);
+    let abandoned = json!([{"backup": id, "queues": 1, "topics": 1, "buffers": 1, "event_buses": 0, "schedule_groups": 0}]);
     for expected in [abandoned, json!([])] {
         assert_eq!(target.run("backup abandon --yes").await?, expected);
     }

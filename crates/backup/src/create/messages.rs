@@ -2,7 +2,7 @@
 
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::saved_message::Kind;
-use hikyaku_queue::{Destination, Item, Name, Partition, Priority, Purpose, QueueId};
+use hikyaku_queue::{Destination, Item, Name, Partition, Priority, Purpose, QueueId, Timer};
 
 pub(super) fn waiting(
     state: &Partition,
@@ -62,6 +62,17 @@ pub(super) fn saved_item(state: &Partition, queue: QueueId, item: &Item) -> wire
     saved_message(queue, item.body(), Kind::Item(saved))
 }
 
+pub(super) fn saved_timer((group, timer): &(QueueId, Timer)) -> wire::SavedMessage {
+    let saved = wire::SavedTimer {
+        key: timer.key.to_string(),
+        is_enabled: timer.is_enabled,
+        next_tick_ms: timer.next.map(|tick| tick.at_ms),
+        due_at_ms: timer.next.map_or(0, |tick| tick.due_ms),
+        last_tick_ms: timer.last_tick_ms,
+    };
+    saved_message(*group, timer.version, Kind::Timer(saved))
+}
+
 fn saved_message(queue: QueueId, body: Name, kind: Kind) -> wire::SavedMessage {
     wire::SavedMessage {
         queue: queue.0,
@@ -71,6 +82,6 @@ fn saved_message(queue: QueueId, body: Name, kind: Kind) -> wire::SavedMessage {
     }
 }
 
-fn packed(name: Name) -> u64 {
+pub(super) fn packed(name: Name) -> u64 {
     name.index << 16 | u64::from(name.ordinal)
 }

@@ -3,12 +3,13 @@
 //! A partition's snapshot is atomic, and its bodies are read afterwards; one that is gone by then was deleted or delivered.
 //! Between partitions, messages move only from outboxes to buffers to queues. The stages copy them in that order, so a
 //! message that moves is seen at least once, and the high-water marks of its destination remove the second copy. Nothing in
-//! the cluster is suspended or pinned.
+//! the cluster is suspended or pinned. Schedules are copied before all of these, so a tick that fires meanwhile is not lost.
 
 mod bodies;
 mod lists;
 mod messages;
 pub(crate) mod pack_index;
+mod schedules;
 mod stranded;
 mod writer;
 
@@ -175,6 +176,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
 
     /// Runs the stages. The catalogue is read last, so that it has the queue and the data key of every message.
     async fn pass(&mut self) -> Result<Catalogue> {
+        self.copy_schedules().await?;
         let partitions = self.catalogue.partitions;
         for partition in 0..partitions {
             self.pace.step(
@@ -188,7 +190,9 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         let buffers: Vec<_> = queues
             .filter(|queue| match queue.role() {
                 QueueRole::Buffer => true,
-                QueueRole::Queue | QueueRole::Topic => false,
+                QueueRole::Queue | QueueRole::Topic | QueueRole::Bus | QueueRole::ScheduleGroup => {
+                    false
+                }
             })
             .collect();
         let hosts: BTreeSet<_> = buffers
@@ -442,12 +446,16 @@ fn count(records: &Records, counts: &Counts, contents: &mut Contents) {
                 .copied()
                 .unwrap_or(0)
         };
-        contents.messages += of_kind(SectionKind::Messages) + of_kind(SectionKind::Outboxes);
+        let waiting = of_kind(SectionKind::Messages) + of_kind(SectionKind::Outboxes);
+        match queue.role() == QueueRole::ScheduleGroup {
+            true => contents.schedules += waiting,
+            false => contents.messages += waiting,
+        }
         contents.history += of_kind(SectionKind::History);
         match queue.role() {
             QueueRole::Queue => contents.queues += 1,
             QueueRole::Topic => contents.topics += 1,
-            QueueRole::Buffer => {}
+            QueueRole::Buffer | QueueRole::Bus | QueueRole::ScheduleGroup => {}
         }
     }
 }

@@ -22,6 +22,10 @@ pub struct UnfinishedRestore {
     pub topics: u64,
     /// Buffers of HTTP subscriptions.
     pub buffers: u64,
+    /// Event buses.
+    pub event_buses: u64,
+    /// Schedule groups.
+    pub schedule_groups: u64,
     /// Topics come first and take their subscriptions with them, so that none is left without its buffer.
     #[serde(skip)]
     stages: [Vec<u64>; 2],
@@ -44,6 +48,8 @@ impl UnfinishedRestore {
                 QueueRole::Topic => (&mut restore.topics, 0),
                 QueueRole::Queue => (&mut restore.queues, 1),
                 QueueRole::Buffer => (&mut restore.buffers, 1),
+                QueueRole::Bus => (&mut restore.event_buses, 0),
+                QueueRole::ScheduleGroup => (&mut restore.schedule_groups, 0),
             };
             *count += 1;
             restore.stages[stage].push(queue.descriptor.id.0);

@@ -74,14 +74,14 @@ impl<C: Cluster> Transfer<'_, '_, C> {
         )))
     }
 
-    /// Opens dead-letter queues first, since their sources may wait for them. Topics are last: a repeated restore finds a
-    /// buffer only through its unfinished topic.
+    /// Opens dead-letter queues first, since their sources may wait for them. Topics follow: a repeated restore finds a
+    /// buffer only through its unfinished topic. Buses and schedule groups are last, so that their targets are open.
     pub async fn open_queues(&mut self, plan: &Plan, pauses_buffers: bool) -> Result<()> {
         let dead_letter_queue =
             |queue: &QueueRecord| Some(queue.descriptor.redrive.as_ref()?.target);
         let dead_letter_queues: BTreeSet<_> =
             plan.queues.iter().filter_map(dead_letter_queue).collect();
-        let mut stages: [Vec<(u64, bool)>; 3] = Default::default();
+        let mut stages: [Vec<(u64, bool)>; 5] = Default::default();
         for queue in &plan.queues {
             let (old, was_paused) = (queue.descriptor.id, queue.descriptor.has_own_pause());
             let (stage, is_paused) = match queue.role() {
@@ -89,6 +89,8 @@ impl<C: Cluster> Transfer<'_, '_, C> {
                 QueueRole::Queue => (1, was_paused),
                 QueueRole::Buffer => (1, was_paused || pauses_buffers),
                 QueueRole::Topic => (2, was_paused),
+                QueueRole::Bus => (3, was_paused),
+                QueueRole::ScheduleGroup => (4, was_paused),
             };
             stages[stage].extend(self.new_id(old.0).map(|id| (id, is_paused)));
         }

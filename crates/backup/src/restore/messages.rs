@@ -51,6 +51,7 @@ pub(super) struct Transfer<'a, 'b, C> {
     pub counts: BTreeMap<u64, Counts>,
     /// Whether a node was too old to check messages.
     pub has_unchecked: bool,
+    pub disables_schedules: bool,
 }
 
 /// The messages of one queue, including those that an earlier run has sent. Each counts once.
@@ -190,7 +191,8 @@ impl<C: Cluster> Transfer<'_, '_, C> {
         let listed: Vec<_> = window.messages.iter().map(|(_, it)| it).collect();
         let (count, bodies) = (listed.len(), self.reader.bodies(&listed).await?);
         let mut batches = BTreeMap::<u64, wire::RestoredBatch>::new();
-        for ((number, Listed { message, .. }), body) in window.messages.into_iter().zip(bodies) {
+        for ((number, Listed { mut message, .. }), body) in window.messages.into_iter().zip(bodies)
+        {
             let Some(body) = body else {
                 self.counts
                     .entry(message.queue)
@@ -200,6 +202,9 @@ impl<C: Cluster> Transfer<'_, '_, C> {
             };
             if matches!(self.targets[&message.queue], Target::Discard) {
                 continue;
+            }
+            if let Some(Kind::Timer(timer)) = &mut message.kind {
+                timer.is_enabled &= !self.disables_schedules;
             }
             let batch = batches.entry(message.queue).or_default();
             batch.numbers.push(number);

@@ -44,6 +44,8 @@ pub struct RestoreOptions {
     pub skips_unreadable: bool,
     /// Whether HTTP subscriptions post nothing until they are resumed.
     pub pauses_http_subscriptions: bool,
+    /// Whether schedules and scheduled rules are restored as disabled.
+    pub disables_schedules: bool,
     /// Whether to check everything, including each message, and change nothing.
     pub dry_run: bool,
 }
@@ -88,6 +90,7 @@ pub async fn restore(
         stores_lineages: target.format_level >= Feature::TenantLineage.level().0,
     };
     let mut plan = Plan::new(&sides, &options.selection)?;
+    plan.disables_schedules = options.disables_schedules;
     plan.check_conflicts(options.skips_existing)?;
     plan.check_dead_letter_sources(&sides)?;
     plan.prepare_tenants(
@@ -119,6 +122,7 @@ pub async fn restore(
         ),
         counts: BTreeMap::new(),
         has_unchecked: false,
+        disables_schedules: options.disables_schedules,
     };
     let summary = Summary {
         contents: &manifest.contents,

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    DEFAULT_TENANT_NAME, Endpoint, QueueRecord, QueueRole, Records, SubscriptionRecord, TenantId,
-    TenantRecord,
+    DEFAULT_TENANT_NAME, Endpoint, QueueRecord, QueueRole, Records, RuleRecord, SubscriptionRecord,
+    TenantId, TenantRecord,
 };
 use hikyaku_queue::QueueId;
 
@@ -19,7 +19,7 @@ pub enum Selection {
     Everything,
     /// A tenant, by its id or name in the backup, with its queues and topics.
     Tenant(String),
-    /// One queue.
+    /// One queue, or one schedule group as `schedules:NAME`.
     Queue {
         /// Its owner.
         tenant: String,
@@ -50,11 +50,13 @@ pub(super) struct Plan {
     pub tenants: Vec<TenantRecord>,
     /// Records for tenants that have none in the backup, but need a lineage.
     pub lineage_holders: Vec<TenantRecord>,
-    /// Queues, topics and buffers that are new or unfinished.
+    /// Queue records of any role that are new or unfinished.
     pub queues: Vec<QueueRecord>,
     /// Those of them that an earlier run has created.
     pub resumed: BTreeSet<QueueId>,
     pub subscriptions: Vec<SubscriptionRecord>,
+    /// Whether scheduled rules are restored as disabled.
+    pub disables_schedules: bool,
     /// Whether existing tenants get the access keys that they lack. In their own cluster, those were revoked.
     pub merges: bool,
     /// Whether usage and the audit log, all plans, and the tokens of no tenant are restored.
@@ -102,7 +104,8 @@ impl Plan {
                 && !excluded.contains(&tenant)
         };
         plan.note_other_plans(sides);
-        let existing = by_name(sides.target);
+        let mut existing = by_name(sides.target);
+        existing.retain(|_, record| !sides.target.is_blank_default_bus(record, sides.backup));
         if let (Selection::Queue { name, new_name, .. }, Some(tenant)) = (selection, only) {
             let queue = renamed(sides.saved, tenant, name, new_name.as_deref())?;
             if is_restored(tenant) {
@@ -173,6 +176,19 @@ impl Plan {
     pub fn used_plans(&self) -> BTreeSet<String> {
         let settings = self.tenants.iter().map(|tenant| &tenant.settings);
         settings.filter_map(|own| own.plan.clone()).collect()
+    }
+
+    /// The rules of its buses.
+    pub fn rules(&self, saved: &Records) -> Vec<RuleRecord> {
+        let rules = self
+            .queues
+            .iter()
+            .flat_map(|bus| saved.rules.of_bus(bus.descriptor.id));
+        let restored = rules.map(|rule| RuleRecord {
+            is_enabled: rule.is_enabled && !(self.disables_schedules && rule.schedule.is_some()),
+            ..RuleRecord::clone(rule)
+        });
+        restored.collect()
     }
 
     fn note_other_plans(&mut self, sides: &Sides<'_>) {
@@ -350,16 +366,19 @@ fn by_name(records: &Records) -> ByName<'_> {
 /// Whether a queue is restored for its own sake, and not as a part of another record.
 fn is_standalone(queue: &QueueRecord) -> bool {
     match queue.role() {
-        QueueRole::Queue | QueueRole::Topic => true,
+        QueueRole::Queue | QueueRole::Topic | QueueRole::Bus | QueueRole::ScheduleGroup => true,
         QueueRole::Buffer => false,
     }
 }
 
 pub(super) fn describe(queue: &QueueRecord) -> String {
-    match queue.topic_name() {
-        Some(name) => format!("topic {name} of tenant {}", queue.tenant),
-        None => format!("queue {} of tenant {}", queue.name, queue.tenant),
-    }
+    let (kind, name) = match queue.role() {
+        QueueRole::Queue | QueueRole::Buffer => ("queue", queue.name.as_str()),
+        QueueRole::Topic => ("topic", queue.own_name()),
+        QueueRole::Bus => ("event bus", queue.own_name()),
+        QueueRole::ScheduleGroup => ("schedule group", queue.own_name()),
+    };
+    format!("{kind} {name} of tenant {}", queue.tenant)
 }
 
 pub(super) fn find_tenant(saved: &Records, meant: &str) -> Result<TenantId> {
@@ -383,6 +402,15 @@ pub(super) fn find_tenant(saved: &Records, meant: &str) -> Result<TenantId> {
     })
 }
 
+fn group_record_name(name: &str) -> Result<String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    if !(1..=64).contains(&name.len()) || !name.bytes().all(is_allowed) {
+        let text = "--as: the name of a schedule group has 1 to 64 letters, digits, dots, hyphens and underscores";
+        return Err(BackupError::Invalid(text.to_owned()));
+    }
+    Ok(QueueRole::ScheduleGroup.record_name(name))
+}
+
 fn renamed(
     saved: &Records,
     tenant: TenantId,
@@ -390,7 +418,9 @@ fn renamed(
     new_name: Option<&str>,
 ) -> Result<QueueRecord> {
     let mut queues = saved.queues.values();
-    let found = queues.find(|it| it.tenant == tenant && it.name == name && !it.role().is_hidden());
+    let found = queues.find(|it| it.tenant == tenant && it.name == name);
+    let found =
+        found.filter(|record| matches!(record.role(), QueueRole::Queue | QueueRole::ScheduleGroup));
     let missing = || {
         BackupError::Invalid(format!(
             "the backup has no queue {name:?} of tenant {tenant}"
@@ -400,6 +430,10 @@ fn renamed(
     let Some(new_name) = new_name else {
         return Ok(queue);
     };
+    if queue.role() == QueueRole::ScheduleGroup {
+        queue.name = group_record_name(new_name)?;
+        return Ok(queue);
+    }
     let (stem, ending) = match queue.is_fifo() {
         true => (
             new_name.strip_suffix(".fifo"),

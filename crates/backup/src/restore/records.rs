@@ -131,6 +131,13 @@ pub(super) fn select(
                 add(format!("subscription {}", saved.key.id), record);
             }
         }
+        RecordKind::Rule => {
+            for mut saved in plan.rules(sides.saved) {
+                saved.key.bus = QueueId(ids[&saved.key.bus]);
+                let record = RecordChange::Rule(put(&saved));
+                add(format!("rule {}", saved.key.name), record);
+            }
+        }
     }
     selected
 }
@@ -182,11 +189,11 @@ fn tenant(record: &TenantRecord) -> RecordChange {
 
 #[cfg(test)]
 mod tests {
-    use super::RecordKind::{Certificate, Plan, Queue, Subscription, Tenant, Token};
+    use super::RecordKind::{Certificate, Plan, Queue, Rule, Subscription, Tenant, Token};
 
     #[test]
     fn a_record_is_restored_after_those_that_it_refers_to() {
-        let expected = [Plan, Tenant, Token, Certificate, Queue, Subscription];
+        let expected = [Plan, Tenant, Token, Certificate, Queue, Subscription, Rule];
         assert!(super::restore_order().ends_with(&expected));
     }
 }

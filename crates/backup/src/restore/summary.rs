@@ -24,6 +24,14 @@ pub struct Restored {
     pub topics: u64,
     /// Subscriptions.
     pub subscriptions: u64,
+    /// Event buses.
+    pub event_buses: u64,
+    /// Their rules.
+    pub rules: u64,
+    /// Schedule groups.
+    pub schedule_groups: u64,
+    /// Their schedules.
+    pub schedules: u64,
     /// Messages of queues, and undelivered publishes.
     pub messages: u64,
     /// Messages of histories and archives.
@@ -53,9 +61,13 @@ pub struct LeftOut {
     pub queues: Vec<String>,
     /// Topics, likewise.
     pub topics: Vec<String>,
+    /// Event buses, likewise.
+    pub event_buses: Vec<String>,
+    /// Schedule groups, likewise.
+    pub schedule_groups: Vec<String>,
     /// The ids of subscriptions.
     pub subscriptions: Vec<String>,
-    /// The messages of all these, and those that are unreadable or missing; histories included.
+    /// The messages of all these, and those that are unreadable or missing; histories and schedules included.
     pub messages: u64,
     /// The paths of corrupted objects. Unless everything is selected, the messages of a corrupted list are not counted.
     pub objects: Vec<String>,
@@ -99,13 +111,20 @@ impl Summary<'_> {
         let is_paused =
             |buffer: &&QueueRecord| self.pauses_buffers || buffer.descriptor.has_own_pause();
         let living = plan.tenants.iter().filter(|tenant| !tenant.state.is_gone());
+        let of_groups = of_role(QueueRole::ScheduleGroup)
+            .filter_map(|group| counts.get(&group.descriptor.id.0));
+        let schedules: u64 = of_groups.map(|counts| counts.messages).sum();
         Ok(Restored {
             backup: self.sides.backup.to_owned(),
             tenants: living.count() as u64,
             queues: of_role(QueueRole::Queue).count() as u64,
             topics: of_role(QueueRole::Topic).count() as u64,
             subscriptions: plan.subscriptions.len() as u64,
-            messages: sum_of_queues(|counts| counts.messages),
+            event_buses: of_role(QueueRole::Bus).count() as u64,
+            rules: plan.rules(self.sides.saved).len() as u64,
+            schedule_groups: of_role(QueueRole::ScheduleGroup).count() as u64,
+            schedules,
+            messages: sum_of_queues(|counts| counts.messages) - schedules,
             history: sum_of_queues(|counts| counts.history),
             already_restored: plan.finished,
             unreadable: sum(|counts| counts.unreadable),
@@ -188,11 +207,13 @@ impl Summary<'_> {
                 continue;
             }
             left_out.messages += listed(queue);
-            let name = queue.topic_name().unwrap_or(&queue.name);
+            let name = queue.own_name();
             let name = format!("{}/{name}", queue.tenant);
             match queue.role() {
                 QueueRole::Queue => left_out.queues.push(name),
                 QueueRole::Topic => left_out.topics.push(name),
+                QueueRole::Bus => left_out.event_buses.push(name),
+                QueueRole::ScheduleGroup => left_out.schedule_groups.push(name),
                 QueueRole::Buffer => {}
             }
         }
@@ -205,8 +226,8 @@ impl Summary<'_> {
                 .queues
                 .values()
                 .filter(|queue| queue.tenant != TenantId::SYSTEM);
-            let unlisted =
-                (contents.messages + contents.history).saturating_sub(of_tenants.map(listed).sum());
+            let unlisted = (contents.messages + contents.history + contents.schedules)
+                .saturating_sub(of_tenants.map(listed).sum());
             left_out.messages += unlisted + contents.corrupted;
             left_out
                 .unfinished_restores

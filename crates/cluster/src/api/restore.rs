@@ -4,6 +4,7 @@
 //! attempt, whose high-water mark skips it if it is already there.
 
 use std::collections::BTreeMap;
+use std::iter::Peekable;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -12,8 +13,8 @@ use hikyaku_metadata::{
     TenantId, TenantRecord,
 };
 use hikyaku_queue::{
-    Item, MessageState, Name, Operation, PartitionId, QueueId, Reply, Restore, RestoredAs,
-    RestoredMessage,
+    Item, MessageState, Name, Operation, PartitionId, PutTimer, PutTimers, QueueId, Reply, Restore,
+    RestoredAs, RestoredMessage,
 };
 
 use super::messages::unexpected;
@@ -56,6 +57,15 @@ pub enum IncomingKind {
     History(u64),
     /// An outbox item, with the `SequenceNumber` of its publish.
     Item(Item, u64),
+    /// A schedule. Its size is set from its body.
+    Timer(PutTimer),
+}
+
+/// What an [`Incoming`] becomes in this cluster.
+enum Decoded {
+    /// With its time of sending.
+    Message(RestoredMessage, u64),
+    Timer(PutTimer),
 }
 
 /// Why messages were not restored.
@@ -125,23 +135,41 @@ impl Node {
             self.note_plaintext(queue.tenant).await?;
         }
         let (mut parts, mut skipped) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        let mut timers = BTreeMap::<_, Vec<_>>::new();
         for message in messages {
-            let prepared = match self.prepare(queue, message, keys).await {
+            let number = message.number;
+            let (decoded, body) = match self.decode_incoming(queue, message, keys).await {
                 Err(RestoreMessagesError::Unreadable(..)) if skips_unreadable => {
                     skipped += 1;
                     continue;
                 }
-                prepared => prepared?,
+                decoded => decoded?,
             };
-            let partition = match queue.is_fifo() {
-                true => self.partition_for(queue, prepared.1.message.message_group.as_deref()),
-                false => queue.descriptor.spread[0],
-            };
-            parts.entry(partition).or_default().push(prepared);
+            let sealed = self.seal(queue.tenant, body.into()).await;
+            let body =
+                sealed.map_err(|error| RestoreMessagesError::Unavailable(error.to_string()))?;
+            match decoded {
+                Decoded::Timer(put) => {
+                    let partition = queue.timer_partition(&put.key);
+                    timers.entry(partition).or_default().push((put, body));
+                }
+                Decoded::Message(restored, sent_at_ms) => {
+                    let partition = match queue.is_fifo() {
+                        true => {
+                            self.partition_for(queue, restored.message.message_group.as_deref())
+                        }
+                        false => queue.descriptor.spread[0],
+                    };
+                    let prepared = (number, restored, stamp(&body, sent_at_ms));
+                    parts.entry(partition).or_default().push(prepared);
+                }
+            }
             tokio::task::consume_budget().await;
         }
         let parts = parts.into_iter();
         try_join_all(parts.map(|(to, part)| self.restore_into(queue, to, part))).await?;
+        let timers = timers.into_iter();
+        try_join_all(timers.map(|(to, part)| self.restore_timers(queue, to, part))).await?;
         Ok(skipped)
     }
 
@@ -162,26 +190,13 @@ impl Node {
         merged.map_err(|error| RestoreMessagesError::Unavailable(error.to_string()))
     }
 
-    async fn prepare(
-        &self,
-        queue: &QueueRecord,
-        message: Incoming,
-        keys: &SuppliedKeys,
-    ) -> Result<Prepared, RestoreMessagesError> {
-        let number = message.number;
-        let (message, body, sent_at_ms) = self.decode_incoming(queue, message, keys).await?;
-        let sealed = self.seal(queue.tenant, body.into()).await;
-        let body = sealed.map_err(|error| RestoreMessagesError::Unavailable(error.to_string()))?;
-        Ok((number, message, stamp(&body, sent_at_ms)))
-    }
-
-    /// Returns the message, its plaintext body and its time of sending.
+    /// Also returns the plaintext body.
     async fn decode_incoming(
         &self,
         queue: &QueueRecord,
         message: Incoming,
         keys: &SuppliedKeys,
-    ) -> Result<(RestoredMessage, Vec<u8>, u64), RestoreMessagesError> {
+    ) -> Result<(Decoded, Vec<u8>), RestoreMessagesError> {
         let starting = || RestoreMessagesError::Unavailable("the node is starting".to_owned());
         let formats = self.relays().settings().ok_or_else(starting)?;
         let undecodable = || RestoreMessagesError::Unreadable("its format is unknown".to_owned());
@@ -202,6 +217,10 @@ impl Node {
                 let decoded = (formats.describe)(body.into(), queue, redriven);
                 (decoded, RestoredAs::Waiting(state), sent_at_ms)
             }
+            IncomingKind::Timer(mut put) => {
+                put.size_bytes = u32::try_from(put.key.len() + body.len()).unwrap_or(u32::MAX);
+                return Ok((Decoded::Timer(put), body.into()));
+            }
             IncomingKind::History(at_ms) => {
                 let decoded = (formats.describe)(body.into(), queue, None);
                 (decoded, RestoredAs::History { at_ms }, None)
@@ -212,11 +231,54 @@ impl Node {
             }
         };
         let (message, body) = decoded.ok_or_else(undecodable)?;
+        let restored = RestoredMessage { message, kind };
         Ok((
-            RestoredMessage { message, kind },
+            Decoded::Message(restored, sent_at_ms.unwrap_or(stamp_ms)),
             body,
-            sent_at_ms.unwrap_or(stamp_ms),
         ))
+    }
+
+    /// Takes the items of the next command: at least one, if there is any.
+    fn next_command<T>(
+        &self,
+        rest: &mut Peekable<impl Iterator<Item = (T, Bytes)>>,
+    ) -> (Vec<T>, Vec<Bytes>) {
+        let bytes_max = COMMAND_BYTES.min(self.view().peers.batch_bytes() / 2);
+        let (mut items, mut bodies, mut bytes) = (Vec::new(), Vec::new(), 0);
+        while let Some((item, body)) = rest.next_if(|(_, body)| {
+            bodies.is_empty() || (bodies.len() < DELIVERED_MAX && bytes + body.len() <= bytes_max)
+        }) {
+            bytes += body.len();
+            items.push(item);
+            bodies.push(body);
+        }
+        (items, bodies)
+    }
+
+    /// Adds timers with their sealed definitions to one partition of a schedule group.
+    async fn restore_timers(
+        &self,
+        group: &QueueRecord,
+        partition: PartitionId,
+        timers: Vec<(PutTimer, Bytes)>,
+    ) -> Result<(), CallError> {
+        let mut rest = timers.into_iter().peekable();
+        while rest.peek().is_some() {
+            let (timers, bodies) = self.next_command(&mut rest);
+            let operation = Operation::PutTimers(PutTimers {
+                timers,
+                timers_max: None,
+            });
+            let request = Request {
+                bodies,
+                ..self.request(group, partition, operation)
+            };
+            match self.router().call(&request).await?.reply {
+                Reply::TimersChanged(_) => {}
+                reply => return Err(unexpected(&reply)),
+            }
+        }
+        Ok(())
     }
 
     /// Adds messages to one partition of a queue, in order. Returns its high-water mark.
@@ -226,18 +288,10 @@ impl Node {
         partition: PartitionId,
         messages: Vec<Prepared>,
     ) -> Result<u64, CallError> {
-        let bytes_max = COMMAND_BYTES.min(self.view().peers.batch_bytes() / 2);
-        let mut rest = messages.into_iter().peekable();
+        let numbered = |(number, message, body): Prepared| ((number, message), body);
+        let mut rest = messages.into_iter().map(numbered).peekable();
         loop {
-            let (mut messages, mut bodies, mut bytes) = (Vec::new(), Vec::new(), 0);
-            while let Some((number, message, body)) = rest.next_if(|(.., body)| {
-                bodies.is_empty()
-                    || (bodies.len() < DELIVERED_MAX && bytes + body.len() <= bytes_max)
-            }) {
-                bytes += body.len();
-                messages.push((number, message));
-                bodies.push(body);
-            }
+            let (messages, bodies) = self.next_command(&mut rest);
             let request = Request {
                 bodies,
                 ..self.request(queue, partition, Operation::Restore(Restore { messages }))

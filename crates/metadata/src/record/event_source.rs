@@ -2,6 +2,7 @@
 
 use hikyaku_queue::{ExtensionTag, Feature, PartitionId};
 
+use crate::catalogue::Records;
 use crate::coded::variants;
 use crate::placement::spread::message_group_partition;
 use crate::record::hidden::QueueRole;
@@ -13,6 +14,9 @@ pub const DEFAULT_SOURCE_NAME: &str = "default";
 
 /// The descriptor field with the settings that only the API of a source reads.
 pub(crate) const DEFINITION: ExtensionTag = ExtensionTag::new(Feature::Events, 64);
+
+/// Set in every source's descriptor, so that an older `hikyaku backup` rejects the record instead of taking it for a queue.
+pub(crate) const SOURCE_MARKER: ExtensionTag = ExtensionTag::new(Feature::Events, 65);
 
 /// A kind of event source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +78,20 @@ impl QueueRecord {
             true => message_group_partition(self.descriptor.id, spread, key),
             false => spread[0],
         }
+    }
+}
+
+impl Records {
+    /// Whether this is a default bus that holds nothing, so that a restore of `backup` may replace it. Its owner cannot
+    /// delete it.
+    pub fn is_blank_default_bus(&self, record: &QueueRecord, backup: &str) -> bool {
+        QueueRole::split(&record.name) == (QueueRole::Bus, DEFAULT_SOURCE_NAME)
+            && record.tags.is_empty()
+            && record.definition().is_empty()
+            && record
+                .restore_origin()
+                .is_none_or(|origin| origin.is_complete && origin.backup != backup)
+            && self.rules.of_bus(record.descriptor.id).next().is_none()
     }
 }
 

@@ -9,7 +9,8 @@ use hikyaku_metadata::{QueueRecord, QueueRole, RecordChange, Update};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::saved_message::Kind;
 use hikyaku_queue::{
-    Item, MessageState, Name, PartitionId, Priority, Purpose, QueueId, SubscriptionId,
+    Item, MessageState, Name, PartitionId, Priority, Purpose, PutTimer, QueueId, SubscriptionId,
+    Tick, TimerCondition,
 };
 use tonic::Status;
 
@@ -21,7 +22,7 @@ use crate::service::Call;
 /// The queues of one request that are written at the same time.
 const CONCURRENT_QUEUES: usize = 64;
 
-/// The longest name of a queue, in bytes.
+/// The longest name of a queue or schedule, in bytes.
 const QUEUE_NAME_MAX: usize = 128;
 
 pub(crate) async fn restore(
@@ -127,7 +128,9 @@ fn incoming(queue: &QueueRecord, batch: wire::RestoredBatch) -> Result<Vec<Incom
     let messages = parts.map(|((number, message), body)| {
         let kind = kind_of(message.kind?)?;
         let fits = match queue.role() {
-            QueueRole::Queue | QueueRole::Buffer => true,
+            QueueRole::Queue | QueueRole::Buffer => !matches!(kind, IncomingKind::Timer(_)),
+            QueueRole::ScheduleGroup => matches!(kind, IncomingKind::Timer(_)),
+            QueueRole::Bus => false,
             QueueRole::Topic => matches!(kind, IncomingKind::History(_)),
         };
         fits.then_some(Incoming { number, kind, body })
@@ -169,6 +172,19 @@ async fn restore_journal(node: &Node, batch: wire::RestoredBatch) -> Result<(), 
 fn kind_of(kind: Kind) -> Option<IncomingKind> {
     Some(match kind {
         Kind::HistoryAtMs(at_ms) => IncomingKind::History(at_ms),
+        Kind::Timer(timer) if !(1..=QUEUE_NAME_MAX).contains(&timer.key.len()) => return None,
+        Kind::Timer(timer) => IncomingKind::Timer(PutTimer {
+            key: timer.key,
+            // A repeated request adds nothing.
+            condition: TimerCondition::Absent,
+            size_bytes: 0,
+            is_enabled: timer.is_enabled,
+            next: timer.next_tick_ms.map(|at_ms| Tick {
+                at_ms,
+                due_ms: timer.due_at_ms,
+            }),
+            last_tick_ms: timer.last_tick_ms,
+        }),
         Kind::Item(item) => {
             let purpose = match wire::SavedPurpose::try_from(item.purpose).ok()? {
                 wire::SavedPurpose::Queue => Purpose::Queue,

@@ -5,9 +5,9 @@ use std::fmt::Display;
 use futures_util::future::try_join_all;
 use hikyaku_cluster::{AuditRule, ControlUnavailable, KeyError, Node};
 use hikyaku_metadata::{
-    AddCertificate, CreateToken, FinishRestore, RecordChange, RecordKind, RestoreError,
-    RestoreQueue, RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord, TokenError,
-    Update,
+    AddCertificate, CreateToken, Feature, FinishRestore, RecordChange, RecordKind, RestoreError,
+    RestoreQueue, RestoreRule, RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord,
+    TokenError, Update,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
@@ -94,6 +94,9 @@ async fn restore_one(
     record: RecordChange,
     request: &wire::RestoreRecordsRequest,
 ) -> Result<wire::RestoredRecord, ControlUnavailable> {
+    if needs_events(&record) && !node.catalogue().formats().supports(Feature::Events) {
+        return Ok(outcome(Err(RestoreError::NotFinalized)));
+    }
     let control = node.control();
     Ok(match record {
         RecordChange::Plan(Update::Put(plan)) => {
@@ -146,7 +149,12 @@ async fn restore_one(
             let record = Arc::unwrap_or_clone(subscription);
             outcome(control.execute(RestoreSubscription { record }).await?)
         }
+        RecordChange::Rule(Update::Put(rule)) => {
+            let record = Arc::unwrap_or_clone(rule);
+            outcome(control.execute(RestoreRule { record }).await?)
+        }
         RecordChange::Cluster(_)
+        | RecordChange::Rule(Update::Remove(_))
         | RecordChange::Replicas(..)
         | RecordChange::Queue(_)
         | RecordChange::Plan(Update::Remove(_))
@@ -157,6 +165,18 @@ async fn restore_one(
             outcome(Err("this kind of record cannot be restored"))
         }
     })
+}
+
+/// Whether a member without [`Feature::Events`] could not decode the command that restores it.
+fn needs_events(record: &RecordChange) -> bool {
+    let level = match record {
+        RecordChange::Rule(_) => return true,
+        RecordChange::Queue(Update::Put(queue)) => queue.role().level(),
+        RecordChange::Plan(Update::Put(plan)) => plan.limits.required_level(),
+        RecordChange::Tenant(Update::Put(tenant)) => tenant.settings.limits.required_level(),
+        _ => return false,
+    };
+    level.supports(Feature::Events)
 }
 
 fn outcome(result: Result<(), impl Display>) -> wire::RestoredRecord {

@@ -44,8 +44,13 @@ impl Abandon {
             Some(restore) => {
                 let action = format!(
                     "abandon the restore of backup {}, and delete its unfinished queues ({}) and topics ({}), including any \
-                     messages that other queues have moved or dead-lettered into them",
-                    restore.backup, restore.queues, restore.topics
+                     messages that other queues have moved or dead-lettered into them, and its unfinished event buses ({}) \
+                     and schedule groups ({})",
+                    restore.backup,
+                    restore.queues,
+                    restore.topics,
+                    restore.event_buses,
+                    restore.schedule_groups
                 );
                 confirm(&action, self.yes)?;
                 restore.abandon(&mut connection, pace).await?;

@@ -90,7 +90,7 @@ struct Restore {
     /// Restore only this tenant, given by its id or name in the backup. This also brings back a deleted tenant.
     #[arg(long)]
     tenant: Option<String>,
-    /// Restore only this queue of the tenant, which defaults to `default`.
+    /// Restore only this queue of the tenant, which defaults to `default`. `schedules:NAME` is a schedule group.
     #[arg(long, value_name = "NAME")]
     queue: Option<String>,
     /// Give the restored queue this name.
@@ -105,6 +105,9 @@ struct Restore {
     /// Post nothing to HTTP subscriptions until `hikyaku topic resume`. Use this for a drill.
     #[arg(long)]
     pause_http_subscriptions: bool,
+    /// Restore schedules and scheduled rules as disabled, so that they fire no missed tick.
+    #[arg(long)]
+    disable_schedules: bool,
     /// The maximum rate of writing to the cluster; 0 for no limit.
     #[arg(long, value_name = "MIB_PER_SECOND", default_value = "0", value_parser = rate)]
     rate: u64,
@@ -287,6 +290,7 @@ impl Restore {
             skips_existing: self.skip_existing,
             skips_unreadable: self.skip_unreadable,
             pauses_http_subscriptions: self.pause_http_subscriptions,
+            disables_schedules: self.disable_schedules,
             dry_run: self.dry_run,
         };
         let repository = Repository::open(self.at.location, false, note)?;
@@ -314,6 +318,12 @@ impl Restore {
             note(&format!(
                 "queues and topics already restored from this backup: {}; to restore one again, delete it or use --as",
                 restored.already_restored
+            ));
+        }
+        if restored.event_buses + restored.schedule_groups > 0 {
+            note(&format!(
+                "event buses: {}, rules: {}, schedule groups: {}, schedules: {}",
+                restored.event_buses, restored.rules, restored.schedule_groups, restored.schedules
             ));
         }
         if restored.paused_subscriptions > 0 {

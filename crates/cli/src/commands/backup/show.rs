@@ -63,7 +63,7 @@ impl Show {
     }
 }
 
-/// Each tenant with its totals, followed by its queues and topics.
+/// Each tenant with its totals, followed by what it owns. A group's schedules are in the column of messages.
 fn table(tenants: &[ListedTenant]) -> Table {
     let mut table = Table::new(&["TENANT", "KIND", "NAME", "MESSAGES", "HISTORY"]).named_by("NAME");
     for tenant in tenants {
@@ -85,6 +85,12 @@ fn table(tenants: &[ListedTenant]) -> Table {
             for queue in queues {
                 row(kind, &queue.name, queue.messages, queue.history);
             }
+        }
+        for name in tenant.event_buses.keys() {
+            row("bus", name, 0, 0);
+        }
+        for (name, schedules) in &tenant.schedule_groups {
+            row("schedule group", name, *schedules, 0);
         }
     }
     table

@@ -122,6 +122,8 @@ fn left_out(left_out: &LeftOut) -> String {
         ("access key", left_out.access_keys.len()),
         ("queue", left_out.queues.len()),
         ("topic", left_out.topics.len()),
+        ("event bus", left_out.event_buses.len()),
+        ("schedule group", left_out.schedule_groups.len()),
         ("subscription", left_out.subscriptions.len()),
         ("message", left_out.messages as usize),
         ("corrupted object", left_out.objects.len()),
@@ -130,6 +132,7 @@ fn left_out(left_out: &LeftOut) -> String {
     let parts = counts.into_iter().filter_map(|(noun, count)| match count {
         0 => None,
         1 => Some(format!("1 {noun}")),
+        _ if noun.ends_with('s') => Some(format!("{count} {noun}es")),
         _ => Some(format!("{count} {noun}s")),
     });
     let text = parts.reduce(|text, part| format!("{text}, {part}"));

@@ -10,7 +10,7 @@ use crate::coded::fields;
 use crate::command::queue::create_queue::{CreateQueue, Hint};
 use crate::placement::spread::FIFO_SPREAD;
 use crate::record::attributes::Attributes;
-use crate::record::event_source::{DEFAULT_SOURCE_NAME, DEFINITION, SourceKind};
+use crate::record::event_source::{DEFAULT_SOURCE_NAME, DEFINITION, SOURCE_MARKER, SourceKind};
 use crate::record::hidden::SUBSCRIPTIONS_REVISION;
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
@@ -69,6 +69,7 @@ impl CreateSource {
             ..Attributes::default()
         };
         attributes.tagged.set(SUBSCRIPTIONS_REVISION, Some(vec![0]));
+        attributes.tagged.set(SOURCE_MARKER, Some(vec![0]));
         attributes
             .tagged
             .set(DEFINITION, Some(self.definition.into_bytes()));

@@ -60,6 +60,12 @@ impl RestoreQueue {
             return Err(RestoreError::NotFinalized);
         }
         let create = self.create;
+        let existing = state.queue_by_name(create.tenant, &create.name);
+        if let Some(blank) =
+            existing.filter(|record| state.records.is_blank_default_bus(record, &self.backup))
+        {
+            state.remove(blank.descriptor.id);
+        }
         if let Some(existing) = state.queue_by_name(create.tenant, &create.name) {
             let origin = existing.restore_origin();
             let is_same =

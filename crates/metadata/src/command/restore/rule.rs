@@ -5,7 +5,8 @@ use crate::coded::fields;
 use crate::record::rule::RuleRecord;
 use crate::state::ClusterState;
 
-/// Adds a rule, unless the bus has one of its name. No limit applies.
+/// Adds a rule, unless the bus has one of its name. No limit applies. Its schedule starts anew: its last tick is unknown,
+/// and must not fire again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestoreRule {
     /// The rule, with the id that its bus has now.
@@ -16,6 +17,9 @@ impl RestoreRule {
     pub(crate) fn apply(self, state: &mut ClusterState) -> Result<(), RestoreError> {
         let mut rule = self.record;
         rule.tenant = state.bus(rule.key.bus).ok_or(RestoreError::Gone)?.tenant;
+        if let Some(schedule) = &mut rule.schedule {
+            schedule.since_ms = state.time_of_day();
+        }
         if state.rule(&rule.key).is_none() {
             state.put_rule(rule);
         }
