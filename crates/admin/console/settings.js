@@ -28,6 +28,10 @@ const OPTIONS = {
   "Hikyaku.MaximumBatchSize": (value) => `batches of up to ${value}`,
   "Hikyaku.HistorySeconds": (value) => `history of ${duration(Number(value))}`,
   "Hikyaku.DeduplicationSeconds": (value) => `deduplication for ${duration(Number(value))}`,
+  "Hikyaku.DebounceSeconds": (value) => {
+    const [quiet, longest] = value.split(":");
+    return `debouncing for ${duration(Number(quiet))} to ${duration(Number(longest))}`;
+  },
   ...LIMITS,
 };
 

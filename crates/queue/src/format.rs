@@ -81,6 +81,7 @@ features! {
     12 StoredDigests: "A sent body of 1 KiB or more is stored with its MD5 digest.",
     13 FlowControl: "Queues and message groups have caps and rates, and the deduplication window can be set, also on standard queues.",
     13 OptionTags: "A queue tag sets the option of the same name.",
+    13 Debounce: "A standard queue can debounce messages by their deduplication id.",
     13 Events: "The metadata stores event buses, rules and schedule groups; partitions have keyed timers and emit events.",
 }
 

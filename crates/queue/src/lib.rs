@@ -54,7 +54,9 @@ pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
 pub use limits::{DeliveryLimits, LIMITED_GROUPS_MAX, Limit, Rate};
 pub use messages::live_run::LiveRun;
-pub use options::{Backoff, MessageOptions, OnExpiry, Priority, QueueOptions, SHORT_DELAY_MAX_MS};
+pub use options::{
+    Backoff, Debounce, MessageOptions, OnExpiry, Priority, QueueOptions, SHORT_DELAY_MAX_MS,
+};
 pub use outbox::commands::{
     Deliver, Destination, Failure, Publish, Purpose, Redirect, Report, Route, Subscriber, Target,
 };

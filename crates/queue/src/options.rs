@@ -33,6 +33,17 @@ pub struct QueueOptions {
     pub limits: DeliveryLimits,
     /// How long a deduplication id is remembered, in seconds. With it, a standard queue deduplicates too.
     pub deduplication_seconds: Option<u32>,
+    /// How long a standard queue holds back a message with a deduplication id, for a later one to replace it.
+    pub debounce: Option<Debounce>,
+}
+
+/// See [`QueueOptions::debounce`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Debounce {
+    /// The wait after an id's latest message.
+    pub quiet_seconds: u32,
+    /// The longest wait after its first message.
+    pub longest_seconds: u32,
 }
 
 /// What happens to a message at the end of its time to live.
@@ -79,6 +90,7 @@ impl QueueOptions {
         maximum_batch_size: None,
         limits: DeliveryLimits::NONE,
         deduplication_seconds: None,
+        debounce: None,
     };
 
     /// `true`.
@@ -109,6 +121,8 @@ impl QueueOptions {
     pub const RATE_PER_GROUP: ExtensionTag = ExtensionTag::new(Feature::FlowControl, 4);
     /// A decimal number of seconds.
     pub const DEDUPLICATION: ExtensionTag = ExtensionTag::new(Feature::FlowControl, 5);
+    /// See [`Debounce::parse`].
+    pub const DEBOUNCE: ExtensionTag = ExtensionTag::new(Feature::Debounce, 16);
 
     /// The options in a descriptor's extension block.
     pub fn of(extensions: &Extensions) -> Self {
@@ -132,13 +146,40 @@ impl QueueOptions {
                 rate_per_group: text(Self::RATE_PER_GROUP).and_then(Rate::parse),
             },
             deduplication_seconds: number(Self::DEDUPLICATION),
+            debounce: text(Self::DEBOUNCE).and_then(Debounce::parse),
         }
+    }
+
+    /// Whether a standard queue accepts deduplication ids.
+    pub fn uses_deduplication_ids(&self) -> bool {
+        self.deduplication_seconds.is_some() || self.debounce.is_some()
     }
 
     /// The most messages of one request.
     pub fn batch_size(&self) -> u16 {
         self.maximum_batch_size
             .map_or(SQS_BATCH_SIZE, |size| size.min(BATCH_SIZE_MAX))
+    }
+}
+
+impl Debounce {
+    /// The longest wait, in seconds.
+    pub const SECONDS_MAX: u32 = 86_400;
+
+    /// Reads `QUIET:LONGEST`, where 1 ≤ `QUIET` ≤ `LONGEST` ≤ [`Self::SECONDS_MAX`].
+    pub fn parse(text: &str) -> Option<Self> {
+        let (quiet, longest) = text.split_once(':')?;
+        let longest_seconds = positive(longest, Self::SECONDS_MAX)?;
+        Some(Self {
+            quiet_seconds: positive(quiet, longest_seconds)?,
+            longest_seconds,
+        })
+    }
+}
+
+impl std::fmt::Display for Debounce {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{}:{}", self.quiet_seconds, self.longest_seconds)
     }
 }
 

@@ -12,6 +12,7 @@ pub const CAP: &str = "Hikyaku.MaxInFlight";
 pub const GROUP_CAP: &str = "Hikyaku.MaxInFlightPerGroup";
 pub const RATE: &str = "Hikyaku.Rate";
 const GROUP_RATE: &str = "Hikyaku.RatePerGroup";
+const DEBOUNCE: &str = "Hikyaku.DebounceSeconds";
 const WINDOW: &str = "Hikyaku.DeduplicationSeconds";
 
 /// A server with the standard queue `q`.
@@ -105,6 +106,25 @@ async fn both_kinds_of_queue_deduplicate_within_their_window() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_long_poll_gets_the_last_debounced_message() {
+    let (_server, mut client, url) = start(json!({ DEBOUNCE: "10:60" })).await;
+    let mut sent = Value::Null;
+    for body in ["first", "second", "last"] {
+        let message =
+            json!({ "QueueUrl": url, "MessageBody": body, "MessageDeduplicationId": "d" });
+        sent = client.act("SendMessage", message).await;
+        sleep(Duration::from_secs(6)).await;
+        assert!(client.receive(&url).await.is_empty());
+    }
+    let poll = json!({ "QueueUrl": url, "WaitTimeSeconds": 20, "AttributeNames": ["All"] });
+    let received = client.act("ReceiveMessage", poll).await["Messages"][0].take();
+    assert_eq!(received["Body"], "last");
+    assert_eq!(received["MessageId"], sent["MessageId"]);
+    assert_eq!(received["Attributes"]["MessageDeduplicationId"], "d");
+    assert!(client.receive(&url).await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_bad_value_or_combination_is_named_and_changes_nothing() {
     let (_server, mut client, url) = start(json!({})).await;
     let before = read(&mut client, &url, "All").await;
@@ -114,6 +134,10 @@ async fn a_bad_value_or_combination_is_named_and_changes_nothing() {
         json!({ RATE: "10" }),
         json!({ GROUP_RATE: "1/1:0" }),
         json!({ WINDOW: "86401" }),
+        json!({ DEBOUNCE: "5" }),
+        json!({ DEBOUNCE: "6:5" }),
+        json!({ DEBOUNCE: "1:5", WINDOW: "1" }),
+        json!({ DEBOUNCE: "1:5", "Hikyaku.Spread": "2" }),
         json!({ GROUP_CAP: "1", "Hikyaku.Priorities": "true" }),
         json!({ WINDOW: "1", "Hikyaku.Spread": "2" }),
     ] {

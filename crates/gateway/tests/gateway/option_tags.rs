@@ -12,7 +12,7 @@ use crate::tenant_isolation::{act, server_with_user};
 const SET: &str = "SetQueueAttributes";
 
 /// Each option, a tag for it, and the resulting attribute.
-const OPTIONS: [(&str, &str, &str); 12] = [
+const OPTIONS: [(&str, &str, &str); 13] = [
     ("Hikyaku.Spread", "2", "2"),
     ("Hikyaku.Priorities", "True", "true"),
     ("Hikyaku.OnExpiry", "Drop", "Drop"),
@@ -29,6 +29,7 @@ const OPTIONS: [(&str, &str, &str); 12] = [
     (RATE, "010/01:020", "10/1:20"),
     ("Hikyaku.RatePerGroup", "1/60", "1/60"),
     ("Hikyaku.DeduplicationSeconds", "60", "60"),
+    ("Hikyaku.DebounceSeconds", "05:60", "5:60"),
 ];
 
 fn tag(url: &str, name: &str, value: &str) -> Value {

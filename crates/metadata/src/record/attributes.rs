@@ -105,13 +105,18 @@ pub enum AttributeError {
     )]
     GroupLimitWithPriorities,
     /// A standard queue with flow control would have several partitions.
-    #[error("limits and deduplication cannot be combined with a Hikyaku.Spread above 1")]
+    #[error(
+        "limits, deduplication and debouncing cannot be combined with a Hikyaku.Spread above 1"
+    )]
     FlowControlWithSpread,
     /// The message groups of a FIFO queue cannot move to one partition.
     #[error(
         "Hikyaku.MaxInFlight and Hikyaku.Rate need one partition, and this FIFO queue has several; set them at creation"
     )]
     QueueLimitOnSpreadFifo,
+    /// One keeps the last message of an id, the other the first.
+    #[error("Hikyaku.DebounceSeconds cannot be combined with Hikyaku.DeduplicationSeconds")]
+    DebounceWithDeduplication,
 }
 
 impl AttributeName {
@@ -359,4 +364,5 @@ variants!(AttributeError, "attribute error", {
     6 => GroupLimitWithPriorities,
     7 => FlowControlWithSpread,
     8 => QueueLimitOnSpreadFifo,
+    9 => DebounceWithDeduplication,
 });

@@ -1,26 +1,28 @@
 //! What flow control requires of a queue. Each partition applies limits and deduplicates by itself, so all messages that
 //! a limit covers have to be on one partition.
 //!
-//! These rules need no gate: they affect only queues with a field of [`hikyaku_queue::Feature::FlowControl`].
+//! These rules need no gate: they affect only queues with a field of [`hikyaku_queue::Feature::FlowControl`] or
+//! [`hikyaku_queue::Feature::Debounce`].
 
 use hikyaku_queue::{ExtensionTag, QueueOptions};
 
 use crate::record::attributes::AttributeError;
 
 /// The descriptor fields of flow control.
-pub(crate) const TAGS: [ExtensionTag; 5] = [
+pub(crate) const TAGS: [ExtensionTag; 6] = [
     QueueOptions::MAX_IN_FLIGHT,
     QueueOptions::MAX_IN_FLIGHT_PER_GROUP,
     QueueOptions::RATE,
     QueueOptions::RATE_PER_GROUP,
     QueueOptions::DEDUPLICATION,
+    QueueOptions::DEBOUNCE,
 ];
 
 /// Whether the options keep a queue on one partition. A FIFO queue has each message group on one anyway.
 pub(crate) fn needs_one_partition(options: &QueueOptions, fifo: bool) -> bool {
     match fifo {
         true => options.limits.is_per_queue(),
-        false => options.limits.is_any() || options.deduplication_seconds.is_some(),
+        false => options.limits.is_any() || options.uses_deduplication_ids(),
     }
 }
 
@@ -32,6 +34,9 @@ pub(crate) fn check(
 ) -> Result<(), AttributeError> {
     if options.priorities && options.limits.is_per_group() {
         return Err(AttributeError::GroupLimitWithPriorities);
+    }
+    if options.debounce.is_some() && options.deduplication_seconds.is_some() {
+        return Err(AttributeError::DebounceWithDeduplication);
     }
     if fixed_width > 1 && needs_one_partition(options, fifo) {
         return Err(match fifo {

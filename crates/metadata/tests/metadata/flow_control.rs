@@ -12,12 +12,13 @@ use crate::options::{at_level, option};
 
 const QUEUE: QueueId = QueueId(1);
 
-const OPTIONS: [(ExtensionTag, &str); 5] = [
+const OPTIONS: [(ExtensionTag, &str); 6] = [
     (QueueOptions::MAX_IN_FLIGHT, "1"),
     (QueueOptions::MAX_IN_FLIGHT_PER_GROUP, "1"),
     (QueueOptions::RATE, "1/1"),
     (QueueOptions::RATE_PER_GROUP, "1/1"),
     (QueueOptions::DEDUPLICATION, "60"),
+    (QueueOptions::DEBOUNCE, "1:2"),
 ];
 
 fn with_queue(name: &str, attributes: Attributes) -> Cluster {
@@ -90,6 +91,19 @@ fn conflicting_options_are_rejected_in_either_order() {
         let reply = at_level(FormatLevel::LATEST).ask(0, create("jobs", other));
         assert_eq!(reply, Reply::QueueCreated(Err(error.into())));
     }
+}
+
+#[test]
+fn debouncing_excludes_deduplication() {
+    let debounce = option(QueueOptions::DEBOUNCE, "1:2");
+    let window = option(QueueOptions::DEDUPLICATION, "60");
+    let error = AttributeError::DebounceWithDeduplication;
+    assert_rejected(
+        &mut with_queue("jobs", debounce.clone()),
+        window.clone(),
+        error,
+    );
+    assert_rejected(&mut with_queue("jobs", window), debounce, error);
 }
 
 #[test]
@@ -193,6 +207,7 @@ fn the_command_and_its_errors_keep_their_bytes() {
         (AttributeError::GroupLimitWithPriorities, 6),
         (AttributeError::FlowControlWithSpread, 7),
         (AttributeError::QueueLimitOnSpreadFifo, 8),
+        (AttributeError::DebounceWithDeduplication, 9),
     ] {
         let reply = Reply::OptionsChanged(Err(error.into()));
         assert_eq!(reply.encode(), [1, 71, 0, 2, number]);

@@ -58,6 +58,12 @@ impl Partition {
             .map_or(DeliveryLimits::NONE, |slice| *slice.limits())
     }
 
+    /// Whether the slice holds back messages that have a deduplication id.
+    pub fn debounces(&self, queue: QueueId) -> bool {
+        self.slice(queue)
+            .is_some_and(|slice| slice.options().debounce.is_some())
+    }
+
     /// The limit that allows a message group no delivery at `now`, or else that of the whole queue. A cap comes before a rate.
     pub fn reached_limit(
         &self,

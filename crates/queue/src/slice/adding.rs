@@ -27,10 +27,12 @@ impl Slice {
         self.record(name, message, moment.day_ms);
         let (now, options) = (moment.now, message.options);
         let (group, size_bytes) = (message.message_group.as_deref(), message.size_bytes);
-        let own_delay_ms = message.delay_ms.unwrap_or(0);
+        let debounced_ms = self.debounce(name, message, now);
+        let own_delay_ms = debounced_ms.or(message.delay_ms).unwrap_or(0);
         let is_long = own_delay_ms > SHORT_DELAY_MAX_MS;
         let is_fifo = matches!(self.messages, Messages::Fifo(_));
-        if (is_long || (is_fifo && own_delay_ms > 0)) && level.supports(Feature::QueueOptions) {
+        let is_scheduled = is_long || (is_fifo && own_delay_ms > 0) || debounced_ms.is_some();
+        if is_scheduled && level.supports(Feature::QueueOptions) {
             let clock = if is_long { Clock::Day } else { Clock::Log };
             let ttl_seconds = self.options().on_expiry.and(options.ttl_seconds);
             let scheduled = Scheduled {
@@ -55,6 +57,21 @@ impl Slice {
                 }
             }
         }
+    }
+
+    /// If the queue debounces a message, removes the one that it replaces, and returns its wait plus its delay, in ms.
+    fn debounce(&mut self, name: PackedName, message: &SendMessage, now: u64) -> Option<u64> {
+        let state = self.option_state.as_mut()?;
+        let debounce = state
+            .options
+            .debounce
+            .filter(|_| matches!(self.messages, Messages::Standard(_)))?;
+        let id = message.deduplication_id.as_deref()?;
+        let (wait_ms, replaced) = state.debounced.restart(id, name, debounce, now);
+        if let Some(replaced) = replaced {
+            state.scheduled.remove(replaced);
+        }
+        Some(wait_ms.saturating_add(message.delay_ms.unwrap_or(self.descriptor.delay_ms)))
     }
 
     /// Adds a message to the history, if there is one.

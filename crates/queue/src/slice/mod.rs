@@ -10,6 +10,7 @@ mod backup;
 mod checkpoint;
 pub(crate) mod counts;
 pub(crate) mod dead_lettering;
+mod debounce;
 pub(crate) mod deduplication;
 pub(crate) mod fair;
 pub(crate) mod fifo;
@@ -38,6 +39,7 @@ use crate::options::{Priority, QueueOptions};
 use crate::replay::{ReplayOrder, ReplayState};
 use counts::Counts;
 use dead_lettering::{CarriedOptions, RemovedMessage};
+use debounce::DebouncedIds;
 use deduplication::Deduplication;
 pub(crate) use messages::Messages;
 use option_state::OptionState;
@@ -209,7 +211,9 @@ impl Slice {
     }
 
     fn remove_scheduled(&mut self, name: PackedName, now: u64) -> Option<RemovedMessage> {
-        let (scheduled, message_group) = self.option_state.as_mut()?.scheduled.remove(name)?;
+        let state = self.option_state.as_mut()?;
+        let (scheduled, message_group) = state.scheduled.remove(name)?;
+        state.debounced.release(name);
         let Scheduled {
             size_bytes,
             ttl_seconds,
@@ -292,6 +296,9 @@ impl Slice {
         }
         if options.deduplication_seconds.is_none() {
             state.deduplication = Deduplication::default();
+        }
+        if options.debounce.is_none() {
+            state.debounced = DebouncedIds::default();
         }
         let limits_before = state.options.limits;
         state.options = options;

@@ -11,6 +11,7 @@ use crate::messages::history::History;
 use crate::messages::keyed_timers::KeyedTimers;
 use crate::messages::scheduled::ScheduledMessages;
 use crate::options::{Priority, QueueOptions};
+use crate::slice::debounce::DebouncedIds;
 use crate::slice::deduplication::Deduplication;
 use crate::slice::messages::Messages;
 use crate::slice::replay::Replay;
@@ -36,6 +37,8 @@ pub(crate) struct OptionState {
     pub bucket: Option<TokenBucket>,
     /// The ids of a standard queue, while it has a deduplication window.
     pub deduplication: Deduplication,
+    /// Empty unless the queue debounces.
+    pub debounced: DebouncedIds,
 }
 
 impl OptionState {
@@ -79,6 +82,7 @@ impl OptionState {
             + self.timers.bytes()
             + self.history.bytes()
             + self.deduplication.bytes()
+            + self.debounced.bytes()
             + replays
     }
 
@@ -90,6 +94,13 @@ impl OptionState {
             return Err("each priority has its messages in one place");
         }
         self.replays.values().try_for_each(Replay::check)?;
+        if !self
+            .debounced
+            .names()
+            .all(|name| self.scheduled.contains(name))
+        {
+            return Err("a debounced message is scheduled");
+        }
         self.deduplication.check()?;
         self.history.check()
     }
@@ -114,6 +125,9 @@ impl OptionState {
         if self.options.deduplication_seconds.is_some() {
             self.deduplication.write(writer);
         }
+        if self.options.debounce.is_some() {
+            self.debounced.write(writer);
+        }
     }
 
     pub fn read(reader: &mut Reader<'_>, options: QueueOptions) -> Result<Self, DecodeError> {
@@ -136,6 +150,10 @@ impl OptionState {
             deduplication: match options.deduplication_seconds {
                 Some(_) => Deduplication::read(reader)?,
                 None => Deduplication::default(),
+            },
+            debounced: match options.debounce {
+                Some(_) => DebouncedIds::read(reader)?,
+                None => DebouncedIds::default(),
             },
         })
     }

@@ -180,7 +180,7 @@ pub(crate) fn check_message<'a>(
     let attributes = MessageAttributes::parse(&message.message_attributes)?;
     let own_trace = SentTrace::parse(&message.message_system_attributes)?;
     let deduplication_id = match &message.message_deduplication_id {
-        Some(id) if !facts.fifo && facts.options.deduplication_seconds.is_none() => {
+        Some(id) if !facts.fifo && !facts.options.uses_deduplication_ids() => {
             let parameter = "MessageDeduplicationId";
             return Err(SqsError::not_for_this_queue_type(parameter, &**id));
         }

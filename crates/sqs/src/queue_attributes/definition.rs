@@ -38,6 +38,8 @@ pub enum ValueType {
     Backoff,
     /// A delivery rate, as `COUNT/SECONDS[:BURST]`.
     Rate,
+    /// `QUIET:LONGEST`, in seconds.
+    Debounce,
 }
 
 /// The queues that have an attribute.

@@ -112,11 +112,22 @@ impl QueueAttributes {
         if self.boolean(Name::Priorities) == Some(true) {
             exclude(&per_group, Name::Priorities.as_str())?;
         }
+        if self.get(Name::DeduplicationSeconds).is_some() {
+            exclude(
+                &[Name::DebounceSeconds],
+                Name::DeduplicationSeconds.as_str(),
+            )?;
+        }
         if self.integer(Name::Spread).is_some_and(|width| width > 1) {
             let spread = "a Hikyaku.Spread above 1";
             exclude(&per_group, spread)?;
             exclude(
-                &[Name::MaxInFlight, Name::Rate, Name::DeduplicationSeconds],
+                &[
+                    Name::MaxInFlight,
+                    Name::Rate,
+                    Name::DeduplicationSeconds,
+                    Name::DebounceSeconds,
+                ],
                 spread,
             )?;
         }

@@ -98,6 +98,7 @@ attributes! {
     Rate as "Hikyaku.Rate": Definition::of(ValueType::Rate).stored_as(QueueOptions::RATE),
     RatePerGroup as "Hikyaku.RatePerGroup": Definition::of(ValueType::Rate).stored_as(QueueOptions::RATE_PER_GROUP),
     DeduplicationSeconds as "Hikyaku.DeduplicationSeconds": Definition::integer(1, 86_400).stored_as(QueueOptions::DEDUPLICATION),
+    DebounceSeconds as "Hikyaku.DebounceSeconds": Definition::of(ValueType::Debounce).standard_only().stored_as(QueueOptions::DEBOUNCE),
     QueueArn: Definition::READ_ONLY,
     CreatedTimestamp: Definition::READ_ONLY,
     LastModifiedTimestamp: Definition::READ_ONLY,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use hikyaku_queue::Rate;
+use hikyaku_queue::{Debounce, Rate};
 
 use super::backoff;
 use super::definition::ValueType;
@@ -67,6 +67,7 @@ impl Value {
                 return Err(not_one_of(strings));
             }
             ValueType::Backoff => Self::String(backoff::parse(text).map_err(invalid)?.to_string()),
+            ValueType::Debounce => Self::String(debounce_text(text).map_err(invalid)?),
             ValueType::Rate => Self::String(rate_text(text).map_err(invalid)?),
             ValueType::OneOf(_) | ValueType::String => Self::String(text.to_owned()),
             ValueType::Policy => Self::String(policy_text(text)?),
@@ -161,6 +162,14 @@ impl Values {
             None => self.0.remove(&name),
         };
     }
+}
+
+/// The error is the reason for the client.
+fn debounce_text(text: &str) -> Result<String, String> {
+    let max = Debounce::SECONDS_MAX;
+    Debounce::parse(text)
+        .map(|debounce| debounce.to_string())
+        .ok_or_else(|| format!("expected QUIET:LONGEST, with 1 <= QUIET <= LONGEST <= {max}"))
 }
 
 /// A valid rate without leading zeros, which could make it arbitrarily long. The error is the reason for the client.

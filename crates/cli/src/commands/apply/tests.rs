@@ -62,6 +62,7 @@ const ATTRIBUTES: &[(&str, &str)] = &[
     ("Hikyaku.Rate", "010/60:5"),
     ("Hikyaku.RatePerGroup", "1/1"),
     ("Hikyaku.DeduplicationSeconds", "600"),
+    ("Hikyaku.DebounceSeconds", "05:60"),
 ];
 
 /// Small, so that most listings have several pages.

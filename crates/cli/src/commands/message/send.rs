@@ -30,7 +30,7 @@ pub struct Send {
     #[arg(long, value_name = "ID")]
     group: Option<String>,
 
-    /// The deduplication id, for FIFO queues.
+    /// The deduplication id, for FIFO queues and those that deduplicate or debounce.
     #[arg(long, visible_alias = "deduplication", value_name = "ID")]
     deduplication_id: Option<String>,
 

@@ -163,6 +163,9 @@ impl LeaderTask {
                 (Operation::Send { messages }, Some(delay_ms)) => {
                     let free = messages.iter().filter(is_free);
                     free.filter(|message| message.delay_ms.unwrap_or(delay_ms) == 0)
+                        .filter(|message| {
+                            message.deduplication_id.is_none() || !machine.debounces(queue)
+                        })
                         .count()
                 }
                 (Operation::Deliver(deliver), Some(0)) => {

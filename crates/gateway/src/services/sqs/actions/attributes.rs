@@ -186,6 +186,7 @@ pub(crate) fn refusal(error: AttributeError) -> SqsError {
         }
         AttributeError::GroupLimitWithPriorities
         | AttributeError::FlowControlWithSpread
+        | AttributeError::DebounceWithDeduplication
         | AttributeError::QueueLimitOnSpreadFifo => SqsError::new(
             ErrorCode::InvalidAttributeValue,
             format!("Invalid combination of attributes. Reason: {error}."),

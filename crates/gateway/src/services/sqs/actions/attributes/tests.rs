@@ -155,6 +155,7 @@ fn samples(value_type: ValueType) -> Vec<String> {
         ValueType::OneOf(strings) => strings.iter().map(ToString::to_string).collect(),
         ValueType::String => vec!["sample".to_owned()],
         ValueType::Backoff => vec![r#"{"minSeconds":2,"maxSeconds":60}"#.to_owned()],
+        ValueType::Debounce => vec!["5:60".to_owned()],
         ValueType::Rate => vec!["10/1".to_owned(), "100/60:5".to_owned()],
         ValueType::Policy | ValueType::RedrivePolicy | ValueType::RedriveAllowPolicy => Vec::new(),
     }
@@ -191,6 +192,7 @@ fn every_attribute_of_the_table_survives_a_checkpoint() {
                 let required = match name {
                     Name::OnExpiry => Some(("RedrivePolicy", REDRIVE)),
                     Name::MaxInFlight if !fifo => Some(("Hikyaku.Spread", "1")),
+                    Name::DebounceSeconds => Some(("Hikyaku.DeduplicationSeconds", "")),
                     Name::MaxInFlightPerGroup => Some(("Hikyaku.Priorities", "false")),
                     _ => None,
                 };
