@@ -1,4 +1,4 @@
-//! What scheduled messages and groups with limits really take in memory.
+//! What scheduled messages, keyed timers and groups with limits really take in memory.
 
 #![expect(
     clippy::unwrap_used,
@@ -11,7 +11,9 @@ mod support;
 
 use std::sync::Mutex;
 
-use hikyaku_queue::{Operation, QueueKind, QueueOptions, SendMessage};
+use hikyaku_queue::{
+    Operation, PutTimer, PutTimers, QueueKind, QueueOptions, SendMessage, Tick, TimerCondition,
+};
 use peak_alloc::PeakAlloc;
 
 use support::{DAY, HOUR, QUEUE, Queue, grouped, message};
@@ -120,5 +122,48 @@ fn a_held_group_takes_about_its_estimate() {
         let figures = format!("{option:?}: {allocated} bytes allocated, {estimated} estimated");
         eprintln!("{figures}");
         assert!((0.75..1.5).contains(&(estimated / allocated)), "{figures}");
+    }
+}
+
+/// With keys as long as a schedule's name can be, which arrive in order, in reverse and scattered.
+#[test]
+fn a_timer_takes_less_than_270_bytes_and_a_clone_shares_them() {
+    let _alone = MEASURING.lock();
+    let orders: [fn(u64) -> u64; 3] = [
+        |nth| nth,
+        |nth| DAY - nth,
+        |nth| (nth * nth * 2_654_435_761) % 1_000_000_007,
+    ];
+    for order in orders {
+        let mut queue = Queue::with_limits(QueueKind::Standard, &[]);
+        let put = |numbers: std::ops::Range<u64>| {
+            let timers = numbers.map(order).map(|number| PutTimer {
+                key: format!("{number:064}"),
+                condition: TimerCondition::Absent,
+                size_bytes: 300,
+                is_enabled: true,
+                next: Some(Tick::at(number)),
+                last_tick_ms: None,
+            });
+            Operation::PutTimers(PutTimers {
+                timers: timers.collect(),
+                timers_max: None,
+            })
+        };
+        let before = (ALLOCATOR.current_usage(), queue.partition.state_bytes());
+        queue.apply(0, put(0..MESSAGES));
+        assert_eq!(queue.partition.timer_count(QUEUE), MESSAGES);
+        let allocated = (ALLOCATOR.current_usage() - before.0) as f64 / MESSAGES as f64;
+        let estimated = (queue.partition.state_bytes() - before.1) as f64 / MESSAGES as f64;
+        let figures = format!("{allocated} bytes allocated, {estimated} estimated");
+        eprintln!("{figures}");
+        assert!(allocated + OVERHEAD_BYTES < 270.0, "{figures}");
+        assert!((0.75..1.5).contains(&(estimated / allocated)), "{figures}");
+
+        let before = ALLOCATOR.current_usage();
+        let clone = queue.partition.clone();
+        queue.apply(0, put(MESSAGES..MESSAGES + 1));
+        assert!(ALLOCATOR.current_usage() < before + (64 << 10));
+        assert_eq!(clone.timer_count(QUEUE), MESSAGES);
     }
 }

@@ -16,6 +16,7 @@ mod publications;
 mod queue;
 mod queue_options;
 mod queue_restore;
+mod queue_timers;
 mod queue_topics;
 mod requests;
 mod sigv4;

@@ -13,7 +13,7 @@ use hikyaku_queue::{
     VisibilityChange, decode_head, encode_head, encode_head_with_level,
 };
 
-use super::{queue_options, queue_restore, queue_topics};
+use super::{queue_options, queue_restore, queue_timers, queue_topics};
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};
 
@@ -329,6 +329,7 @@ fn with_topics() -> Partition {
             queue_topics::publish(pair(10, Some("g")), 100),
         ),
         command(29, STANDARD, queue_topics::deliver(pair(10, None), 1)),
+        command(33, TOPIC, queue_timers::put()),
     ];
     let entry = encode_head_with_level(NOW - 500, 0, FormatLevel::LATEST, &commands);
     let applied = partition.apply_entry(partition.applied().index + 1, &entry);
@@ -401,7 +402,7 @@ fn pair(first: u8, message_group: Option<&str>) -> [SendMessage; 2] {
     [first, first + 1].map(|number| message(number, message_group))
 }
 
-/// The commands of topics; some repeat a message or an item, or meet a full backlog.
+/// The commands of topics and timers; some repeat a message or an item, or meet a full backlog.
 fn topic_commands() -> Vec<Command> {
     let operations = [
         (TOPIC, queue_topics::publish(pair(12, None), 100)),
@@ -410,7 +411,13 @@ fn topic_commands() -> Vec<Command> {
         (STANDARD, queue_topics::deliver(pair(11, None), 2)),
         (FIFO, queue_topics::deliver(pair(10, Some("g")), 1)),
     ];
-    let later = queue_topics::after_publish().map(|operation| (TOPIC, operation));
+    let timer = with_topics()
+        .timer(TOPIC, queue_timers::KEY)
+        .expect("it was put");
+    let later = queue_topics::after_publish()
+        .into_iter()
+        .chain(queue_timers::after_put(timer.version))
+        .map(|operation| (TOPIC, operation));
     let all = operations.into_iter().chain(later);
     all.map(|(queue, operation)| command(32, queue, operation))
         .collect()

@@ -7,11 +7,13 @@
 
 mod blocked;
 mod dead_letters;
+mod debounce;
 mod encodings;
 mod fair;
 mod fifo;
 mod forced;
 mod formats;
+mod keyed_timers;
 mod large_batches;
 mod limit_script;
 mod limits;
@@ -32,5 +34,6 @@ mod standard;
 mod stored_bytes;
 mod support;
 mod time_of_day;
+mod timer_model;
 mod topics;
 mod unread;
