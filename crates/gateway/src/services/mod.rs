@@ -2,6 +2,7 @@
 //!
 //! To add a service, implement [`Service`] in a folder beside these, and name it in the `services!` list below.
 
+pub(crate) mod events;
 pub(crate) mod sns;
 pub(crate) mod sqs;
 mod sts;
@@ -124,7 +125,7 @@ macro_rules! services {
     };
 }
 
-services!(sns::Sns, sqs::Sqs, sts::Sts);
+services!(sns::Sns, sqs::Sqs, sts::Sts, events::Events);
 
 impl ServiceId {
     /// The service that handles requests that no service accepts, and writes errors that occur before one is selected.
@@ -183,6 +184,7 @@ mod tests {
                 (ServiceId::Sns, "AddPermission" | "RemovePermission") => {
                     format!("Action={name}&TopicArn=arn")
                 }
+                (ServiceId::Events, _) => continue,
                 _ => format!("Action={name}"),
             };
             let form = Form::parse(&query, b"").unwrap();

@@ -1,0 +1,52 @@
+//! The context of an EventBridge request, and the records that its authorisation found.
+
+use std::sync::Arc;
+
+use hikyaku_events::action::Action;
+use hikyaku_events::arn::DEFAULT_BUS;
+use hikyaku_events::error::EventsError;
+use hikyaku_metadata::{QueueRecord, RuleRecord};
+
+use crate::context::RequestContext;
+
+/// The context of an EventBridge request.
+pub(crate) type Call<'a> = RequestContext<'a, Action, Resources>;
+
+/// The bus and the rule that a request names, with their records as far as they exist. Empty for `PutEvents`.
+#[derive(Debug, Default)]
+pub(crate) struct Resources {
+    pub(super) bus_name: String,
+    pub(super) rule_name: Option<String>,
+    pub(super) bus: Option<Arc<QueueRecord>>,
+    pub(super) rule: Option<Arc<RuleRecord>>,
+}
+
+impl Call<'_> {
+    pub(super) fn resources(&self) -> &Resources {
+        self.granted
+            .as_ref()
+            .expect("an action runs after its authorisation")
+    }
+}
+
+impl Resources {
+    /// The record of the bus; `None` for the default bus before its first write.
+    pub(super) fn existing_bus(&self) -> Result<Option<&QueueRecord>, EventsError> {
+        match self.bus.as_deref() {
+            None if self.bus_name != DEFAULT_BUS => Err(EventsError::no_bus(&self.bus_name)),
+            bus => Ok(bus),
+        }
+    }
+
+    pub(super) fn existing_rule(&self) -> Result<&RuleRecord, EventsError> {
+        self.existing_bus()?;
+        self.rule.as_deref().ok_or_else(|| self.no_rule())
+    }
+
+    pub(super) fn no_rule(&self) -> EventsError {
+        EventsError::no_rule(
+            self.rule_name.as_deref().unwrap_or_default(),
+            &self.bus_name,
+        )
+    }
+}

@@ -1,0 +1,131 @@
+//! The actions on rules and their targets.
+
+use std::sync::Arc;
+
+use hikyaku_aws::page::Page;
+use hikyaku_delivery::cpu_bound;
+use hikyaku_events::arn::rule_arn;
+use hikyaku_events::error::EventsError;
+use hikyaku_events::request::PutRule;
+use hikyaku_events::response::{RuleDescription, RuleNames, Rules, Targets, WrittenRule};
+use hikyaku_events::rule::Rule;
+use hikyaku_events::target::Target;
+use hikyaku_metadata::{RuleChange, RuleKey, RuleRecord};
+
+use super::buses;
+use super::call::Call;
+use super::errors::{of_change, unreadable};
+
+pub(super) async fn put(call: &Call<'_>, put: PutRule) -> Result<WrittenRule, EventsError> {
+    let name = call
+        .resources()
+        .rule_name
+        .clone()
+        .expect("PutRule names a rule");
+    let rule_arn = arn_of(call, &name);
+    let definition = Rule {
+        region: call.region.to_owned(),
+        base_url: call.base_url.to_owned(),
+        ..put.definition
+    };
+    let change = RuleChange::Put {
+        definition: definition.encode(),
+        schedule: put.schedule,
+        is_enabled: put.is_enabled,
+        tags: put.tags,
+    };
+    let bus = buses::id_for_write(call).await?;
+    let changed = call.node.change_rule(RuleKey { bus, name }, change).await;
+    changed.map_err(|error| of_change(call, error))?;
+    Ok(WrittenRule { rule_arn })
+}
+
+/// Changes the request's rule, which must exist.
+pub(super) async fn change(call: &Call<'_>, change: RuleChange) -> Result<(), EventsError> {
+    let key = call.resources().existing_rule()?.key.clone();
+    let changed = call.node.change_rule(key, change).await;
+    changed.map_err(|error| of_change(call, error))
+}
+
+pub(super) fn describe(
+    call: &Call<'_>,
+    record: &RuleRecord,
+) -> Result<RuleDescription, EventsError> {
+    let rule = Rule::decode(&record.definition).ok_or_else(unreadable)?;
+    Ok(RuleDescription {
+        name: record.key.name.clone(),
+        arn: arn_of(call, &record.key.name),
+        state: rule.state(record.is_enabled).to_owned(),
+        event_bus_name: call.resources().bus_name.clone(),
+        event_pattern: rule.event_pattern,
+        schedule_expression: record
+            .schedule
+            .as_ref()
+            .map(|schedule| schedule.expression.clone()),
+        description: rule.description,
+        role_arn: rule.role_arn,
+        created_by: None,
+    })
+}
+
+pub(super) fn list(call: &Call<'_>, prefix: &str, page: &Page) -> Result<Rules, EventsError> {
+    let matching = of_bus(call)?
+        .into_iter()
+        .filter(|rule| rule.key.name.starts_with(prefix));
+    let (records, next_token) = page.select(matching, |rule| &rule.key.name);
+    let rules = records
+        .iter()
+        .map(|record| describe(call, record))
+        .collect::<Result<_, _>>()?;
+    Ok(Rules { rules, next_token })
+}
+
+pub(super) fn names_by_target(
+    call: &Call<'_>,
+    arn: &str,
+    page: &Page,
+) -> Result<RuleNames, EventsError> {
+    let rules = of_bus(call)?;
+    let bytes = rules
+        .iter()
+        .flat_map(|rule| rule.targets.values())
+        .map(String::len)
+        .sum();
+    let is_wanted =
+        |stored: &String| Target::decode(stored).is_some_and(|target| target.arn == arn);
+    let matching = rules
+        .iter()
+        .filter(|rule| rule.targets.values().any(is_wanted));
+    let names = matching.map(|rule| rule.key.name.clone());
+    let (rule_names, next_token) = cpu_bound::run(bytes, || page.select(names, String::as_str));
+    Ok(RuleNames {
+        rule_names,
+        next_token,
+    })
+}
+
+pub(super) fn targets(call: &Call<'_>, page: &Page) -> Result<Targets, EventsError> {
+    let stored = call.resources().existing_rule()?.targets.values();
+    let targets: Option<Vec<_>> = stored.map(|stored| Target::decode(stored)).collect();
+    let (targets, next_token) = page.select(targets.ok_or_else(unreadable)?, |target| &target.id);
+    Ok(Targets {
+        targets,
+        next_token,
+    })
+}
+
+/// The rules of the request's bus, by name.
+fn of_bus(call: &Call<'_>) -> Result<Vec<Arc<RuleRecord>>, EventsError> {
+    let bus = call.resources().existing_bus()?;
+    let found = bus.and_then(|bus| call.node.catalogue().bus_with_rules(bus.descriptor.id));
+    Ok(found.map(|(_, rules)| rules).unwrap_or_default())
+}
+
+fn arn_of(call: &Call<'_>, rule: &str) -> String {
+    rule_arn(
+        call.region,
+        &call.tenant.account,
+        &call.resources().bus_name,
+        rule,
+    )
+}
