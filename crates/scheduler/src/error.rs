@@ -6,6 +6,7 @@ use hikyaku_aws::error::{AwsError, CommonCode, ErrorShape};
 use hikyaku_aws::protocol::{Protocol, ServiceError};
 
 use crate::expression::{InvalidExpression, InvalidZone};
+use crate::schedule::UnreadableSchedule;
 
 /// An error of a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -89,6 +90,15 @@ impl From<InvalidExpression> for SchedulerError {
 impl From<InvalidZone> for SchedulerError {
     fn from(InvalidZone(name): InvalidZone) -> Self {
         Self::validation(format!("Invalid timezone {name}."))
+    }
+}
+
+impl From<UnreadableSchedule> for SchedulerError {
+    fn from(error: UnreadableSchedule) -> Self {
+        Self::new(
+            ErrorCode::InternalServer,
+            format!("Could not complete request: {error}."),
+        )
     }
 }
 

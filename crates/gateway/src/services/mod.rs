@@ -3,6 +3,7 @@
 //! To add a service, implement [`Service`] in a folder beside these, and name it in the `services!` list below.
 
 pub(crate) mod events;
+pub(crate) mod scheduler;
 pub(crate) mod sns;
 pub(crate) mod sqs;
 mod sts;
@@ -125,7 +126,13 @@ macro_rules! services {
     };
 }
 
-services!(sns::Sns, sqs::Sqs, sts::Sts, events::Events);
+services!(
+    sns::Sns,
+    sqs::Sqs,
+    sts::Sts,
+    events::Events,
+    scheduler::Scheduler
+);
 
 impl ServiceId {
     /// The service that handles requests that no service accepts, and writes errors that occur before one is selected.
@@ -184,7 +191,7 @@ mod tests {
                 (ServiceId::Sns, "AddPermission" | "RemovePermission") => {
                     format!("Action={name}&TopicArn=arn")
                 }
-                (ServiceId::Events, _) => continue,
+                (ServiceId::Events | ServiceId::Scheduler, _) => continue,
                 _ => format!("Action={name}"),
             };
             let form = Form::parse(&query, b"").unwrap();

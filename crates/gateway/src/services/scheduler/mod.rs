@@ -1,0 +1,140 @@
+//! EventBridge Scheduler. Its requests, responses and errors are in `hikyaku-scheduler`; `hikyaku-delivery` fires the ticks.
+
+mod audit;
+mod authorise;
+pub(crate) mod call;
+mod errors;
+mod groups;
+mod list_schedules;
+mod put_schedule;
+mod schedules;
+
+use std::sync::Arc;
+
+use hikyaku_aws::protocol::Input;
+use hikyaku_aws::protocol::query::Form;
+use hikyaku_cluster::{RequestClass, Work};
+use hikyaku_metadata::{QueueRecord, SourceChange};
+use hikyaku_scheduler::action::Action;
+use hikyaku_scheduler::error::SchedulerError;
+use hikyaku_scheduler::request::{Operation, Request};
+
+use self::call::Call;
+use crate::audit::audited;
+use crate::service::{Running, Service};
+
+/// The scheduling service.
+pub(crate) struct Scheduler;
+
+impl Service for Scheduler {
+    type Action = Action;
+    type Request<'a> = Request;
+    type Grant = Arc<QueueRecord>;
+    type Error = SchedulerError;
+
+    fn accepts(_: &Form<'_>) -> bool {
+        false
+    }
+
+    fn label(action: Action) -> &'static str {
+        action.label()
+    }
+
+    fn parse<'a>(input: Input<'a>, call: &Call<'a>) -> Result<Self::Request<'a>, SchedulerError> {
+        Request::parse(call.action, input, call.accepted_regions)
+            .inspect_err(|error| audit::malformed(call, error))
+    }
+
+    async fn authorise<'a>(
+        request: &Self::Request<'a>,
+        call: &Call<'a>,
+    ) -> Result<Option<Self::Grant>, SchedulerError> {
+        // Boxed, because the pipeline's future is as large as that of its largest service.
+        let group = Box::pin(authorise::authorise(request, call)).await;
+        if let Err(error) = &group {
+            Box::pin(audit::denied(request, call, error)).await;
+        }
+        group
+    }
+
+    fn request_class(action: Action) -> RequestClass {
+        match action {
+            Action::CreateSchedule | Action::UpdateSchedule => RequestClass::Send,
+            _ => RequestClass::Other,
+        }
+    }
+
+    fn run<'a>(request: Self::Request<'a>, call: &'a Call<'a>) -> Running<'a, SchedulerError> {
+        Box::pin(async move {
+            match audit::trail_of(&request, call).await? {
+                Some((trail, rule)) => {
+                    audited(call.node, trail, rule, execute(request, call)).await
+                }
+                None => execute(request, call).await,
+            }
+        })
+    }
+
+    fn is_billed(error: Option<&SchedulerError>) -> bool {
+        error.is_none_or(|error| !matches!(error.code.shape().status, 402 | 403 | 429 | 500..))
+    }
+
+    fn work(action: Action) -> Option<Work> {
+        let changes_group = matches!(
+            action,
+            Action::CreateScheduleGroup
+                | Action::DeleteScheduleGroup
+                | Action::TagResource
+                | Action::UntagResource
+        );
+        changes_group.then_some(Work::MetadataWrite)
+    }
+}
+
+/// Runs an action for an operator, from a JSON object with all its members. The admin port writes the audit record.
+pub(crate) async fn operate(json: &[u8], mut call: Call<'_>) -> Result<Vec<u8>, SchedulerError> {
+    let request = Request::parse(call.action, Input::Json(json), call.accepted_regions)?;
+    call.granted = authorise::authorise(&request, &call).await?;
+    execute(request, &call).await
+}
+
+async fn execute(request: Request, call: &Call<'_>) -> Result<Vec<u8>, SchedulerError> {
+    let group = request.group.as_deref().unwrap_or_default();
+    if request.group.is_some() && call.action != Action::CreateScheduleGroup {
+        call.check_group_exists(group)?;
+    }
+    let output = match request.operation {
+        Operation::PutSchedule {
+            name,
+            schedule,
+            is_enabled,
+        } => {
+            put_schedule::run(
+                call,
+                &call.schedule_arn(group, &name),
+                *schedule,
+                is_enabled,
+            )
+            .await?
+        }
+        Operation::GetSchedule { name } => {
+            schedules::get(call, &call.schedule_arn(group, &name)).await?
+        }
+        Operation::DeleteSchedule { name } => schedules::delete(call, &name).await?,
+        Operation::ListSchedules {
+            prefix,
+            is_enabled,
+            page,
+        } => list_schedules::run(call, request.group.is_none(), &prefix, is_enabled, &page).await?,
+        Operation::CreateGroup(tags) => groups::create(call, group, tags).await?,
+        Operation::GetGroup => groups::describe(call, call.granted.as_deref()),
+        Operation::DeleteGroup => groups::change(call, group, SourceChange::Remove).await?,
+        Operation::ListGroups { prefix, page } => groups::list(call, &prefix, &page),
+        Operation::Tag(tags) => groups::change(call, group, SourceChange::Tag(tags)).await?,
+        Operation::Untag(keys) => {
+            groups::change(call, group, SourceChange::Untag(keys.into_iter().collect())).await?
+        }
+        Operation::ListTags => groups::tags(call),
+    };
+    Ok(call.answer(&output))
+}

@@ -1,0 +1,131 @@
+//! `CreateSchedule` and `UpdateSchedule`.
+
+use hikyaku_aws::error::AwsError;
+use hikyaku_queue::{PutTimer, Tick, Timer, TimerCondition, TimerError};
+use hikyaku_scheduler::action::Action;
+use hikyaku_scheduler::arn::ScheduleArn;
+use hikyaku_scheduler::error::{ErrorCode, SchedulerError};
+use hikyaku_scheduler::schedule::Schedule;
+use hikyaku_scheduler::timetable::Timetable;
+use serde_json::{Value, json};
+
+use super::call::Call;
+use super::errors::{of_call, over_limit};
+use super::schedules::find;
+use crate::auth::targets::check_may_send;
+use crate::limits::quotas::{self, QuotaExceeded};
+
+/// How often an update is tried while others replace the same schedule.
+const ATTEMPTS: usize = 8;
+
+pub(super) async fn run(
+    call: &Call<'_>,
+    arn: &ScheduleArn,
+    given: Schedule,
+    is_enabled: bool,
+) -> Result<Value, SchedulerError> {
+    let now_ms = call.node.clock().wall_ms();
+    let mut schedule = Schedule {
+        region: call.region.to_owned(),
+        base_url: call.base_url.to_owned(),
+        created_ms: now_ms,
+        modified_ms: now_ms,
+        ..given
+    };
+    check(call, arn, &schedule)?;
+    let timetable = schedule.timetable(arn)?;
+    for _ in 0..ATTEMPTS {
+        let previous = if call.action == Action::CreateSchedule {
+            admit_new(call, &arn.name).await?;
+            None
+        } else {
+            let stored = find(call, &arn.name).await?;
+            let stored = stored.ok_or_else(|| SchedulerError::no_schedule(&arn.name))?;
+            schedule.created_ms =
+                Schedule::decode(&stored.definition).map_or(now_ms, |old| old.created_ms);
+            Some(stored.timer)
+        };
+        let (previous, definition) = (previous.as_ref(), schedule.encode());
+        let put = PutTimer {
+            key: arn.name.clone(),
+            condition: previous.map_or(TimerCondition::Absent, |timer| {
+                TimerCondition::Version(timer.version)
+            }),
+            size_bytes: (arn.name.len() + definition.len()) as u32,
+            is_enabled,
+            next: first_tick(&timetable, previous, now_ms),
+            last_tick_ms: None,
+        };
+        let previous_bytes = previous.map_or(0, |timer| timer.size_bytes);
+        admit_growth(call, put.size_bytes.saturating_sub(previous_bytes)).await?;
+        let group = call.group_for_write(&arn.group).await?;
+        let stored = call.node.put_timer(&group, put, definition.into()).await;
+        match stored.map_err(of_call)? {
+            Ok(()) => return Ok(json!({"ScheduleArn": arn.to_string()})),
+            Err(TimerError::Exists) => return Err(exists(&arn.name)),
+            Err(TimerError::NotFound | TimerError::Changed | TimerError::TooMany) => {}
+        }
+    }
+    Err(AwsError::throttled().into())
+}
+
+/// Rejects a schedule whose ticks the caller could not send itself.
+fn check(call: &Call<'_>, arn: &ScheduleArn, schedule: &Schedule) -> Result<(), SchedulerError> {
+    let sample = schedule.check(arn, call.accepted_regions)?;
+    check_may_send(call, &sample.destination_arn)?;
+    if let Some(queue) = &schedule.target.dead_letter_arn {
+        check_may_send(call, queue)?;
+    }
+    Ok(())
+}
+
+/// An update keeps a tick that waits, for example in its flexible window, if the new definition has it too.
+fn first_tick(timetable: &Timetable, previous: Option<&Timer>, now_ms: u64) -> Option<Tick> {
+    let next = previous
+        .filter(|timer| timer.is_enabled)
+        .and_then(|timer| timer.next);
+    let waiting = next
+        .filter(|tick| tick.at_ms <= now_ms)
+        .and_then(|tick| timetable.at(tick.at_ms));
+    let last_fired_ms = previous.and_then(|timer| timer.last_tick_ms);
+    let tick = waiting.or_else(|| timetable.first(now_ms, last_fired_ms))?;
+    Some(Tick {
+        at_ms: tick.tick_ms,
+        due_ms: tick.due_ms,
+    })
+}
+
+/// A taken name is a conflict at the limit too, because clients respond to that with an update.
+async fn admit_new(call: &Call<'_>, name: &str) -> Result<(), SchedulerError> {
+    let Err(limit) = call.node.admit_schedule(call.tenant.id).await else {
+        return Ok(());
+    };
+    Err(match find(call, name).await? {
+        Some(_) => exists(name),
+        None => over_limit(limit, "schedules"),
+    })
+}
+
+/// Only growth counts, so that a tenant at its storage limit can still disable a schedule.
+async fn admit_growth(call: &Call<'_>, bytes: u32) -> Result<(), SchedulerError> {
+    if bytes == 0 {
+        return Ok(());
+    }
+    let sizes = std::iter::once(u64::from(bytes));
+    match quotas::admit_messages(call, call.tenant.id, sizes)
+        .await
+        .pop()
+    {
+        Some(Err(QuotaExceeded::StoredBytes(quota) | QuotaExceeded::Queues(quota))) => {
+            Err(over_limit(quota.value, "stored bytes"))
+        }
+        Some(Ok(())) | None => Ok(()),
+    }
+}
+
+fn exists(name: &str) -> SchedulerError {
+    SchedulerError::new(
+        ErrorCode::Conflict,
+        format!("Schedule {name} already exists."),
+    )
+}

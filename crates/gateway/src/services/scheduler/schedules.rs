@@ -1,0 +1,55 @@
+//! Reads and deletes one schedule, which is the timer with its name in its group.
+
+use hikyaku_cluster::StoredTimer;
+use hikyaku_queue::{Timer, TimerCondition};
+use hikyaku_scheduler::arn::ScheduleArn;
+use hikyaku_scheduler::error::SchedulerError;
+use hikyaku_scheduler::response;
+use hikyaku_scheduler::schedule::Schedule;
+use serde_json::{Value, json};
+
+use super::call::Call;
+use super::errors::of_call;
+
+pub(super) async fn find(
+    call: &Call<'_>,
+    name: &str,
+) -> Result<Option<StoredTimer>, SchedulerError> {
+    match &call.granted {
+        Some(group) => call.node.timer(group, name).await.map_err(of_call),
+        None => Ok(None),
+    }
+}
+
+pub(super) async fn get(call: &Call<'_>, arn: &ScheduleArn) -> Result<Value, SchedulerError> {
+    let stored = find(call, &arn.name).await?;
+    let stored = stored.ok_or_else(|| SchedulerError::no_schedule(&arn.name))?;
+    let schedule = Schedule::decode(&stored.definition)?;
+    let output = response::description(arn, &schedule, stored.timer.is_enabled);
+    Ok(for_caller(call, output, Some(&schedule), &stored.timer))
+}
+
+pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<Value, SchedulerError> {
+    let missing = || SchedulerError::no_schedule(name);
+    let group = call.granted.as_ref().ok_or_else(missing)?;
+    let deleted = call.node.delete_timer(group, name, TimerCondition::Present);
+    deleted.await.map_err(of_call)?.map_err(|_| missing())?;
+    Ok(json!({}))
+}
+
+/// Adds the ticks to a schedule's members if the caller is an operator.
+pub(super) fn for_caller(
+    call: &Call<'_>,
+    output: Value,
+    schedule: Option<&Schedule>,
+    timer: &Timer,
+) -> Value {
+    if call.connection.is_some() {
+        return output;
+    }
+    let next_ms = timer
+        .next
+        .filter(|_| timer.is_enabled)
+        .map(|tick| tick.at_ms);
+    response::with_ticks(output, schedule, next_ms, timer.last_tick_ms)
+}
