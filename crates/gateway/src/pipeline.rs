@@ -46,6 +46,7 @@ use crate::http::cors;
 use crate::http::link::is_link;
 use crate::http::responses::{response_of, success};
 use crate::http::route::Route;
+use crate::http::unsupported::{self, UnsupportedApi};
 use crate::limits::connections::CountedConnection;
 use crate::limits::tenant_limits::{admit_connection, admit_request, charge_failure};
 use crate::metering::{PendingCharges, Tally};
@@ -193,6 +194,13 @@ impl Pipeline<'_> {
         let outcome = self.reject(Target::new(protocol, None), error);
         self.gateway.metrics.requests.count(None, outcome.error);
         outcome.response
+    }
+
+    /// Rejects a request to an API that is not served, without reading it.
+    pub(crate) fn reject_api(&self, api: UnsupportedApi) -> Response {
+        let requests = &self.gateway.metrics.requests;
+        requests.count(None, Some(unsupported::ERROR_NAME));
+        response_of(api.reply(&self.request_id()))
     }
 
     /// Runs the stages up to the selection of the service, and then the service. Updates `target` on the way.

@@ -91,6 +91,7 @@ impl Gateway {
             }
             Route::Query(protocol) => pipeline.handle(protocol, None, body).await,
             Route::UnknownTarget(name) => pipeline.reject_target(&name, body).await,
+            Route::Unsupported(api) => pipeline.reject_api(api),
             Route::Unknown => pipeline.reject_route(),
         }
     }

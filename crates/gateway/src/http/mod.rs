@@ -11,3 +11,4 @@ pub(crate) mod responses;
 pub(crate) mod route;
 pub(crate) mod timeouts;
 pub(crate) mod tls;
+pub(crate) mod unsupported;

@@ -6,6 +6,7 @@ use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderName};
 use http::request::Parts;
 
+use super::unsupported::UnsupportedApi;
 use crate::services::ActionId;
 
 /// What a request asks for.
@@ -29,6 +30,8 @@ pub(crate) enum Route {
     Query(Protocol),
     /// A target in the JSON protocol that is no action of any service.
     UnknownTarget(String),
+    /// An AWS API that is known, but not served.
+    Unsupported(UnsupportedApi),
     /// Nothing that is served here.
     Unknown,
 }
@@ -41,6 +44,13 @@ impl Route {
             && !names_action(request)
         {
             return Self::Rest(action);
+        }
+        if let Some(api) = UnsupportedApi::of_path(request.uri.path())
+            && !request.headers.contains_key("x-amz-target")
+            && !names_action(request)
+            && !is_form(request)
+        {
+            return Self::Unsupported(api);
         }
         if matches!(request.method, Method::GET | Method::HEAD) {
             return match request.uri.path() {
