@@ -33,10 +33,20 @@ const OTHER_SERVICES: &[&str] = &[
     "support", "tag", "xray",
 ];
 
-/// The ARNs of queues and topics: `R` is a region, `D` a digit and `N` a name.
-const ARN_TEMPLATES: [&str; 2] = [
+/// The ARNs of the services here: `R` is a region, `D` a digit, `N` a name, and `P` names with slashes.
+const ARN_TEMPLATES: &[&str] = &[
     "arn:aws:sqs:R:DDDDDDDDDDDD:N",
     "arn:aws:sns:R:DDDDDDDDDDDD:N",
+    "arn:aws:scheduler:R:DDDDDDDDDDDD:schedule-group/N",
+    "arn:aws:scheduler:R:DDDDDDDDDDDD:schedule/N/N",
+    "arn:aws:events:R:DDDDDDDDDDDD:event-bus/P",
+    "arn:aws:events:R:DDDDDDDDDDDD:rule/P",
+    "arn:aws:events:R:DDDDDDDDDDDD:api-destination/P",
+    "arn:aws:events:R:DDDDDDDDDDDD:archive/P",
+    "arn:aws:events:R:DDDDDDDDDDDD:connection/P",
+    "arn:aws:events:R:DDDDDDDDDDDD:endpoint/P",
+    "arn:aws:events:R:DDDDDDDDDDDD:replay/P",
+    "arn:aws:events:R::event-source/P",
 ];
 
 const ARN_FIELDS: usize = 6;
@@ -54,7 +64,7 @@ pub(super) fn check(document: &WireDocument, known: &[KnownAction]) -> Result<()
             check_actions(&texts("Action", actions)?, known)?;
         }
         if let Some(resources) = resources {
-            check_resources(&texts("Resource", resources)?, has_variables)?;
+            check_resources(&texts("Resource", resources)?, has_variables, known)?;
         }
         for (operator, keys) in statement.condition.iter().flat_map(members) {
             if operator.contains("Arn") && is_deny != operator.contains("ArnNot") {
@@ -69,9 +79,15 @@ fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
     object.as_object().into_iter().flatten()
 }
 
+/// Whether names of this service go unchecked. A queue's policy, for example, does not know those of event buses.
+fn is_other_service(service: &str, known: &[KnownAction]) -> bool {
+    OTHER_SERVICES.contains(&service) && known.iter().all(|action| action.service != service)
+}
+
 fn check_actions(names: &[String], known: &[KnownAction]) -> Result<(), PolicyFault> {
     let patterns: Vec<_> = names.iter().map(|name| name.to_ascii_lowercase()).collect();
     let qualified = |service: &str, name: &str| format!("{service}:{name}").to_ascii_lowercase();
+    let is_other = |service: &str| is_other_service(service, known);
     let known: Vec<_> = known
         .iter()
         .map(|action| {
@@ -89,7 +105,7 @@ fn check_actions(names: &[String], known: &[KnownAction]) -> Result<(), PolicyFa
     for (name, text) in names.iter().zip(&patterns) {
         if text
             .split_once(':')
-            .is_some_and(|(service, _)| OTHER_SERVICES.contains(&service))
+            .is_some_and(|(service, _)| is_other(service))
         {
             continue;
         }
@@ -108,21 +124,28 @@ fn check_actions(names: &[String], known: &[KnownAction]) -> Result<(), PolicyFa
 }
 
 /// Resource policies may have a plain name, which is no attempt at an ARN; those of keys reject it in any statement.
-fn check_resources(resources: &[String], has_variables: bool) -> Result<(), PolicyFault> {
+fn check_resources(
+    resources: &[String],
+    has_variables: bool,
+    known: &[KnownAction],
+) -> Result<(), PolicyFault> {
     for resource in resources.iter().filter(|resource| resource.contains(':')) {
         let text = match has_variables {
             true => variables_as_wildcards(resource),
             false => resource.clone(),
         };
         let service = text.split(':').nth(2).unwrap_or_default();
-        if !OTHER_SERVICES.contains(&service)
+        if !is_other_service(service, known)
             && !ARN_TEMPLATES
                 .iter()
                 .any(|template| can_match(&text, template))
         {
-            let reason = format!(
-                "{resource} matches no ARN of the form arn:aws:sqs:REGION:ACCOUNT:NAME, or with sns"
-            );
+            let form = match service {
+                "events" => "events:REGION:ACCOUNT:event-bus/NAME, or with rule/",
+                "scheduler" => "scheduler:REGION:ACCOUNT:schedule/GROUP/NAME",
+                _ => "sqs:REGION:ACCOUNT:NAME, or with sns",
+            };
+            let reason = format!("{resource} matches no ARN of the form arn:aws:{form}");
             return Err(PolicyFault::value("Resource", reason));
         }
     }
@@ -171,6 +194,7 @@ fn can_match(pattern: &str, template: &str) -> bool {
             let (accepts, repeats) = match symbol {
                 b'R' => (is_word, true),
                 b'N' => (is_word || byte == b'.', true),
+                b'P' => (is_word || matches!(byte, b'.' | b'/'), true),
                 b'D' => (byte.is_ascii_digit(), false),
                 literal => (byte == literal, false),
             };

@@ -13,9 +13,12 @@ use crate::service::Call;
 /// The length of a range without a start.
 const DEFAULT_RANGE_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Whether an admin operation, SQS action or SNS action has this name.
+/// Whether an admin operation or an action of an AWS API has this name.
 fn is_action(name: &str) -> bool {
-    OPERATION_NAMES.contains(&name) || SnsAction::from_name(name).is_some()
+    let mut prefixed = hikyaku_events::action::known_actions().into_iter();
+    OPERATION_NAMES.contains(&name)
+        || SnsAction::from_name(name).is_some()
+        || prefixed.any(|action| name.split_once(':') == Some((action.service, action.name)))
 }
 
 pub(crate) async fn list(
@@ -25,7 +28,7 @@ pub(crate) async fn list(
     let limit = page_size(request.limit)?;
     if let Some(name) = request.action.as_deref().filter(|it| !is_action(it)) {
         let reason = format!(
-            "{name:?} is not an admin operation, SQS action or SNS action; names are case-sensitive"
+            "{name:?} is not an admin operation, SQS action or SNS action, nor events:ACTION or scheduler:ACTION; names are case-sensitive"
         );
         return Err(invalid("action", reason));
     }

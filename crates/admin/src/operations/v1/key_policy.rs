@@ -54,6 +54,7 @@ pub fn check_key_policy(text: &str) -> Result<(), PolicyFault> {
     let known = [
         hikyaku_sqs::policy::known_actions(),
         hikyaku_sns::policy::known_actions(),
+        hikyaku_events::action::known_actions(),
     ];
     IdentityPolicy::submitted(text, &known.concat()).map(drop)
 }
@@ -169,6 +170,37 @@ mod tests {
             "arn:aws:s3:::bucket/*",
         ] {
             assert_eq!(accepted("Resource", &json!(arn)), [true; 3], "{arn}");
+        }
+    }
+
+    #[test]
+    fn restrictions_on_buses_and_schedules_must_be_able_to_match() {
+        let only_in_allow = [false, false, true];
+        for (element, value, expected) in [
+            ("Action", "events:PutEvents", [true; 3]),
+            ("Action", "events:CreateArchive", [true; 3]),
+            ("Action", "Scheduler:Delete*", [true; 3]),
+            ("Action", "events:PutEvent", [false; 3]),
+            ("Action", "scheduler:PutRule", [false; 3]),
+            ("Action", "scheduler:Delte*", only_in_allow),
+            ("Resource", "arn:aws:events:*:*:rule/shop/*", [true; 3]),
+            ("Resource", "arn:aws:events:*:*:archive/a", [true; 3]),
+            ("Resource", "arn:aws:events:*::event-source/*", [true; 3]),
+            ("Resource", "arn:aws:scheduler:*:*:schedule/*", [true; 3]),
+            (
+                "Resource",
+                "arn:aws:scheduler:*:*:schedule-group/a",
+                [true; 3],
+            ),
+            ("Resource", "arn:aws:events:*:*:shop", only_in_allow),
+            ("Resource", "arn:aws:events:*:*:bus/shop", only_in_allow),
+            (
+                "Resource",
+                "arn:aws:scheduler:*:*:schedule/a",
+                only_in_allow,
+            ),
+        ] {
+            assert_eq!(accepted(element, &json!(value)), expected, "{value}");
         }
     }
 
