@@ -11,6 +11,7 @@
 //! `query` write requests and read answers by it.
 
 mod errors;
+pub mod events;
 mod json;
 mod model;
 pub mod outcome;

@@ -15,7 +15,7 @@ use crate::tenants::sealing;
 const DENIED: &str = "AuthorizationError";
 
 /// A restricted key of Bob.
-const RESTRICTED: Signer = Signer {
+pub const RESTRICTED: Signer = Signer {
     id: "HIKYRESTRICTED",
     token: None,
     ..BOB
@@ -232,7 +232,7 @@ async fn a_loopback_endpoint_is_rejected_by_default() {
 }
 
 /// Gives Bob the key [`RESTRICTED`], with a policy of this statement.
-async fn restrict(fixture: &Fixture, statement: serde_json::Value) {
+pub async fn restrict(fixture: &Fixture, statement: serde_json::Value) {
     let key = CreateRestrictedKey {
         create: CreateAccessKey {
             tenant: tenant(BOB),

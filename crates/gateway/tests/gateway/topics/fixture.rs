@@ -8,6 +8,7 @@ use hikyaku_metadata::{
 };
 use serde_json::{Value, json};
 
+use crate::contract::events;
 use crate::contract::outcome::Outcome;
 use crate::contract::runner::{PausedClock, room_for_large_messages};
 use crate::contract::sns::{state, wire};
@@ -24,6 +25,14 @@ pub struct Fixture(pub TestServer);
 
 pub fn tenant(signer: Signer) -> TenantId {
     TenantId::parse(signer.tenant).unwrap()
+}
+
+fn result_of(outcome: Outcome) -> Result<Value, Rejection> {
+    match outcome {
+        Outcome::NoOutput => Ok(Value::Null),
+        Outcome::Output(output) => Ok(output),
+        Outcome::Error { shape, message } => Err((shape, message)),
+    }
 }
 
 impl Fixture {
@@ -60,11 +69,24 @@ impl Fixture {
         let mut request = form_request(&wire::form(action, &members));
         caller.sign("sns", now(), &mut request);
         let answer = send(&mut self.0.client().await, request).await;
-        match wire::read(action, &answer).unwrap_or_else(|it| panic!("{it}: {answer:?}")) {
-            Outcome::NoOutput => Ok(Value::Null),
-            Outcome::Output(output) => Ok(output),
-            Outcome::Error { shape, message } => Err((shape, message)),
-        }
+        result_of(wire::read(action, &answer).unwrap_or_else(|it| panic!("{it}: {answer:?}")))
+    }
+
+    pub async fn try_events(
+        &self,
+        caller: Signer,
+        action: &str,
+        members: Value,
+    ) -> Result<Value, Rejection> {
+        let mut request = events::wire::request(action, members);
+        caller.sign("events", now(), &mut request);
+        let answer = send(&mut self.0.client().await, request).await;
+        result_of(events::wire::read(&answer).unwrap())
+    }
+
+    pub async fn events(&self, caller: Signer, action: &str, members: Value) -> Value {
+        let output = self.try_events(caller, action, members).await;
+        output.unwrap_or_else(|error| panic!("{action}: {error:?}"))
     }
 
     pub async fn sns(&self, caller: Signer, action: &str, members: Value) -> Value {

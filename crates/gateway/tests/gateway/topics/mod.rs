@@ -1,6 +1,6 @@
 //! Topics among the other features of the gateway. The rules of the SNS API are in `contract::sns`.
 
-mod access;
+pub mod access;
 mod archive;
 mod backlog;
 mod fair_shares;

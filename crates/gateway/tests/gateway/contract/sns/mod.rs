@@ -3,9 +3,9 @@
 //! The tables beside this file have the rules in the contract's order; `steps` explains them. They are read at run time.
 //! Every rejected request is also checked to leave all topics, subscriptions, tags and queues unchanged.
 
-mod runner;
+pub(super) mod runner;
 pub mod state;
-mod steps;
+pub(super) mod steps;
 pub mod wire;
 
 use hikyaku_gateway::GatewayConfig;

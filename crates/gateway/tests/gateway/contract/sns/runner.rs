@@ -13,7 +13,7 @@ use crate::contract::outcome::Outcome;
 use crate::contract::runner::{PausedClock, is_so, room_for_large_messages};
 use crate::contract::table::{Expected, json, seconds};
 use crate::contract::text::{Known, shown};
-use crate::contract::{json as sqs_json, rows};
+use crate::contract::{events, json as sqs_json, rows};
 use crate::harness::{Setup, TestServer};
 use crate::signers::{ALICE, BOB, FixedClock, HOST, Signer, form_request, json_request, now, send};
 
@@ -66,11 +66,11 @@ pub async fn hold(rows: usize, file: &str, mut config: GatewayConfig) {
 
 impl<'s> CaseRun<'s> {
     fn begin(server: &'s TestServer, line: usize, endpoint: &TcpListener) -> Self {
-        let mut known = Known::since(0);
+        let mut known = Known::since(server.node.clock().wall_ms());
         known.name("alice", ALICE.tenant);
         known.name("bob", BOB.tenant);
         known.name("host", endpoint.local_addr().unwrap().to_string());
-        for service in ["sns", "sqs"] {
+        for service in ["events", "sns", "sqs"] {
             known.name(service, arn(service, ALICE));
         }
         Self {
@@ -115,7 +115,11 @@ impl<'s> CaseRun<'s> {
             is_so(before == after, format!("{before}\nchanged to\n{after}"))?;
             self.unchanged = Some(after);
         }
+        self.known.times = *self.known.times.start()..=self.server.node.clock().wall_ms();
         match (&step.expected, outcome) {
+            (None, Outcome::Output(found)) if word == "event" => {
+                is_so(found["FailedEntryCount"] == 0, found.to_string())
+            }
             (None, outcome) => output(outcome).map(drop),
             (Some(Expected::Output(expected)), Outcome::Output(found)) => {
                 self.compare(expected, &found, step.is_partial)
@@ -125,7 +129,7 @@ impl<'s> CaseRun<'s> {
     }
 
     /// The action and the request of a step that is one request.
-    fn request(&self, word: &str, rest: &str) -> Option<(String, http::Request<String>)> {
+    fn request(&mut self, word: &str, rest: &str) -> Option<(String, http::Request<String>)> {
         let (action, members) = match (word, words(rest)) {
             (">", [action, members]) => (action.to_owned(), object(members)),
             ("publish", [topic, members]) => {
@@ -144,7 +148,10 @@ impl<'s> CaseRun<'s> {
                 (format!("Set{kind}Attributes"), members)
             }
             ("http", _) => return Some(self.literal_request(rest)),
-            _ => return None,
+            _ => {
+                let prefix = arn("events", self.caller.unwrap_or(ALICE));
+                events::steps::expand(word, rest, &prefix, &mut self.known)?
+            }
         };
         let request = self.encode(&action, &members);
         Some((action, request))
@@ -166,6 +173,9 @@ impl<'s> CaseRun<'s> {
 
     fn encode(&self, action: &str, members: &Value) -> http::Request<String> {
         let mut members = self.known.fill_value(members);
+        if let Some(action) = action.strip_prefix("events:") {
+            return events::wire::request(action, members);
+        }
         let Some(action) = action.strip_prefix("sqs:") else {
             return form_request(&wire::form(action, &members));
         };
@@ -191,14 +201,15 @@ impl<'s> CaseRun<'s> {
         action: &str,
         mut request: http::Request<String>,
     ) -> Result<Outcome, String> {
-        let sqs_action = action.strip_prefix("sqs:");
+        let (service, action) = action.split_once(':').unwrap_or(("sns", action));
         if let Some(caller) = self.caller {
-            caller.sign(sqs_action.map_or("sns", |_| "sqs"), now(), &mut request);
+            caller.sign(service, now(), &mut request);
         }
         let answer = send(&mut self.server.client().await, request).await;
-        let outcome = match sqs_action {
-            Some(action) => sqs_json::read(action, &answer),
-            None => wire::read(action, &answer),
+        let outcome = match service {
+            "events" => events::wire::read(&answer),
+            "sqs" => sqs_json::read(action, &answer),
+            _ => wire::read(action, &answer),
         };
         outcome.map_err(|fault| format!("{fault}\n{}", shown(&answer.body)))
     }

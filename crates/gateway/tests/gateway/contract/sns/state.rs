@@ -3,6 +3,7 @@
 use hikyaku_metadata::TenantId;
 use serde_json::{Value, json};
 
+use crate::contract::events;
 use crate::harness::TestServer;
 use crate::signers::{ALICE, BOB, Signer};
 
@@ -40,9 +41,9 @@ pub async fn drain(server: &TestServer, owner: Signer, url: &str) -> Vec<Value> 
     panic!("{url} is never empty");
 }
 
-/// All topics with their tags, subscriptions and numbers of publishes, and all queues with their attributes and counts.
+/// All buses, all topics with their tags, subscriptions and numbers of publishes, and all queues with their attributes and counts.
 pub async fn snapshot(server: &TestServer) -> Value {
-    let mut resources = Vec::new();
+    let mut resources = vec![events::state::snapshot(server)];
     for owner in [ALICE, BOB] {
         for name in topics(server, owner).await {
             let mut topic = operate(server, owner, "DescribeTopic", json!({ "Name": name })).await;
@@ -60,8 +61,9 @@ pub async fn snapshot(server: &TestServer) -> Value {
     resources.into()
 }
 
-/// Deletes all topics and queues.
+/// Deletes all buses, topics and queues.
 pub async fn clear(server: &TestServer) {
+    events::state::clear(server).await;
     for owner in [ALICE, BOB] {
         for name in topics(server, owner).await {
             if name.as_str().is_some_and(|it| it.ends_with(".fifo")) {

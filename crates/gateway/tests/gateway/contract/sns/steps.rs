@@ -80,6 +80,14 @@ impl Step {
             "<" if rest.is_empty() => Expected::NoOutput,
             "<" | "<~" => Expected::Output(json(rest)),
             "→" => error("InvalidParameter", format!("Invalid parameter: {rest}")),
+            "✗" => error("ValidationException", rest.to_owned()),
+            "violates" => {
+                let [member, value, constraint] = words(rest);
+                let message = format!(
+                    "1 validation error detected: Value {value} at '{member}' failed to satisfy constraint: Member must {constraint}"
+                );
+                error("ValidationException", message)
+            }
             "!" => {
                 let [code, message] = words(rest);
                 error(code, message.to_owned())

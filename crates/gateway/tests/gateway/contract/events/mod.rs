@@ -1,0 +1,15 @@
+//! The contract with clients of EventBridge, row by row, on the runner of the SNS tables; `steps` has the additions.
+//!
+//! Every rejected request is also checked to leave all buses, rules and queues unchanged.
+
+pub mod state;
+pub mod steps;
+pub mod wire;
+
+use hikyaku_gateway::GatewayConfig;
+
+use super::sns::runner;
+
+async fn hold(rows: usize, file: &str) {
+    runner::hold(rows, &format!("../events/{file}"), GatewayConfig::default()).await;
+}
