@@ -12,5 +12,6 @@ mod listing;
 mod model;
 mod node;
 mod order;
+mod schedules;
 mod selection;
 mod unfinished;

@@ -18,7 +18,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, PartitionId, QueueId, RequestId};
 
-use super::{metadata_conditions, metadata_restore, metadata_topics};
+use super::{metadata_conditions, metadata_events, metadata_restore, metadata_topics};
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};
 
@@ -249,7 +249,7 @@ fn prepared() -> Metadata {
     metadata
 }
 
-/// The prepared state after two more entries, which add a topic with subscriptions, and an idempotency key.
+/// The prepared state after two more entries, which add a topic with subscriptions, a bus with a rule, and an idempotency key.
 fn with_topics() -> Metadata {
     let mut metadata = prepared();
     apply(
@@ -257,7 +257,8 @@ fn with_topics() -> Metadata {
         LAST_INDEX + 1,
         metadata_topics::first_entry(),
     );
-    let mut commands = metadata_topics::second_entry(&metadata);
+    let mut commands = metadata_events::bus_with_rule(metadata.next_queue());
+    commands.extend(metadata_topics::second_entry(&metadata));
     commands.push(metadata_conditions::keyed(0).into());
     apply(&mut metadata, LAST_INDEX + 2, commands);
     metadata
@@ -274,6 +275,7 @@ fn apply(metadata: &mut Metadata, index: u64, commands: Vec<Command>) {
 fn topic_envelopes() -> Vec<Envelope> {
     let state = with_topics();
     let mut commands = metadata_restore::commands(&state);
+    commands.extend(metadata_events::commands(&state));
     commands.extend(metadata_topics::commands(&state));
     commands.extend(metadata_conditions::commands(
         create_tenant(7),

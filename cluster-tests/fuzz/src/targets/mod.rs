@@ -8,6 +8,7 @@ mod handler_responses;
 mod handles;
 mod metadata;
 mod metadata_conditions;
+mod metadata_events;
 mod metadata_restore;
 mod metadata_topics;
 mod names;

@@ -48,7 +48,7 @@ fn has_subscription(request: &wire::RestoreRecordsRequest) -> bool {
 }
 
 /// Restores up to the first subscription, or else until the queues have all their messages.
-async fn interrupt_restore(node: &Node, location: &Path) -> anyhow::Result<()> {
+pub async fn interrupt_restore(node: &Node, location: &Path) -> anyhow::Result<()> {
     let location = location.display().to_string().parse();
     let repository =
         Repository::open(location.map_err(|error| anyhow!("{error}"))?, false, |_| ())?;

@@ -123,6 +123,7 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     assert_eq!(late.check_option_tags().await, Err(rejected));
 
     check_conditions_before_finalizing(&late).await;
+    super::event_sources::check_before_finalizing(&late).await;
 
     for previous in [held, FormatLevel::LATEST] {
         let done = late.finalize(false).await.expect("has a leader");

@@ -8,6 +8,7 @@ mod connectivity;
 mod digests;
 mod encryption;
 mod entries;
+mod event_sources;
 mod forced;
 mod formats;
 mod full_disks;

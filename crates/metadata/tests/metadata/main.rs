@@ -9,6 +9,7 @@ mod attributes;
 mod conditional;
 mod encodings;
 mod encryption;
+mod events;
 mod fixtures;
 mod flow_control;
 mod formats;

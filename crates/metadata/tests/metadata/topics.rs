@@ -370,7 +370,7 @@ fn certificate(id: &str, expires_at_ms: u64) -> Command {
 }
 
 /// The catalogue of a process of this level.
-fn copy(metadata: &Metadata, level: FormatLevel) -> Records {
+pub fn copy(metadata: &Metadata, level: FormatLevel) -> Records {
     let Changes::Since(difference) = metadata.changes_since(0) else {
         panic!("an empty copy is behind")
     };
