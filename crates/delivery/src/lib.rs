@@ -6,6 +6,7 @@
 //! All progress is in the cluster. This crate has no state but caches, connections and its signing key.
 
 pub mod cpu_bound;
+mod firing;
 pub mod policies;
 pub mod ports;
 mod replay;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::Node;
 
+pub use firing::FIRING_STATUS;
 pub use topics::fan_out::FanOut;
 pub use topics::plans::Plan;
 pub use topics::queue_access::{DEAD_LETTER_QUEUE_NEEDS_POLICY, NamedQueue, QUEUE_NEEDS_POLICY};
@@ -28,12 +30,13 @@ pub use webhooks::budget::WebhookUsage;
 pub use webhooks::config::WebhookConfig;
 pub use webhooks::endpoint::Endpoint;
 
-/// Delivers to HTTP subscriptions and runs replays until the future is dropped. It is boxed so that it is compiled in
-/// this crate, in parallel with the caller's.
+/// Delivers to HTTP subscriptions, fires ticks and runs replays until the future is dropped. It is boxed so that it is
+/// compiled in this crate, in parallel with the caller's.
 #[inline(never)]
 pub fn run(node: Arc<Node>, topics: Arc<Topics>) -> BoxFuture<'static, ()> {
     Box::pin(async {
         let pushers = webhooks::supervisor::supervise(Arc::clone(&node), Arc::clone(&topics));
-        tokio::join!(pushers, replay::supervise(node, topics));
+        let ticks = firing::run(Arc::clone(&node), Arc::clone(&topics));
+        tokio::join!(pushers, ticks, replay::supervise(node, topics));
     })
 }

@@ -5,6 +5,7 @@
 
 mod messages;
 mod requests;
+mod ticks;
 mod topics;
 
 use std::collections::BTreeSet;
@@ -141,6 +142,7 @@ impl Metrics {
         }
         self.messages.write(&mut page, node);
         topics::write(&mut page, node);
+        ticks::write(&mut page, node);
         write_audit(&mut page, node);
         write_backup(&mut page, node);
         write_membership(&mut page, node);

@@ -1,0 +1,161 @@
+//! Turns a page of due timers into the events of one command.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hikyaku_cluster::{CallError, DuePage, EMIT_BODIES_MAX, Node};
+use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::{AfterTick, Emission, TickGuard};
+use tokio::time::timeout;
+
+use super::tick::{DueTick, TickError};
+use crate::costs::BYTES_PER_COPY;
+use crate::routing::{Routed, Routing};
+use crate::topics::Topics;
+
+/// How many ticks are resolved before other tasks get the thread.
+const TICKS_PER_YIELD: usize = 16;
+
+/// A batch ends at this [`Routed::cost`], so that signatures and patterns do not hold its slots for long.
+const COST_MAX: usize = 512;
+
+/// How long the other ticks of a batch wait for the metadata leader because one target is missing.
+const BARRIER_LIMIT: Duration = Duration::from_secs(1);
+
+/// A tick is postponed by its lateness, within these bounds, in ms.
+const POSTPONEMENT_MIN_MS: u64 = 1_000;
+const POSTPONEMENT_MAX_MS: u64 = 60_000;
+
+/// The first ticks of a page; never empty.
+#[derive(Default)]
+pub(super) struct Batch {
+    pub events: Vec<Emission>,
+    pub bodies: Vec<Bytes>,
+    /// What the relay will deliver, for pacing.
+    pub copies: u32,
+    /// Why a tick is postponed, if one is.
+    pub postponement: Option<String>,
+    bytes: usize,
+    cost: usize,
+}
+
+/// Why a batch changed no timer.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(super) enum Stall {
+    #[error("the tenant is at its limit of stored bytes")]
+    Quota,
+    #[error("the timer of a changed rule has not been updated yet")]
+    RuleChanged,
+    #[error("the partition's leader is waiting for a recent change")]
+    Outdated,
+    #[error(transparent)]
+    Call(#[from] CallError),
+}
+
+/// Resolves the ticks of one page.
+struct Resolver<'a> {
+    node: &'a Node,
+    routing: Routing<'a>,
+    /// Whether the catalogue is newer than the page; `None` until a tick depends on that.
+    is_current: Option<bool>,
+}
+
+impl Batch {
+    /// Takes ticks while the command and their tenant have room. One that cannot fire is postponed, so that it blocks no other.
+    pub async fn of(
+        node: &Node,
+        topics: &Topics,
+        source: &QueueRecord,
+        page: &DuePage,
+    ) -> Result<Self, Stall> {
+        let mut resolver = Resolver {
+            node,
+            routing: Routing::new(node, topics, source),
+            is_current: None,
+        };
+        let mut batch = Self::default();
+        for stored in &page.timers {
+            let timer = &stored.timer;
+            let tick_ms = timer.next.expect("a due timer has a tick").at_ms;
+            let resolved = match DueTick::of(node, source, stored, tick_ms, page.now_ms) {
+                Ok(tick) => resolver
+                    .resolve(&tick)
+                    .await
+                    .map(|routed| (routed, tick.then)),
+                Err(TickError::RuleChanged) => return batch.unless_empty(Stall::RuleChanged),
+                Err(TickError::Unreadable) => Err("its definition cannot be read".to_owned()),
+            };
+            let (mut routed, then) = resolved.unwrap_or_else(|reason| {
+                batch.postponement = Some(format!("{}: {reason}", timer.key));
+                let late_ms = page.now_ms.saturating_sub(tick_ms);
+                let due_ms = page.now_ms + late_ms.clamp(POSTPONEMENT_MIN_MS, POSTPONEMENT_MAX_MS);
+                (Routed::default(), AfterTick::Postpone { due_ms })
+            });
+            routed.emission.guard = Some(TickGuard {
+                key: timer.key.to_string(),
+                version: timer.version,
+                tick_ms,
+                then,
+            });
+            if !batch.has_room_for(&routed, page.command_bytes) {
+                break;
+            }
+            if !node.admit_tick(source, routed.stored_bytes()).await {
+                return batch.unless_empty(Stall::Quota);
+            }
+            batch.push(routed);
+            if batch.cost >= COST_MAX {
+                break;
+            }
+            if batch.events.len().is_multiple_of(TICKS_PER_YIELD) {
+                tokio::task::yield_now().await;
+            }
+        }
+        batch.unless_empty(Stall::Outdated)
+    }
+
+    fn has_room_for(&self, tick: &Routed, bytes_max: usize) -> bool {
+        self.events.is_empty()
+            || (self.bodies.len() + tick.bodies.len() <= EMIT_BODIES_MAX
+                && self.bytes + tick.command_bytes() <= bytes_max)
+    }
+
+    fn push(&mut self, tick: Routed) {
+        self.bytes += tick.command_bytes();
+        self.cost += tick.cost;
+        // Unlike that of a publish, the first copy counts too: no request has been charged for it.
+        let copies = tick.emission.routes.len().max(1) as u64;
+        self.copies += (copies + tick.stored_bytes() / BYTES_PER_COPY as u64) as u32;
+        self.bodies.extend(tick.bodies);
+        self.events.push(tick.emission);
+    }
+
+    fn unless_empty(self, stall: Stall) -> Result<Self, Stall> {
+        if self.events.is_empty() {
+            Err(stall)
+        } else {
+            Ok(self)
+        }
+    }
+}
+
+impl Resolver<'_> {
+    /// A target that is missing or denies the tick may have just been created or changed, so only a current catalogue can
+    /// fail a delivery. The error is the reason for a postponement.
+    async fn resolve(&mut self, tick: &DueTick<'_>) -> Result<Routed, String> {
+        loop {
+            let routed = tick
+                .route(&self.routing)
+                .await
+                .map_err(|error| error.to_string())?;
+            match (routed.has_unresolved_target, self.is_current) {
+                (false, _) | (true, Some(true)) => return Ok(routed),
+                (true, Some(false)) => return Err("the metadata leader is unreachable".to_owned()),
+                (true, None) => {
+                    let barrier = timeout(BARRIER_LIMIT, self.node.read_barrier()).await;
+                    self.is_current = Some(matches!(barrier, Ok(Ok(_))));
+                }
+            }
+        }
+    }
+}

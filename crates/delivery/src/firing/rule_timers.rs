@@ -1,0 +1,183 @@
+//! Keeps one timer for each enabled, scheduled rule, in the home partition of its bus.
+//!
+//! Timers are read first, then the rules behind a barrier, and each change requires the version that was read. So a slow
+//! or former leader never replaces a timer with an older one. A timer that differs from its rule does not fire.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
+use hikyaku_cluster::{Node, StoredTimer};
+use hikyaku_metadata::{QueueRecord, RuleRecord, RuleSchedule, SourceKind};
+use hikyaku_queue::{PutTimer, QueueId, Tick, TimerCondition};
+use hikyaku_scheduler::expression::{Expression, Zone};
+use tokio::time::{sleep, timeout};
+
+/// The shortest time between two rounds, each of which visits every bus.
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The most buses in progress, and how long one may delay the next round.
+const BUSES_AT_ONCE: usize = 32;
+const BUS_LIMIT: Duration = Duration::from_secs(3);
+
+/// Reconciles the buses that this node leads after each election and each change of the catalogue.
+pub(super) async fn maintain(node: &Node) {
+    let mut synced = node.catalogue().watch_synced();
+    // The Raft term and the descriptor version at which each bus was reconciled.
+    let mut reconciled = BTreeMap::<QueueId, (u64, u64)>::new();
+    loop {
+        synced.borrow_and_update();
+        let before = std::mem::take(&mut reconciled);
+        let mut pending = Vec::new();
+        for (bus, term) in led_buses(node) {
+            let (id, state) = (bus.descriptor.id, (term, bus.descriptor.version));
+            if before.get(&id) == Some(&state) || !uses_timers(node, &bus) {
+                reconciled.insert(id, state);
+            } else {
+                pending.push(async move {
+                    Box::pin(reconcile(node, &bus)).await.then_some((id, state))
+                });
+            }
+        }
+        let outcomes: Vec<_> = stream::iter(pending)
+            .buffer_unordered(BUSES_AT_ONCE)
+            .collect()
+            .await;
+        let is_complete = outcomes.iter().all(Option::is_some);
+        reconciled.extend(outcomes.into_iter().flatten());
+        sleep(ROUND_INTERVAL).await;
+        if is_complete {
+            tokio::select! {
+                biased;
+                () = node.wait_for_election() => {}
+                // The sender belongs to the catalogue, so it is never gone.
+                _ = synced.changed() => {}
+            }
+        }
+    }
+}
+
+/// Brings the timers of a bus in line with its current rules. Returns whether that succeeded.
+pub(super) async fn reconcile(node: &Node, bus: &QueueRecord) -> bool {
+    timeout(BUS_LIMIT, update_timers(node, bus)).await == Ok(Some(()))
+}
+
+/// The schedule of a rule that needs a timer.
+pub(super) fn active_schedule(rule: &RuleRecord) -> Option<&RuleSchedule> {
+    rule.schedule.as_ref().filter(|_| rule.is_enabled)
+}
+
+/// The body of a rule's timer, version 1. It is compared, never parsed.
+pub(super) fn definition(schedule: &RuleSchedule) -> Bytes {
+    format!("\x01{} {}", schedule.since_ms, schedule.expression).into()
+}
+
+/// The first tick of a rule after this time, and after the rule was put.
+pub(super) fn tick_after(schedule: &RuleSchedule, after_ms: u64) -> Option<Tick> {
+    let expression = Expression::parse_for_rule(&schedule.expression).ok()?;
+    let next_ms = expression.next_after(
+        after_ms.max(schedule.since_ms),
+        schedule.since_ms,
+        &Zone::UTC,
+    );
+    next_ms.map(Tick::at)
+}
+
+/// The buses whose home partition this node leads, with its term.
+fn led_buses(node: &Node) -> Vec<(Arc<QueueRecord>, u64)> {
+    let buses = node.catalogue().all_sources(SourceKind::Bus).into_iter();
+    let led = buses.filter_map(|bus| {
+        let leadership = node
+            .router()
+            .partition(bus.descriptor.spread[0])?
+            .leadership();
+        (leadership.serving && node.fires_ticks_of(&bus)).then_some((bus, leadership.term))
+    });
+    led.collect()
+}
+
+fn uses_timers(node: &Node, bus: &QueueRecord) -> bool {
+    let rules = node.catalogue().bus_with_rules(bus.descriptor.id);
+    node.has_rule_timers(bus)
+        || rules.is_some_and(|(_, rules)| rules.iter().any(|rule| active_schedule(rule).is_some()))
+}
+
+async fn update_timers(node: &Node, bus: &QueueRecord) -> Option<()> {
+    let timers = node.rule_timers(bus).await.ok()?;
+    node.read_barrier().await.ok()?;
+    let (bus, rules) = node.catalogue().bus_with_rules(bus.descriptor.id)?;
+    let mut pairs = BTreeMap::<&str, (Option<&StoredTimer>, Option<&RuleSchedule>)>::new();
+    for stored in &timers {
+        pairs.entry(&stored.timer.key).or_default().0 = Some(stored);
+    }
+    for rule in &rules {
+        pairs.entry(&rule.key.name).or_default().1 = active_schedule(rule);
+    }
+    let mut updates = Vec::new();
+    for (name, (stored, schedule)) in pairs {
+        if stored.map(|stored| &stored.definition) != schedule.map(definition).as_ref() {
+            updates.push(update_timer(node, &bus, name, stored, schedule));
+        }
+    }
+    join_all(updates).await.into_iter().collect()
+}
+
+async fn update_timer(
+    node: &Node,
+    bus: &QueueRecord,
+    name: &str,
+    stored: Option<&StoredTimer>,
+    schedule: Option<&RuleSchedule>,
+) -> Option<()> {
+    let timer = stored.map(|stored| &stored.timer);
+    let condition = timer.map_or(TimerCondition::Absent, |timer| {
+        TimerCondition::Version(timer.version)
+    });
+    let Some(schedule) = schedule else {
+        return node.delete_timer(bus, name, condition).await.ok()?.ok();
+    };
+    let put = PutTimer {
+        key: name.to_owned(),
+        condition,
+        size_bytes: 0,
+        is_enabled: true,
+        next: tick_after(
+            schedule,
+            timer.and_then(|timer| timer.last_tick_ms).unwrap_or(0),
+        ),
+        last_tick_ms: None,
+    };
+    node.put_timer(bus, put, definition(schedule))
+        .await
+        .ok()?
+        .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn every_minute() -> RuleSchedule {
+        RuleSchedule {
+            expression: "rate(1 minute)".to_owned(),
+            since_ms: 7_000,
+        }
+    }
+
+    #[test]
+    fn the_definition_is_pinned() {
+        assert_eq!(definition(&every_minute()), "\x017000 rate(1 minute)");
+    }
+
+    #[test]
+    fn a_rate_counts_from_the_put() {
+        let ticks = [0, 66_999, 67_000].map(|after_ms| tick_after(&every_minute(), after_ms));
+        assert_eq!(
+            ticks,
+            [67_000, 67_000, 127_000].map(|at_ms| Some(Tick::at(at_ms)))
+        );
+    }
+}

@@ -1,0 +1,14 @@
+//! The metrics of schedules and scheduled rules.
+
+use hikyaku_cluster::Node;
+use hikyaku_prometheus::write_metrics;
+
+pub(super) fn write(page: &mut String, node: &Node) {
+    let ticks = node.tick_statistics();
+    let outcomes = [("fired", ticks.fired), ("postponed", ticks.postponed)];
+    write_metrics! { page;
+        counter hikyaku_ticks_total[outcome] "Ticks of schedules and rules that fired, and attempts that were postponed." => outcomes;
+        gauge hikyaku_tick_lateness_seconds "How long the earliest unfired tick has been due in the partitions that this node leads, except those of suspended and full tenants." =>
+            ticks.lateness_ms as f64 / 1e3;
+    }
+}
