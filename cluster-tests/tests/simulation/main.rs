@@ -241,6 +241,11 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
+        name: "scenario_limits_ticks_arrive_once_and_wait_during_a_suspension",
+        run: limits::ticks::run,
+        expected: Expected::Kept,
+    },
+    Case {
         name: "scenario_limits_hold_after_random_operations",
         run: limits::random::run,
         expected: Expected::Kept,

@@ -34,7 +34,7 @@ const SETTLE: Duration = Duration::from_secs(5);
 
 /// Wraps by prefixing the serial number of the key.
 #[derive(Default)]
-struct Service {
+pub struct Service {
     keys: Mutex<BTreeMap<String, u8>>,
     serial: AtomicU8,
     is_down: AtomicBool,
@@ -94,7 +94,7 @@ impl KeyService for Service {
     }
 }
 
-async fn start(disk: &Arc<SimDisk>, service: &Arc<Service>) -> Arc<Node> {
+pub async fn start(disk: &Arc<SimDisk>, service: &Arc<Service>) -> Arc<Node> {
     let wrapping = WrappingKeys {
         sealing: None,
         service: Some(Arc::clone(service) as _),

@@ -15,6 +15,7 @@ mod full_disks;
 mod health;
 mod held_polls;
 mod journals;
+mod keyed_timers;
 mod large_batches;
 mod largest_groups;
 mod membership;

@@ -18,7 +18,7 @@ use super::three_nodes::{Start, disks};
 use super::waits::until;
 use super::{Expect, message, ordered, queue, send, start_with_queue, try_send, up_to, waiting};
 
-async fn cluster_with(adjust: impl Fn(&mut NodeSettings)) -> Vec<Arc<Node>> {
+pub async fn cluster_with(adjust: impl Fn(&mut NodeSettings)) -> Vec<Arc<Node>> {
     let wires = Wires::default();
     let mut nodes = Vec::new();
     for (disk, node) in disks().iter().zip(1..) {

@@ -7,6 +7,7 @@ mod aws_responses;
 mod contract;
 mod expired_messages;
 mod fair_shares;
+mod firing;
 mod flow_control;
 mod guards;
 mod harness;

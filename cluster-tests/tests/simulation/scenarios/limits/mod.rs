@@ -4,7 +4,7 @@
 //! - [`consumption`]: a tenant that consumes its messages gets below its limit again.
 //! - [`shares`]: background work, and the resources that it holds, have a budget and a fair share.
 //!
-//! [`random`] checks the first two after random operations.
+//! [`random`] checks the first two after random operations, and [`ticks`] the schedules of an active and a suspended tenant.
 
 pub mod charges;
 pub mod consumption;
@@ -13,3 +13,4 @@ mod ledger;
 pub mod random;
 pub mod shares;
 mod tenant;
+pub mod ticks;

@@ -334,7 +334,7 @@ impl<'a> Tenant<'a> {
         format!("http://localhost/{}/{queue}", self.id)
     }
 
-    fn arn(&self, service: &str, name: &str) -> String {
+    pub fn arn(&self, service: &str, name: &str) -> String {
         format!("arn:aws:{service}:{REGION}:{}:{name}", self.id)
     }
 
@@ -342,7 +342,7 @@ impl<'a> Tenant<'a> {
         Form::new(action).with("TopicArn", &self.arn("sns", topic))
     }
 
-    async fn sqs(&self, action: &str, request: &Value) -> Result<Value, CallError> {
+    pub async fn sqs(&self, action: &str, request: &Value) -> Result<Value, CallError> {
         let response = self.call(Some(action), request.to_string().into()).await?;
         Ok(serde_json::from_slice(&response).unwrap_or_default())
     }

@@ -1,0 +1,306 @@
+//! The task that fires ticks, among limits, suspensions and other tenants. Timers are written without the Scheduler API.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hikyaku_cluster::Node;
+use hikyaku_delivery::FIRING_STATUS;
+use hikyaku_events::rule::Rule;
+use hikyaku_metadata::{Limit, QueueRecord, RuleChange, RuleKey, SourceKind, TenantState};
+use hikyaku_queue::{PutTimer, Tick, Timer, TimerCondition};
+use hikyaku_scheduler::expression::utc_text;
+use hikyaku_scheduler::schedule::Schedule;
+use hikyaku_scheduler::target::Target;
+use serde_json::json;
+use tokio::time::sleep;
+
+use crate::signers::{ALICE, BOB, Signer};
+use crate::tenant_isolation::arn_of;
+use crate::topics::fixture::{Fixture, tenant};
+
+const QUEUE: &str = "ticks";
+const MINUTE_MS: u64 = 60_000;
+const LATENESS: &str = "hikyaku_tick_lateness_seconds";
+
+/// A tenant's default bus or group, and its queue.
+struct Source<'a> {
+    fixture: &'a Fixture,
+    node: &'a Node,
+    owner: Signer,
+    record: Arc<QueueRecord>,
+}
+
+impl<'a> Source<'a> {
+    async fn create(fixture: &'a Fixture, owner: Signer, kind: SourceKind) -> Self {
+        fixture
+            .operate(owner, "CreateQueue", json!({ "QueueName": QUEUE }))
+            .await;
+        let node = &*fixture.0.node;
+        let record = node
+            .source_for_write(kind, tenant(owner), "default")
+            .await
+            .unwrap();
+        Self {
+            fixture,
+            node,
+            owner,
+            record,
+        }
+    }
+
+    fn in_seconds(&self, seconds: u64) -> u64 {
+        (self.node.clock().wall_ms() / 1_000 + seconds) * 1_000
+    }
+
+    /// Sends the time of each tick.
+    fn every_minute(&self, start_ms: u64) -> Schedule {
+        Schedule {
+            region: "us-east-1".to_owned(),
+            expression: "rate(1 minute)".to_owned(),
+            timezone: "UTC".to_owned(),
+            start_ms: Some(start_ms),
+            target: Target {
+                arn: arn_of(self.owner, QUEUE),
+                input: Some("<aws.scheduler.scheduled-time>".to_owned()),
+                ..Target::default()
+            },
+            ..Schedule::default()
+        }
+    }
+
+    fn once(&self, at_ms: u64) -> Schedule {
+        Schedule {
+            end_ms: Some(at_ms + 1),
+            ..self.every_minute(at_ms)
+        }
+    }
+
+    async fn put(&self, name: &str, schedule: &Schedule) {
+        self.put_bytes(name, schedule.start_ms.unwrap(), schedule.encode())
+            .await;
+    }
+
+    async fn put_bytes(&self, name: &str, at_ms: u64, definition: Vec<u8>) {
+        let put = PutTimer {
+            key: name.to_owned(),
+            condition: TimerCondition::Any,
+            size_bytes: 0,
+            is_enabled: true,
+            next: Some(Tick::at(at_ms)),
+            last_tick_ms: None,
+        };
+        assert_eq!(
+            self.node
+                .put_timer(&self.record, put, definition.into())
+                .await,
+            Ok(Ok(()))
+        );
+    }
+
+    async fn put_many(&self, count: usize, schedule: &Schedule) {
+        join_all((0..count).map(async |number| self.put(&number.to_string(), schedule).await))
+            .await;
+    }
+
+    async fn timer(&self, name: &str) -> Option<Timer> {
+        Some(self.node.timer(&self.record, name).await.unwrap()?.timer)
+    }
+
+    async fn drain(&self) -> Vec<String> {
+        self.fixture.drain(self.owner, QUEUE).await
+    }
+
+    async fn reason_of_delay(&self) -> String {
+        let statistics = self.node.topic_statistics(&self.record).await;
+        format!("{:?}", statistics.subscriptions[&FIRING_STATUS])
+    }
+
+    async fn sleep_until(&self, wall_ms: u64) {
+        sleep(Duration::from_millis(wall_ms - self.node.clock().wall_ms())).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ticks_are_never_early_and_the_last_one_completes_the_schedule() {
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+    let ticks = [group.in_seconds(3), group.in_seconds(63)];
+    let mut schedule = group.every_minute(ticks[0]);
+    schedule.end_ms = Some(ticks[1] + 1);
+    group.put("kept", &schedule).await;
+    schedule.deletes_after_completion = true;
+    group.put("deleted", &schedule).await;
+    for tick_ms in ticks {
+        let fired = group.node.tick_statistics().fired;
+        group.sleep_until(tick_ms - 1).await;
+        assert_eq!(group.node.tick_statistics().fired, fired);
+        group.sleep_until(tick_ms + 1_500).await;
+        assert_eq!(group.drain().await, [tick_ms; 2].map(utc_text));
+    }
+    let kept = group.timer("kept").await.unwrap();
+    assert_eq!((kept.next, kept.last_tick_ms), (None, Some(ticks[1])));
+    assert_eq!(group.timer("deleted").await, None);
+    assert_eq!(
+        fixture
+            .metric(r#"hikyaku_ticks_total{outcome="fired"}"#)
+            .await,
+        4.0
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn ticks_that_are_days_late_collapse_and_shift_no_later_one() {
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+    let next_ms = group.in_seconds(30);
+    let start_ms = next_ms - 3 * 24 * 60 * MINUTE_MS;
+    group.put("late", &group.every_minute(start_ms)).await;
+    sleep(Duration::from_secs(2)).await;
+    let mut expected = vec![utc_text(start_ms)];
+    expected.extend(
+        (1..=15)
+            .rev()
+            .map(|minutes| utc_text(next_ms - minutes * MINUTE_MS)),
+    );
+    assert_eq!(group.drain().await, expected);
+    assert_eq!(
+        group.timer("late").await.unwrap().next,
+        Some(Tick::at(next_ms))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_ticks_of_a_suspended_tenant_wait_without_counting_as_late() {
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, BOB, SourceKind::ScheduleGroup).await;
+    let at_ms = group.in_seconds(3);
+    group.put("held", &group.once(at_ms)).await;
+    fixture.set_state(BOB, TenantState::Suspended).await;
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(group.timer("held").await.unwrap().last_tick_ms, None);
+    assert_eq!(fixture.metric(LATENESS).await, 0.0);
+    fixture.set_state(BOB, TenantState::Active).await;
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(group.drain().await, [utc_text(at_ms)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_tenant_gets_its_ticks_once_it_consumes_although_schedules_fill_its_limit() {
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, BOB, SourceKind::ScheduleGroup).await;
+    let filler = "x".repeat(200);
+    fixture
+        .operate(
+            BOB,
+            "SendMessage",
+            json!({ "QueueUrl": QUEUE, "MessageBody": filler }),
+        )
+        .await;
+    let at_ms = group.in_seconds(3);
+    group.put_many(8, &group.once(at_ms)).await;
+    fixture.set_limit(BOB, Limit::StoredBytes, Some(200)).await;
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(group.node.tick_statistics().fired, 0);
+    assert_eq!(fixture.metric(LATENESS).await, 0.0);
+    assert!(
+        group
+            .reason_of_delay()
+            .await
+            .contains("limit of stored bytes")
+    );
+    assert_eq!(group.drain().await, [filler]);
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(group.drain().await, [at_ms; 8].map(utc_text));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreadable_definitions_are_postponed_and_block_no_other() {
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+    let at_ms = group.in_seconds(3);
+    let broken = (0..400).map(async |number| {
+        group
+            .put_bytes(&number.to_string(), at_ms - 1, b"?".to_vec())
+            .await
+    });
+    join_all(broken).await;
+    group.put("good", &group.once(at_ms)).await;
+    group.sleep_until(at_ms + 1_500).await;
+    assert_eq!(group.drain().await, [utc_text(at_ms)]);
+    let next = group.timer("0").await.unwrap().next.unwrap();
+    assert!(next.at_ms == at_ms - 1 && next.due_ms > at_ms, "{next:?}");
+    assert!(group.reason_of_delay().await.contains("cannot be read"));
+    assert!(group.node.tick_statistics().postponed >= 400);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_tick_of_another_tenant_overtakes_a_burst() {
+    const BURST: usize = 2_000;
+    let fixture = Fixture::start().await;
+    let busy = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+    let quiet = Source::create(&fixture, BOB, SourceKind::ScheduleGroup).await;
+    let (node, at_ms) = (busy.node, busy.in_seconds(5));
+    busy.put_many(BURST, &busy.once(at_ms)).await;
+    quiet
+        .put_bytes("one", at_ms + 1, quiet.once(at_ms).encode())
+        .await;
+    let receive = json!({ "QueueUrl": QUEUE, "WaitTimeSeconds": 20 });
+    let received = fixture.operate(BOB, "ReceiveMessage", receive).await;
+    assert_eq!(received["Messages"][0]["Body"], utc_text(at_ms));
+    let statistics = node.tick_statistics();
+    assert!(statistics.fired < BURST as u64, "{statistics:?}");
+    sleep(Duration::from_secs(3)).await;
+    let counts = json!({ "QueueUrl": QUEUE, "AttributeNames": ["All"] });
+    let counts = fixture.operate(ALICE, "GetQueueAttributes", counts).await;
+    assert_eq!(
+        counts["Attributes"]["ApproximateNumberOfMessages"],
+        BURST.to_string()
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_timer_of_a_rule_follows_its_changes() {
+    let fixture = Fixture::start().await;
+    let bus = Source::create(&fixture, ALICE, SourceKind::Bus).await;
+    let change = async |change| {
+        let key = RuleKey {
+            bus: bus.record.descriptor.id,
+            name: "rule".to_owned(),
+        };
+        bus.node.change_rule(key, change).await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        bus.timer("rule").await
+    };
+    let put = |expression: &str| RuleChange::Put {
+        definition: Rule::default().encode(),
+        schedule: Some(expression.to_owned()),
+        is_enabled: true,
+        tags: BTreeMap::new(),
+    };
+    let daily = change(put("cron(0 0 * * ? *)")).await.unwrap();
+    assert_eq!(change(put("cron(0 0 * * ? *)")).await, Some(daily));
+    let first_ms = change(put("rate(1 minute)"))
+        .await
+        .unwrap()
+        .next
+        .unwrap()
+        .at_ms;
+    assert!(first_ms < bus.in_seconds(60));
+    bus.sleep_until(first_ms + 1_500).await;
+    let fired = bus.timer("rule").await.unwrap();
+    assert_eq!(
+        (fired.last_tick_ms, fired.next),
+        (Some(first_ms), Some(Tick::at(first_ms + MINUTE_MS)))
+    );
+    assert_eq!(change(RuleChange::SetEnabled(false)).await, None);
+    assert!(change(RuleChange::SetEnabled(true)).await.is_some());
+    assert_eq!(change(RuleChange::Remove).await, None);
+
+    // A former leader's delayed put.
+    bus.put_bytes("rule", first_ms, b"orphan".to_vec()).await;
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(bus.timer("rule").await, None);
+    assert_eq!(bus.node.tick_statistics().fired, 1);
+}
