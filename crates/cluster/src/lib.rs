@@ -94,6 +94,7 @@ pub use partition::{
 pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
 pub use recovery::report::{RecordName, Rollback};
 pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};
+pub use relay::rule_targets::rule_target_id;
 pub use relay::shared::{Describe, RelaySettings, Render, TopicCounts};
 pub use router::queue_numbers::{AllQueueNumbers, QueueNumbers};
 pub use router::stored_bytes::TooManyBytes;

@@ -5,11 +5,14 @@
 //!
 //! All progress is in the cluster. This crate has no state but caches, connections and its signing key.
 
+pub mod costs;
 pub mod cpu_bound;
 mod firing;
+mod plan_cache;
 pub mod policies;
 pub mod ports;
 mod replay;
+pub mod routing;
 mod topics;
 mod webhooks;
 

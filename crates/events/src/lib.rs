@@ -12,6 +12,7 @@ pub mod bus;
 pub mod error;
 pub mod event;
 mod json;
+pub mod pattern;
 pub mod put_events;
 pub mod request;
 pub mod response;

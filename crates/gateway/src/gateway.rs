@@ -21,7 +21,7 @@ use tokio::sync::{Notify, watch};
 use crate::auth::authenticate::Access;
 use crate::config::GatewayConfig;
 use crate::limits::Limiter;
-use crate::metrics::{Metrics, MetricsSource, write_webhooks};
+use crate::metrics::{Metrics, MetricsSource, write_events, write_webhooks};
 use crate::services::ServiceId;
 use crate::startup_gate::StartupGate;
 
@@ -217,6 +217,7 @@ impl Gateway {
         let mut page = self.metrics.page(node, is_ready, connections);
         self.limiter.write_metrics(&mut page);
         write_webhooks(&mut page, &self.topics);
+        write_events(&mut page, &self.topics);
         for source in sources.iter() {
             source(&mut page);
         }

@@ -2,15 +2,17 @@
 //!
 //! An outbox item counts for its topic. Once the publisher has let go of it, by deleting the topic or ending another
 //! tenant's subscription, its destination inherits it. What counts for a deleted queue is removed within seconds.
+//! The same holds for a bus and the targets of its rules.
 
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
-use hikyaku_metadata::SubscriptionState;
+use hikyaku_metadata::{SourceKind, SubscriptionState};
 use hikyaku_queue::{Flow, QueueId};
 
 use super::handle::PartitionHandle;
 use crate::metadata::catalogue::Catalogue;
+use crate::relay::rule_targets::is_rule_target;
 
 /// The stored bytes of a queue, a topic, a buffer or a whole tenant, by where they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -91,4 +93,10 @@ pub fn is_inherited(flow: Flow, catalogue: &Catalogue) -> bool {
         && catalogue
             .subscription(flow.subscription)
             .is_none_or(|subscription| subscription.state != SubscriptionState::Confirmed)
+        && match source.source_kind() {
+            None => true,
+            Some(SourceKind::Bus) => !is_rule_target(flow.subscription, &source, catalogue),
+            // The catalogue has no schedules, so it cannot tell that none has this target any longer.
+            Some(SourceKind::ScheduleGroup) => false,
+        }
 }

@@ -284,7 +284,7 @@ impl Lane<'_> {
             .zip(published)
             .map_while(|((item, sequence), body)| {
                 let (message, body) = (self.settings.render)(item, *sequence, &body, queue)?;
-                let delay_ms = self.delay_ms(item, queue);
+                let delay_ms = message.delay_ms.or_else(|| self.delay_ms(item, queue));
                 let message = SendMessage {
                     delay_ms,
                     ..message

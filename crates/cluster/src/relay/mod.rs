@@ -10,6 +10,7 @@ pub mod admission;
 mod grace;
 mod lane;
 mod metering;
+pub mod rule_targets;
 pub mod shared;
 
 use std::collections::BTreeSet;

@@ -13,26 +13,32 @@ mod signing_key;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use hikyaku_aws::network::Network;
 use hikyaku_metadata::TenantId;
 
 use self::cpu_slots::CpuSlots;
-use self::plans::Plans;
+use self::plans::Plan;
 use self::queue_access::QueueAccess;
 use self::signer::SigningKeys;
+use crate::plan_cache::PlanCache;
 use crate::policies::PolicyCache;
 use crate::ports::Ports;
+use crate::routing::BusPlan;
 use crate::webhooks::budget::{Budget, WebhookUsage};
 use crate::webhooks::client::Client;
 use crate::webhooks::config::WebhookConfig;
 
-/// The state that all requests for topics share.
+/// The state that all requests for topics and buses share.
 pub struct Topics {
     /// The settings.
     pub config: TopicConfig,
     /// The parsed subscriptions of each topic.
-    pub plans: Plans,
+    pub plans: PlanCache<Plan>,
+    pub(crate) bus_plans: PlanCache<BusPlan>,
+    /// Events that were dropped because their bus does not exist.
+    pub events_without_bus: AtomicU64,
     /// Decides which queues accept a topic.
     pub queues: QueueAccess,
     /// Signs envelopes.
@@ -87,7 +93,9 @@ impl Topics {
     /// `any_region`: whether the resources in policies match whatever their region.
     pub fn new(config: &TopicConfig, policies: Arc<PolicyCache>, any_region: bool) -> Self {
         Self {
-            plans: Plans::default(),
+            plans: PlanCache::default(),
+            bus_plans: PlanCache::default(),
+            events_without_bus: AtomicU64::default(),
             signing_slots: CpuSlots::default(),
             filter_slots: CpuSlots::default(),
             queues: QueueAccess {

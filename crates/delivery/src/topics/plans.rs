@@ -1,8 +1,6 @@
-//! The subscriptions of topics in parsed form, cached until a topic's record changes. Each change of a subscription
-//! changes that record too.
+//! The subscriptions of a topic in parsed form.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use hikyaku_cluster::Catalogue;
 use hikyaku_metadata::{QueueRecord, SubscriptionRecord, SubscriptionState};
@@ -16,9 +14,7 @@ use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use super::queue_access::NamedQueue;
 use super::records::{attributes_of, protocol_of};
 use crate::cpu_bound;
-
-/// The estimated memory of all plans, in bytes. Beyond it the cache starts again.
-const CACHED_BYTES_MAX: usize = 64 << 20;
+use crate::plan_cache::Cacheable;
 
 /// What a topic or a subscription takes besides its filter, and the parsed filter per byte of its text.
 const ENTRY_BYTES: usize = 256;
@@ -47,44 +43,18 @@ pub struct Planned {
     pub dead_letter: Option<NamedQueue>,
 }
 
-/// The cache.
-#[derive(Default)]
-pub struct Plans(Mutex<Cached>);
-
-#[derive(Default)]
-struct Cached {
-    plans: HashMap<QueueId, Arc<Plan>>,
-    bytes: usize,
-}
-
-impl Plans {
-    /// The plan of a topic, as of this node's copy of the catalogue; `None` if the topic is deleted.
-    pub fn of(&self, catalogue: &Catalogue, topic: QueueId) -> Option<Arc<Plan>> {
-        if let Some(plan) = self.cached(catalogue, topic) {
-            return Some(plan);
-        }
-        let (record, subscriptions) = catalogue.topic_with_subscriptions(topic)?;
-        let plan = Arc::new(Plan::new(record, subscriptions));
-        let mut cached = self.lock();
-        if cached.bytes > CACHED_BYTES_MAX {
-            *cached = Cached::default();
-        }
-        cached.bytes += plan.bytes;
-        if let Some(replaced) = cached.plans.insert(topic, Arc::clone(&plan)) {
-            cached.bytes -= replaced.bytes;
-        }
-        Some(plan)
+impl Cacheable for Plan {
+    fn build(catalogue: &Catalogue, id: QueueId) -> Option<Self> {
+        let (record, subscriptions) = catalogue.topic_with_subscriptions(id)?;
+        Some(Self::new(record, subscriptions))
     }
 
-    /// The same, unless the topic's filters would have to be parsed.
-    pub fn cached(&self, catalogue: &Catalogue, topic: QueueId) -> Option<Arc<Plan>> {
-        let current = catalogue.get(topic)?;
-        let cached = self.lock().plans.get(&topic).cloned();
-        cached.filter(|plan| Arc::ptr_eq(&plan.topic, &current))
+    fn record(&self) -> &Arc<QueueRecord> {
+        &self.topic
     }
 
-    fn lock(&self) -> MutexGuard<'_, Cached> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn bytes(&self) -> usize {
+        self.bytes
     }
 }
 

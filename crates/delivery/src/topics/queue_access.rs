@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use hikyaku_aws::policy::{ConditionContext, Decision, PolicyRequest, Principal};
+use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::policy::{ConditionContext, Decision, PolicyAction, PolicyRequest, Principal};
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{QueueRecord, SubscriptionRecord, TenantId};
 use hikyaku_queue::Failure;
@@ -31,8 +32,18 @@ pub struct NamedQueue {
 /// Decides about deliveries to queues.
 pub struct QueueAccess {
     pub(super) policies: Arc<PolicyCache>,
-    pub(super) requires_policy: bool,
+    pub(crate) requires_policy: bool,
     pub(super) any_region: bool,
+}
+
+/// A delivery as policies see it.
+pub(crate) struct ServiceRequest<'a> {
+    pub principal: &'static str,
+    /// The topic, rule or schedule.
+    pub source_arn: &'a str,
+    pub action: PolicyAction,
+    pub owner: &'a AccountId,
+    pub resource: &'a str,
 }
 
 impl NamedQueue {
@@ -86,25 +97,42 @@ impl QueueAccess {
         if queue.settings.policy.is_empty() && !named.needs_policy && !self.requires_policy {
             return Ok(queue);
         }
+        let request = ServiceRequest {
+            principal: SERVICE_PRINCIPAL,
+            source_arn: topic_arn,
+            action: Action::SendMessage.in_policies(),
+            owner: &named.arn.account,
+            resource: &named.arn.to_string(),
+        };
+        match self.decide(node, &queue, &request) {
+            Decision::Allowed => Ok(queue),
+            Decision::Denied(_) | Decision::NotAllowed => Err(Failure::Denied),
+        }
+    }
+
+    /// Evaluates the policy of a queue or topic.
+    pub(crate) fn decide(
+        &self,
+        node: &Node,
+        target: &QueueRecord,
+        request: &ServiceRequest<'_>,
+    ) -> Decision {
         let context = ConditionContext {
             encrypted: true,
             now_ms: node.clock().wall_ms(),
             organisation: self.policies.organisation(),
             any_region: self.any_region,
-            resource_tags: Some(&queue.tags),
-            source_arn: Some(topic_arn),
+            resource_tags: Some(&target.tags),
+            source_arn: Some(request.source_arn),
             ..ConditionContext::default()
         };
         let request = PolicyRequest {
-            principal: &Principal::service(SERVICE_PRINCIPAL),
-            action: Action::SendMessage.in_policies(),
-            owner: &named.arn.account,
-            resource: &named.arn.to_string(),
+            principal: &Principal::service(request.principal),
+            action: request.action,
+            owner: request.owner,
+            resource: request.resource,
             context: &context,
         };
-        match request.decide(self.policies.of(&queue).as_deref(), None) {
-            Decision::Allowed => Ok(queue),
-            Decision::Denied(_) | Decision::NotAllowed => Err(Failure::Denied),
-        }
+        request.decide(self.policies.of(target).as_deref(), None)
     }
 }

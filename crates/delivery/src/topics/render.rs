@@ -1,4 +1,4 @@
-//! Turns published and replayed messages into the messages of queues, for the relay and for direct sends.
+//! Turns published, routed and replayed messages into the messages of queues, for the relay and for direct sends.
 
 use hikyaku_cluster::Outgoing;
 use hikyaku_metadata::QueueRecord;
@@ -7,6 +7,8 @@ use hikyaku_sns::publication::{Format, Publication, Recipient};
 use hikyaku_sqs::message::options::of_delivered;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::message::trace::counted_trace_bytes;
+
+use crate::routing::message::{self as routed, OVERFLOW, ROUTED};
 
 /// The format of an item whose body is a message of a queue. No [`Format`] has this byte.
 pub(crate) const QUEUE_MESSAGE: u8 = u8::MAX;
@@ -20,6 +22,17 @@ pub fn render(
 ) -> Option<(SendMessage, Vec<u8>)> {
     if item.format == QUEUE_MESSAGE {
         return Some(encode(item, &copy(item, body, queue)?, queue));
+    }
+    if matches!(item.format, ROUTED | OVERFLOW) {
+        let (stored, delay_ms) = routed::for_queue(item, body, queue.is_fifo())?;
+        let (message, body) = encode(item, &stored, queue);
+        return Some((
+            SendMessage {
+                delay_ms,
+                ..message
+            },
+            body,
+        ));
     }
     let publication = Publication::decode(body)?;
     let recipient = Recipient {

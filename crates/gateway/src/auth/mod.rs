@@ -3,4 +3,5 @@
 pub(crate) mod authenticate;
 pub(crate) mod authorise;
 mod key_users;
+pub(crate) mod targets;
 pub(crate) mod tenant;

@@ -11,6 +11,7 @@
 //! | [`quotas`] | by the action, once its values are validated | the service's quota error |
 
 pub(crate) mod connections;
+pub(crate) mod pacing;
 pub(crate) mod pre_auth_memory;
 pub(crate) mod quotas;
 mod request_rates;

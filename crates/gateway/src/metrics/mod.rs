@@ -18,7 +18,7 @@ use hikyaku_prometheus::write_metrics;
 use self::messages::MessageMetrics;
 use self::requests::RequestMetrics;
 pub(crate) use self::requests::{SUCCESS, UNKNOWN_ACTION};
-pub(crate) use self::topics::write_webhooks;
+pub(crate) use self::topics::{write_events, write_webhooks};
 use crate::action_label::ActionLabel;
 use crate::config::ShownQueue;
 use crate::limits::connections::TooManyConnections;

@@ -1,5 +1,7 @@
 //! The metrics of topics. `DescribeTopic` has the same counts by subscription.
 
+use std::sync::atomic::Ordering;
+
 use hikyaku_cluster::Node;
 use hikyaku_delivery::{Topics, WebhookUsage};
 use hikyaku_metadata::QueueRole;
@@ -43,6 +45,13 @@ pub(crate) fn write_webhooks(page: &mut String, topics: &Topics) {
         gauge hikyaku_webhook_body_bytes "Body memory held by requests to HTTP subscriptions." => total(|usage| usage.body_bytes);
         gauge hikyaku_webhook_waiting_subscriptions "HTTP subscriptions that wait for their tenant's share of requests or memory." =>
             total(|usage| usage.waiting);
+    }
+}
+
+pub(crate) fn write_events(page: &mut String, topics: &Topics) {
+    write_metrics! { page;
+        counter hikyaku_events_without_bus_total "Events that were accepted and dropped because their bus does not exist." =>
+            topics.events_without_bus.load(Ordering::Relaxed);
     }
 }
 

@@ -6,6 +6,7 @@ use hikyaku_admin_api::topics::{
 };
 use hikyaku_delivery::NamedQueue;
 use hikyaku_delivery::records::{attributes_of, protocol_of, shown_endpoint, state_name};
+use hikyaku_delivery::routing::statistics::with_forwarded;
 use hikyaku_metadata::{QueueRecord, SubscriptionRecord};
 use hikyaku_queue::SubscriptionStatus;
 use hikyaku_sns::action::Action;
@@ -30,7 +31,8 @@ pub(super) async fn describe(
     let buffer_of =
         |record: &SubscriptionRecord| catalogue.buffer_of(record).map(|it| it.descriptor.id);
     let buffers: Vec<_> = records.iter().filter_map(|it| buffer_of(it)).collect();
-    let mut statistics = node.topic_statistics(&topic).await;
+    let ids: Vec<_> = records.iter().map(|record| record.key.id).collect();
+    let mut statistics = with_forwarded(node, &topic, &ids).await;
     let buffered = match buffers.is_empty() {
         true => None,
         false => Some(node.buffer_statistics(&buffers).await),

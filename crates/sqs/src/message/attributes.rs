@@ -126,7 +126,26 @@ impl<'a> MessageAttributes<'a> {
     }
 }
 
-impl MessageAttribute<'_> {
+impl<'a> MessageAttribute<'a> {
+    /// Checks an attribute as `SendMessage` does. `binary` is in base64.
+    pub fn parse(
+        name: &'a str,
+        data_type: &'a str,
+        string: Option<&str>,
+        binary: Option<&str>,
+    ) -> Result<Self, SqsError> {
+        let given = WireAttributeValue::new(data_type, string, binary);
+        let value = match parse_attribute(name, &given)?.value {
+            AttributeValue::Text(text) => AttributeValue::Text(text.into_owned().into()),
+            AttributeValue::Binary(bytes) => AttributeValue::Binary(bytes.into_owned().into()),
+        };
+        Ok(Self {
+            name: name.into(),
+            data_type: data_type.into(),
+            value,
+        })
+    }
+
     /// The size of the name, the data type and the value, in bytes.
     pub(crate) fn size_bytes(&self) -> usize {
         self.name.len() + self.data_type.len() + self.value.as_bytes().len()

@@ -48,6 +48,23 @@ pub(crate) struct WireAttributeValue<'a> {
     binary_list_values: Option<IgnoredAny>,
 }
 
+impl<'a> WireAttributeValue<'a> {
+    pub(crate) fn new(
+        data_type: &'a str,
+        string: Option<&'a str>,
+        binary: Option<&'a str>,
+    ) -> Self {
+        let text = |text: &'a str| Text(text.into());
+        Self {
+            data_type: Some(text(data_type)),
+            string_value: string.map(text),
+            binary_value: binary.map(text),
+            string_list_values: None,
+            binary_list_values: None,
+        }
+    }
+}
+
 impl WireMessage<'_> {
     /// Refuses a request of this action for lists among its attributes, even for empty ones.
     pub(crate) fn refuse_lists(&self, action: Action) -> Result<(), SqsError> {

@@ -10,6 +10,9 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::{PublishError, draw_uuids};
+use hikyaku_delivery::costs::{
+    BYTES_PER_COPY, QUICK_TESTS, SIGNED_COST, SUBSCRIPTIONS_PER_COST, TESTS_MAX, TESTS_PER_COST,
+};
 use hikyaku_delivery::records::facts_of;
 use hikyaku_delivery::{FanOut, Plan};
 use hikyaku_queue::{self as queue, PartitionId, Publish, SendMessage, Sent};
@@ -20,24 +23,11 @@ use hikyaku_sns::publication::{Occasion, Publication};
 use hikyaku_sns::request::WireMessage;
 use hikyaku_sns::response::{FailedEntry, Published, PublishedBatch};
 use hikyaku_sqs::message::stored::MessageId;
-use tokio::time::timeout;
 
 use super::call::Call;
 use super::errors::{of_call, unavailable};
 use super::storage_quota;
-
-/// For fair shares, in units of a small request: what a signed message costs, and how many subscriptions cost one.
-const SIGNED_COST: usize = 16;
-const SUBSCRIPTIONS_PER_COST: usize = 16;
-
-/// For pacing, a copy counts once more for each so many bytes.
-const BYTES_PER_COPY: usize = 1 << 10;
-
-/// Condition tests of filters, some nanoseconds each: how many cost as much as a small request, how many may run on the
-/// runtime's own threads, and the most for one command.
-const TESTS_PER_COST: u64 = 50_000;
-const QUICK_TESTS: u64 = 50_000;
-const TESTS_MAX: u64 = 500_000_000;
+use crate::limits::pacing::pace_copies;
 
 /// The most pairs of a subscription and a message that are matched on the runtime's own threads.
 const QUICK_DELIVERIES: usize = 1_000;
@@ -228,14 +218,7 @@ async fn pace(
     };
     let copies: usize = (0..messages.len()).map(copies_of).sum();
     let copies = u32::try_from(copies).unwrap_or(u32::MAX);
-    let paced = call.node.pace_copies(plan.topic.tenant, copies);
-    let delay = paced.map_err(|_| AwsError::throttled())?;
-    if !delay.is_zero() {
-        call.turn.lapse();
-        // A graceful shutdown ends the wait.
-        Box::pin(timeout(delay, call.stopping())).await.ok();
-    }
-    Ok(())
+    pace_copies(call, plan.topic.tenant, copies).await
 }
 
 async fn match_subscriptions(

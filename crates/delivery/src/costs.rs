@@ -1,0 +1,19 @@
+//! The CPU time of publishes and events: what it counts for fair shares, and where it is spent.
+
+/// What a signed message costs, in units of a small request.
+pub const SIGNED_COST: usize = 16;
+
+/// How many subscriptions or targets cost as much as a small request.
+pub const SUBSCRIPTIONS_PER_COST: usize = 16;
+
+/// For pacing, a copy counts once more for each so many bytes.
+pub const BYTES_PER_COPY: usize = 1 << 10;
+
+/// How many condition tests of patterns, some nanoseconds each, cost as much as a small request.
+pub const TESTS_PER_COST: u64 = 50_000;
+
+/// How many may run on the runtime's own threads.
+pub const QUICK_TESTS: u64 = 50_000;
+
+/// The most for one publish or event.
+pub const TESTS_MAX: u64 = 500_000_000;

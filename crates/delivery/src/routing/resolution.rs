@@ -1,0 +1,293 @@
+//! Adds the routes of one event, target by target, and bounds their size and their cost.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use hikyaku_cluster::EMIT_BYTES_MAX;
+use hikyaku_events::arn::{DEFAULT_BUS, TargetKind};
+use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::{Destination, EmitRoute, SubscriptionId, Target};
+use hikyaku_sqs::message::attributes::MessageAttributes;
+use hikyaku_sqs::message::body::first_forbidden;
+use hikyaku_sqs::message::stored::StoredMessage;
+
+use super::access::{Address, Sender};
+use super::bodies::Bodies;
+use super::fault::Fault;
+use super::message::{ERROR_CODE, ERROR_MESSAGE, OVERFLOW, ROUTED, Recipient};
+use super::schedule::ScheduleCall;
+use super::{Origin, Routed, Routing, RoutingError};
+use crate::costs::{QUICK_TESTS, SUBSCRIPTIONS_PER_COST, TESTS_MAX, TESTS_PER_COST};
+
+/// What a target or a subscription costs besides its payload, in condition tests.
+pub(super) const TESTS_PER_ROUTE: u64 = 50;
+
+/// Reading this many bytes of a payload costs about as much as a condition test.
+pub(super) const BYTES_PER_TEST: usize = 16;
+
+/// The most copies of an event: a topic with the most subscriptions, and a bus with the most targets.
+const ROUTES_MAX: usize = 16_384;
+
+/// An event whose routes are being resolved.
+pub(super) struct Resolution<'a> {
+    pub routing: Routing<'a>,
+    pub origin: Origin<'a>,
+    pub now_ms: u64,
+    pub routed: Routed,
+    pub bodies: Bodies,
+    /// The buses that have accepted the event, and whose rules are still to be applied.
+    pub forwarded: Vec<Arc<QueueRecord>>,
+    tests: u64,
+}
+
+/// One payload for one target.
+pub(super) struct Delivery<'a> {
+    /// The key of its backlog and statistics.
+    pub id: SubscriptionId,
+    pub sender: Sender<'a>,
+    pub target: &'a Address,
+    pub dead_letter: Option<&'a Address>,
+    pub payload: &'a str,
+    pub message_group: Option<&'a str>,
+    /// `None` for a rule.
+    pub call: Option<ScheduleCall<'a>>,
+}
+
+/// Why a delivery has no route to its target.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DeliveryError {
+    /// It fails alone.
+    #[error(transparent)]
+    Target(#[from] Fault),
+    /// The whole event fails.
+    #[error(transparent)]
+    Event(#[from] RoutingError),
+}
+
+impl<'a> Resolution<'a> {
+    pub fn new(routing: Routing<'a>, origin: Origin<'a>) -> Self {
+        Self {
+            routing,
+            origin,
+            now_ms: routing.node.clock().wall_ms(),
+            routed: Routed::default(),
+            bodies: Bodies::default(),
+            forwarded: Vec::new(),
+            tests: 0,
+        }
+    }
+
+    pub fn finish(self) -> Result<Routed, RoutingError> {
+        let mut routed = self.routed;
+        (routed.emission.body_sizes, routed.bodies) = self.bodies.finish();
+        routed.cost += (self.tests / TESTS_PER_COST) as usize
+            + routed.emission.routes.len() / SUBSCRIPTIONS_PER_COST;
+        match routed.command_bytes() > EMIT_BYTES_MAX {
+            true => Err(RoutingError::TooLarge),
+            false => Ok(routed),
+        }
+    }
+
+    /// Counts work that is about to be done, and returns whether it may run on the runtime's own threads.
+    pub fn spend(&mut self, tests: u64) -> Result<bool, RoutingError> {
+        self.tests += tests;
+        let emission = &self.routed.emission;
+        if emission.routes.len().max(emission.matched.len()) > ROUTES_MAX {
+            return Err(RoutingError::TooLarge);
+        }
+        match self.tests > TESTS_MAX {
+            true => Err(RoutingError::TooExpensive),
+            false => Ok(self.tests <= QUICK_TESTS),
+        }
+    }
+
+    /// Calls `step` with each index below `steps`, which together cost `tests`.
+    pub async fn compute<T>(
+        &mut self,
+        tests: u64,
+        steps: usize,
+        step: impl FnMut(usize) -> T,
+    ) -> Result<Vec<T>, RoutingError> {
+        Ok(match self.spend(tests)? {
+            true => (0..steps).map(step).collect(),
+            false => self.routing.in_slots(steps, step).await,
+        })
+    }
+
+    /// Adds the routes of a delivery, or of its dead letter. Returns its fault, if it has one.
+    pub async fn deliver(
+        &mut self,
+        delivery: &Delivery<'_>,
+    ) -> Result<Option<Fault>, RoutingError> {
+        let result = match delivery.target.kind {
+            TargetKind::Queue => self.send_to_queue(delivery),
+            TargetKind::Topic => Box::pin(self.publish(delivery)).await,
+            TargetKind::Bus => self.forward(delivery),
+        };
+        match result {
+            Ok(()) => Ok(None),
+            Err(DeliveryError::Event(error)) => Err(error),
+            Err(DeliveryError::Target(fault)) => {
+                self.routed.has_unresolved_target = true;
+                self.fail(delivery, &fault).map(|()| Some(fault))
+            }
+        }
+    }
+
+    /// Counts a failed delivery, and adds its dead letter.
+    pub fn fail(&mut self, delivery: &Delivery<'_>, fault: &Fault) -> Result<(), RoutingError> {
+        let dead_letter = self.dead_letter_queue(delivery, ROUTED);
+        self.routed.has_unresolved_target |=
+            dead_letter.is_none() && delivery.dead_letter.is_some();
+        let mut message = self.message(delivery);
+        let mut recipient = Recipient::default();
+        if dead_letter.is_some() {
+            recipient = dead_letter_recipient(delivery);
+            let code = delivery
+                .call
+                .map_or(fault.code(), |call| call.error_code(fault));
+            let attributes = &mut recipient.dead_letter_attributes;
+            attributes.insert(ERROR_CODE.into(), code.into());
+            attributes.insert(ERROR_MESSAGE.into(), fault.to_string().into());
+        }
+        if dead_letter.is_none() || recipient.dead_letter_body.is_some() {
+            message.body = recipient.dead_letter_body.take().unwrap_or_default().into();
+        }
+        self.routed.emission.routes.push(EmitRoute {
+            source: delivery.id,
+            body: self
+                .bodies
+                .add_payload(&message, recipient.encode(delivery.id))?,
+            target: Err(fault.to_failure()),
+            dead_letter,
+        });
+        Ok(())
+    }
+
+    fn send_to_queue(&mut self, delivery: &Delivery<'_>) -> Result<(), DeliveryError> {
+        let queue = self.routing.reach(delivery.sender, delivery.target)?;
+        let mut message = self.message(delivery);
+        // The queue may be deleted, or its backlog be full, so the body has what a dead letter would need.
+        let mut recipient = delivery
+            .dead_letter
+            .map(|_| dead_letter_recipient(delivery))
+            .unwrap_or_default();
+        recipient.message_group = delivery.message_group.map(Cow::Borrowed);
+        if let Some(call) = delivery.call {
+            message.attributes = call.queue_attributes()?;
+            recipient.delay_seconds = call.delay_seconds(queue.is_fifo())?;
+        }
+        if let Some(reason) = rejection(&queue, delivery, &message) {
+            return Err(Fault::rejected(reason).into());
+        }
+        let route = EmitRoute {
+            source: delivery.id,
+            body: self
+                .bodies
+                .add_payload(&message, recipient.encode(delivery.id))?,
+            target: Ok(self.target(&queue, delivery.message_group, ROUTED)),
+            dead_letter: self.dead_letter_queue(delivery, OVERFLOW),
+        };
+        self.routed.emission.routes.push(route);
+        Ok(())
+    }
+
+    fn forward(&mut self, delivery: &Delivery<'_>) -> Result<(), DeliveryError> {
+        match self.routing.reach(delivery.sender, delivery.target) {
+            Ok(bus) if bus.is_restoring() => return Err(RoutingError::Unavailable.into()),
+            Ok(bus) => self.forwarded.push(bus),
+            // It has no record before its first rule.
+            Err(Fault::Missing) if delivery.target.name == DEFAULT_BUS => {
+                self.routed.has_unresolved_target = true
+            }
+            Err(fault) => return Err(fault.into()),
+        }
+        self.routed.emission.matched.push(delivery.id);
+        Ok(())
+    }
+
+    fn dead_letter_queue(&self, delivery: &Delivery<'_>, format: u8) -> Option<Target> {
+        let address = delivery
+            .dead_letter
+            .filter(|address| address.kind == TargetKind::Queue)?;
+        let queue = self.routing.reach(delivery.sender, address).ok()?;
+        (!queue.is_fifo()).then(|| self.target(&queue, None, format))
+    }
+
+    fn target(&self, queue: &QueueRecord, message_group: Option<&str>, format: u8) -> Target {
+        let destination = Destination {
+            queue: queue.descriptor.id,
+            partition: self.routing.node.partition_for(queue, message_group),
+        };
+        Target {
+            destination,
+            format,
+            is_buffer: false,
+        }
+    }
+
+    fn message<'m>(&self, delivery: &Delivery<'m>) -> StoredMessage<'m>
+    where
+        'a: 'm,
+    {
+        StoredMessage {
+            id: self.origin.id,
+            replay_of: None,
+            sender_id: delivery.sender.principal().into(),
+            message_group: None,
+            deduplication_id: None,
+            trace_header: self.origin.trace_header.map(Cow::Borrowed),
+            body: delivery.payload.into(),
+            attributes: MessageAttributes::default(),
+        }
+    }
+}
+
+/// What the dead letter of a delivery needs if its queue is deleted.
+fn dead_letter_recipient<'a>(delivery: &Delivery<'a>) -> Recipient<'a> {
+    if let Some(call) = delivery.call {
+        return call.dead_letter_recipient();
+    }
+    let attributes = [
+        ("RULE_ARN", delivery.sender.arn),
+        ("TARGET_ARN", delivery.target.arn.as_str()),
+    ];
+    Recipient {
+        dead_letter_attributes: attributes
+            .into_iter()
+            .map(|(name, text)| (name.into(), text.into()))
+            .collect(),
+        ..Recipient::default()
+    }
+}
+
+/// Why a queue does not take a message, if it does not.
+fn rejection(
+    queue: &QueueRecord,
+    delivery: &Delivery<'_>,
+    message: &StoredMessage<'_>,
+) -> Option<&'static str> {
+    if message.body.len() + message.attributes.size_bytes()
+        > queue.settings.max_message_bytes as usize
+    {
+        Some("the message is larger than the queue's MaximumMessageSize")
+    } else if message.body.is_empty() || first_forbidden(&message.body).is_some() {
+        Some("the message is empty, or has characters that SQS does not allow")
+    } else if delivery
+        .message_group
+        .map_or(queue.is_fifo(), |group| !is_message_group(group))
+    {
+        Some("the MessageGroupId is missing or invalid")
+    } else if queue.is_fifo()
+        && !delivery.sender.is_schedule
+        && !queue.settings.content_based_deduplication
+    {
+        Some("the FIFO queue needs ContentBasedDeduplication")
+    } else {
+        None
+    }
+}
+
+fn is_message_group(text: &str) -> bool {
+    (1..=128).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+}

@@ -1,0 +1,149 @@
+//! Replaces a target that is a topic by its subscriptions.
+
+use std::sync::Arc;
+
+use hikyaku_queue::{EmitRoute, QueueId};
+use hikyaku_sns::message::Message;
+use hikyaku_sns::publication::{Occasion, Publication};
+use hikyaku_sns::request::WireMessage;
+
+use super::RoutingError;
+use super::fault::Fault;
+use super::resolution::{Delivery, DeliveryError, Resolution, TESTS_PER_ROUTE};
+use super::schedule::ScheduleCall;
+use crate::costs::SIGNED_COST;
+use crate::records::facts_of;
+use crate::{FanOut, Plan};
+
+impl Resolution<'_> {
+    /// The target counts as delivered at once. Its copies count for their subscriptions.
+    pub(super) async fn publish(&mut self, delivery: &Delivery<'_>) -> Result<(), DeliveryError> {
+        let topic = self.routing.reach(delivery.sender, delivery.target)?;
+        if topic.is_restoring() {
+            return Err(RoutingError::Unavailable.into());
+        }
+        if topic.is_fifo() {
+            return Err(Fault::rejected("a FIFO topic cannot be a target").into());
+        }
+        let given = WireMessage {
+            message: delivery.payload,
+            ..delivery
+                .call
+                .map(ScheduleCall::publish_parameters)
+                .unwrap_or_default()
+        };
+        let message = Message::check(&given, facts_of(&topic))
+            .map_err(|error| Fault::rejected(&error.message))?;
+        let plan = self
+            .topic_plan(topic.descriptor.id)
+            .await
+            .ok_or(Fault::Missing)?;
+        let fan_out = self.fan_out(&plan, &delivery.target.arn, &message).await?;
+        self.routed.has_unresolved_target |= fan_out.has_unresolved_queue;
+        self.routed.emission.matched.push(delivery.id);
+        if fan_out
+            .subscribers
+            .iter()
+            .all(|subscriber| subscriber.routes.is_empty())
+        {
+            return Ok(());
+        }
+        let occasion = Occasion {
+            topic_arn: &delivery.target.arn,
+            base_url: self.origin.base_url,
+            timestamp_ms: self.now_ms,
+            trace_header: self.origin.trace_header,
+        };
+        let mut publication = Publication::new(self.routing.draw_id(), &message, occasion);
+        let (copies, bytes) = fan_out.copies_of(0, &publication, false);
+        let size_bytes = (bytes / copies.max(1)).max(message.size_bytes as u64) as u32;
+        if fan_out.envelopes_of(0).next().is_some() {
+            self.sign(&mut publication, &plan, &fan_out).await?;
+        }
+        let body = self
+            .bodies
+            .add_publication(publication.encode(), size_bytes)?;
+        for subscriber in fan_out.subscribers {
+            self.routed
+                .emission
+                .routes
+                .extend(subscriber.routes.into_iter().map(|route| EmitRoute {
+                    source: subscriber.id,
+                    body,
+                    target: route.target,
+                    dead_letter: route.dead_letter,
+                }));
+        }
+        Ok(())
+    }
+
+    async fn topic_plan(&self, topic: QueueId) -> Option<Arc<Plan>> {
+        let (plans, catalogue) = (&self.routing.topics.plans, self.routing.node.catalogue());
+        match plans.cached(catalogue, topic) {
+            Some(plan) => Some(plan),
+            None => self
+                .routing
+                .in_slots(1, |_| plans.of(catalogue, topic))
+                .await
+                .pop()?,
+        }
+    }
+
+    async fn fan_out(
+        &mut self,
+        plan: &Plan,
+        topic_arn: &str,
+        message: &Message<'_>,
+    ) -> Result<FanOut, RoutingError> {
+        let (node, topics, tenant) = (
+            self.routing.node,
+            self.routing.topics,
+            self.routing.source.tenant,
+        );
+        let (subscriptions, messages) = (&plan.subscriptions, [message]);
+        if self
+            .spend(plan.filter_tests(&messages) + subscriptions.len() as u64 * TESTS_PER_ROUTE)?
+        {
+            return Ok(FanOut::new(
+                node,
+                &topics.queues,
+                subscriptions,
+                topic_arn,
+                &messages,
+            ));
+        }
+        self.routing.give_up_turn();
+        Ok(FanOut::in_slots(node, topics, tenant, subscriptions, topic_arn, &messages).await)
+    }
+
+    async fn sign(
+        &mut self,
+        publication: &mut Publication<'_>,
+        plan: &Plan,
+        fan_out: &FanOut,
+    ) -> Result<(), RoutingError> {
+        let (node, topics, tenant) = (
+            self.routing.node,
+            self.routing.topics,
+            self.routing.source.tenant,
+        );
+        let base_url = topics
+            .config
+            .certificate_url
+            .as_deref()
+            .unwrap_or(self.origin.base_url);
+        let signer = topics
+            .signing_keys
+            .signer(node, base_url, plan.signs_with_sha256)
+            .await;
+        let signer = signer.map_err(|_| RoutingError::Unavailable)?;
+        let sign_all = || {
+            fan_out
+                .envelopes_of(0)
+                .for_each(|protocol| publication.sign(protocol, &signer))
+        };
+        topics.signing_slots.run_once(node, tenant, sign_all).await;
+        self.routed.cost += SIGNED_COST;
+        Ok(())
+    }
+}

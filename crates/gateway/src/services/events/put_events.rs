@@ -1,0 +1,250 @@
+//! `PutEvents`.
+//!
+//! Events are routed by this node's copy of the catalogue. If the partition knows newer rules, or if a bus or a target may
+//! have just been created or allowed, they are routed again behind a barrier. Each entry is stored for all targets or none.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use hikyaku_cluster::{CallError, PublishError, draw_uuids};
+use hikyaku_delivery::routing::{self, Origin, Routed, Routing, RoutingError};
+use hikyaku_events::arn::DEFAULT_BUS;
+use hikyaku_events::error::EventsError;
+use hikyaku_events::put_events::{Entry, EntryError, PutEventsResponse};
+use hikyaku_metadata::{QueueRecord, SourceKind};
+use hikyaku_queue::Emit;
+use hikyaku_sqs::message::body::first_forbidden;
+use hikyaku_sqs::message::stored::MessageId;
+
+use super::call::Call;
+use super::errors::{of_call, unavailable, unreadable};
+use crate::limits::pacing::pace_copies;
+use crate::limits::quotas::{self, Quota, QuotaExceeded};
+
+/// An entry on its way.
+struct Submission<'a> {
+    entry: &'a Entry,
+    id: MessageId,
+    /// Empty if the entry is invalid.
+    json: String,
+    /// Whether it has been paced and counted towards the storage limit.
+    is_admitted: bool,
+    outcome: Option<Result<(), Rejection>>,
+}
+
+#[derive(Clone)]
+enum Rejection {
+    /// Its cause is the entry or its targets.
+    Entry(EntryError),
+    /// Its cause is the cluster. If no entry is accepted it fails the request, which SDKs retry.
+    Request(EventsError),
+}
+
+pub(super) async fn run(entries: Vec<Entry>, call: &Call<'_>) -> Result<Vec<u8>, EventsError> {
+    let ids = draw_uuids(call.node.entropy(), entries.len()).map(MessageId);
+    let mut submissions: Vec<_> = entries
+        .iter()
+        .zip(ids)
+        .map(|(entry, id)| Submission::new(entry, id, call))
+        .collect();
+    for is_current in [false, true] {
+        let mut open: Vec<_> = submissions
+            .iter_mut()
+            .filter(|submission| submission.outcome.is_none())
+            .collect();
+        if open.is_empty() || (is_current && call.node.control().barrier().await.is_err()) {
+            break;
+        }
+        while let Some(first) = open.first().map(|submission| submission.entry) {
+            let name = &first.bus.name;
+            let same_bus: Vec<_> = open
+                .extract_if(.., |submission| submission.entry.bus.name == *name)
+                .collect();
+            match call
+                .node
+                .catalogue()
+                .source(SourceKind::Bus, call.tenant.id, name)
+            {
+                Some(bus) => put(&bus, same_bus, is_current, call).await,
+                None if is_current => same_bus
+                    .into_iter()
+                    .for_each(|submission| submission.discard(call)),
+                None => {}
+            }
+        }
+    }
+    respond(submissions, call)
+}
+
+/// Routes and stores the entries of one bus. Those that need a newer catalogue get no outcome.
+async fn put(
+    bus: &Arc<QueueRecord>,
+    submissions: Vec<&mut Submission<'_>>,
+    is_current: bool,
+    call: &Call<'_>,
+) {
+    call.tally.set_queue(bus);
+    let mut admitted = Vec::with_capacity(submissions.len());
+    for submission in submissions {
+        match submission.route(bus, is_current, call).await {
+            Ok(Some(routed)) => admitted.push((submission, routed)),
+            Ok(None) => {}
+            Err(rejection) => submission.outcome = Some(Err(rejection)),
+        }
+    }
+    let config = &call.topics.config;
+    for (submissions, events, bodies) in routing::commands(admitted) {
+        let emit = Emit {
+            events,
+            backlog_max: config.backlog_messages,
+            is_current,
+        };
+        let partition = call.node.partition_for(bus, None);
+        let results = call
+            .node
+            .emit(bus, partition, (emit, bodies), config.await_delivery)
+            .await;
+        for (position, submission) in submissions.into_iter().enumerate() {
+            submission.outcome = match &results {
+                Ok(results) => Some(results[position].map_err(|error| {
+                    Rejection::entry("ThrottlingException", format!("Try again later: {error}."))
+                })),
+                Err(
+                    PublishError::Outdated
+                    | PublishError::BacklogFull(_)
+                    | PublishError::Call(CallError::QueueGone),
+                ) => None,
+                Err(PublishError::Call(error)) => Some(Err(Rejection::Request(of_call(*error)))),
+            };
+        }
+    }
+}
+
+fn respond(submissions: Vec<Submission<'_>>, call: &Call<'_>) -> Result<Vec<u8>, EventsError> {
+    let has_accepted = submissions
+        .iter()
+        .any(|submission| matches!(submission.outcome, Some(Ok(()))));
+    let mut results = Vec::with_capacity(submissions.len());
+    for submission in submissions {
+        results.push(
+            match submission
+                .outcome
+                .unwrap_or_else(|| Err(Rejection::Request(unavailable())))
+            {
+                Ok(()) => {
+                    call.tally.sent(submission.entry.bytes);
+                    Ok(submission.id.to_string())
+                }
+                Err(Rejection::Request(error)) if !has_accepted => return Err(error),
+                Err(Rejection::Request(error)) => {
+                    Err(EntryError::new(error.code.shape().name, error.message))
+                }
+                Err(Rejection::Entry(error)) => Err(error),
+            },
+        );
+    }
+    for error in results.iter().filter_map(|result| result.as_ref().err()) {
+        call.metrics
+            .requests
+            .count_failed_entry(call.action.label(), error.error_code);
+    }
+    Ok(call.answer(&PutEventsResponse::of(results)))
+}
+
+impl<'a> Submission<'a> {
+    fn new(entry: &'a Entry, id: MessageId, call: &Call<'_>) -> Self {
+        let (account, now_ms) = (call.tenant.account.as_str(), call.node.clock().wall_ms());
+        let (json, outcome) = match &entry.event {
+            Ok(event) => (
+                event.to_json(&id.to_string(), account, call.region, now_ms),
+                None,
+            ),
+            Err(error) => (String::new(), Some(Err(Rejection::Entry(error.clone())))),
+        };
+        Self {
+            entry,
+            id,
+            json,
+            is_admitted: false,
+            outcome,
+        }
+    }
+
+    /// Its routes, once its tenant may add them; `None` if they need a newer catalogue.
+    async fn route(
+        &mut self,
+        bus: &QueueRecord,
+        is_current: bool,
+        call: &Call<'_>,
+    ) -> Result<Option<Routed>, Rejection> {
+        let trace_header = self.entry.trace_header.as_deref().or(call.trace_header);
+        let origin = Origin {
+            id: self.id,
+            base_url: call.base_url,
+            trace_header: trace_header.filter(|header| first_forbidden(header).is_none()),
+        };
+        let routing = Routing::new(call.node, call.topics, bus).in_turn(call.turn);
+        let routed = routing.event(&self.json, origin).await?;
+        call.tally.add_cost(routed.cost);
+        if routed.has_unresolved_target && !is_current {
+            return Ok(None);
+        }
+        let bytes = routed.stored_bytes();
+        if bytes > 0 && !std::mem::replace(&mut self.is_admitted, true) {
+            pace_copies(call, bus.tenant, routed.copies())
+                .await
+                .map_err(|error| Rejection::Request(error.into()))?;
+            for room in quotas::admit_messages(call, bus.tenant, std::iter::once(bytes)).await {
+                room?;
+            }
+        }
+        Ok(Some(routed))
+    }
+
+    /// Accepts an entry whose bus has no record, as AWS does. The default bus has none before its first rule.
+    fn discard(&mut self, call: &Call<'_>) {
+        self.outcome = Some(Ok(()));
+        let bus = &self.entry.bus.name;
+        if bus == DEFAULT_BUS {
+            return;
+        }
+        let total = call
+            .topics
+            .events_without_bus
+            .fetch_add(1, Ordering::Relaxed)
+            + 1;
+        // No client can flood the log.
+        if total <= 16 || total.is_power_of_two() {
+            tracing::warn!(tenant = %call.tenant.id, %bus, total, "dropped an event for a bus that does not exist");
+        }
+    }
+}
+
+impl Rejection {
+    fn entry(code: &'static str, message: String) -> Self {
+        Self::Entry(EntryError::new(code, message))
+    }
+}
+
+impl From<RoutingError> for Rejection {
+    fn from(error: RoutingError) -> Self {
+        match error {
+            RoutingError::Unavailable => Self::Request(unavailable()),
+            RoutingError::Unreadable => Self::Request(unreadable()),
+            RoutingError::TooLarge | RoutingError::TooExpensive => Self::entry(
+                "InvalidArgument",
+                format!("Parameter Detail is not valid. Reason: {error}."),
+            ),
+        }
+    }
+}
+
+impl From<QuotaExceeded> for Rejection {
+    fn from(exceeded: QuotaExceeded) -> Self {
+        let (QuotaExceeded::Queues(quota) | QuotaExceeded::StoredBytes(quota)) = exceeded;
+        let Quota { name, value } = quota;
+        let message =
+            format!("The account has reached its limit of stored bytes ({name} = {value}).");
+        Self::entry("LimitExceededException", message)
+    }
+}
