@@ -30,6 +30,7 @@ async fn no_role_exceeds_its_permissions_or_reaches_a_foreign_tenant() -> anyhow
     tokens::check_lifecycle(&fixture).await?;
     tokens::check_rate_limits(&fixture).await?;
     secrets::check_urls(&fixture).await?;
+    secrets::check_inputs(&fixture).await?;
     secrets::check_default_tenant(&fixture).await?;
     let after = fixture.foreign_state().await?;
     ensure!(before == after, "{before} was changed to {after}");

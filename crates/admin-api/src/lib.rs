@@ -6,12 +6,15 @@
 //!
 //! The crate is pure: no clock, randomness or I/O.
 
+pub mod attribute_table;
+pub mod buses;
 mod declaration;
 mod message;
 pub mod operations;
 mod queue_stats;
 mod registry;
 pub mod replays;
+pub mod schedules;
 mod selection;
 mod table;
 mod text_search;

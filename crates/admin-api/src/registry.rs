@@ -1,5 +1,9 @@
 //! What clients and the gateway need of the table of operations: each declaration, by request type and by name.
 
+use crate::buses::{
+    AcceptedEvent, BusDescription, Buses, CreateBus, DeleteBus, DeleteRule, DescribeBus, ListBuses,
+    PutEvent, PutRule, TestEvent, TestedEvent, UpdateBus,
+};
 use crate::declaration::{Declaration, Permission, RequestKind};
 use crate::operations::{
     BlockedGroups, LargestGroups, ListBlockedGroups, ListLargestGroups, ListQueueNumbers,
@@ -7,6 +11,10 @@ use crate::operations::{
     QueuePage, ReleaseMessages, ReleasedMessages, RemoveMessages, RemovedMessages, ResumeQueue,
 };
 use crate::replays::{CancelReplay, DescribeReplay, ReplayDescription, StartReplay};
+use crate::schedules::{
+    CreateSchedule, DeleteSchedule, DeleteScheduleGroup, DescribeSchedule, ListScheduleGroups,
+    ListSchedules, ScheduleDescription, ScheduleGroups, SchedulePage, UpdateSchedule,
+};
 use crate::topics::{
     CreateTopic, DeleteTopic, DescribeTopic, ListTopics, Publish, Published, ResourceArn,
     ResumeSubscription, Subscribe, TopicDescription, TopicPage, Unsubscribe, UpdateSubscription,

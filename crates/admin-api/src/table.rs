@@ -62,7 +62,7 @@ macro_rules! admin_operations {
             ListUsage -> Page<v1::UsageRecord>, ReadUsage, Repeatable, [], v1::usage::list;
             ListAudit -> Page<v1::AuditRecord>, ReadAudit, Repeatable, [], v1::audit::list;
         }
-        // Operations on a tenant's queues and topics. The gateway runs them, so a row has an `AuditRule` and no handler.
+        // Operations on a tenant's resources. The gateway runs them, so a row has an `AuditRule` and no handler.
         queue {
             ListQueueNumbers -> QueuePage, View, Repeatable, Buffered, [];
             PauseQueue -> (), ManageQueues, Change, Always, [QueueUrl, MessageGroupId];
@@ -86,6 +86,22 @@ macro_rules! admin_operations {
             ResumeSubscription -> (), ManageQueues, Change, Buffered, [SubscriptionArn];
             Unsubscribe -> (), ManageQueues, Change, Always, [SubscriptionArn];
             Publish -> Published, ManageQueues, Change, Buffered, [Topic, MessageGroupId];
+            ListSchedules -> SchedulePage, View, Repeatable, Buffered, [];
+            DescribeSchedule -> ScheduleDescription, View, Repeatable, Buffered, [];
+            CreateSchedule -> (), ManageQueues, Change, Buffered, [ScheduleName, Attributes, Targets];
+            UpdateSchedule -> (), ManageQueues, Change, Buffered, [ScheduleName, Attributes, Targets];
+            DeleteSchedule -> (), ManageQueues, Change, Always, [ScheduleName];
+            ListScheduleGroups -> ScheduleGroups, View, Repeatable, Buffered, [];
+            DeleteScheduleGroup -> (), ManageQueues, Change, Always, [GroupName];
+            ListBuses -> Buses, View, Repeatable, Buffered, [];
+            DescribeBus -> BusDescription, View, Repeatable, Buffered, [];
+            CreateBus -> (), ManageQueues, Change, Buffered, [BusName, Attributes];
+            UpdateBus -> (), ManageQueues, Change, Buffered, [BusName, Attributes];
+            DeleteBus -> (), ManageQueues, Change, Always, [BusName];
+            PutRule -> (), ManageQueues, Change, Buffered, [RuleName, Attributes, Targets];
+            DeleteRule -> (), ManageQueues, Change, Always, [RuleName];
+            PutEvent -> AcceptedEvent, ManageQueues, Change, Buffered, [BusName];
+            TestEvent -> TestedEvent, View, Repeatable, Buffered, [];
         }
         // The SQS actions, likewise. Receives and deletes are repeatable: the messages of a lost receive become visible
         // again, and a receipt handle deletes only its own message.

@@ -74,7 +74,7 @@ pub(crate) struct RequestContext<'a, A, G> {
 
 impl<'a> RequestContext<'a, (), ()> {
     /// The context for an action that was not known when it was made.
-    pub(crate) fn for_action<A, G>(self, action: A) -> RequestContext<'a, A, G> {
+    pub(crate) fn for_action<A, G>(&self, action: A) -> RequestContext<'a, A, G> {
         RequestContext {
             action,
             granted: None,
@@ -99,7 +99,7 @@ impl<'a> RequestContext<'a, (), ()> {
             turn: self.turn,
             connection: self.connection,
             stop: self.stop,
-            permits: self.permits,
+            permits: Mutex::default(),
         }
     }
 }

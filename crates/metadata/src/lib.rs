@@ -54,6 +54,7 @@ pub use command::event::change_rule::{ChangeRule, RuleChange};
 pub use command::event::change_source::{ChangeSource, SourceChange};
 pub use command::event::create_source::CreateSource;
 pub use command::event::error::EventError;
+pub use command::event::limits::TARGETS_PER_RULE;
 pub use command::move_task::cancel_move_task::{CancelMoveTask, CancelMoveTaskError};
 pub use command::move_task::move_task_blocked::MoveTaskBlocked;
 pub use command::move_task::move_task_reported::MoveTaskReported;

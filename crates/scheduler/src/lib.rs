@@ -9,6 +9,7 @@ pub mod action;
 pub mod arn;
 mod cron;
 mod definition;
+pub mod dry_run;
 pub mod error;
 pub mod expression;
 pub mod invocation;

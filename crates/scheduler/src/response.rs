@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::arn::{GroupArn, ScheduleArn};
+use crate::invocation::Invocation;
 use crate::schedule::Schedule;
 
 /// An entry of `ListSchedules`. A schedule whose definition is unreadable is listed too, so that it can be deleted.
@@ -58,15 +59,19 @@ pub fn description(arn: &ScheduleArn, schedule: &Schedule, is_enabled: bool) -> 
     merge(summary(arn, Some(schedule), is_enabled), members)
 }
 
-/// Adds what only operators see to a summary or a description.
+/// Adds what only operators see to a summary.
 #[must_use]
 pub fn with_ticks(
     response: Value,
+    arn: &ScheduleArn,
     schedule: Option<&Schedule>,
     next_ms: Option<u64>,
     last_ms: Option<u64>,
 ) -> Value {
+    let invocation = schedule.and_then(|schedule| Invocation::new(schedule, arn, 0).ok());
     let members = json!({
+        "DestinationArn": invocation.map(|invocation| invocation.destination_arn),
+        "DeadLetterArn": schedule.and_then(|schedule| schedule.target.dead_letter_arn.as_ref()),
         "ScheduleExpression": schedule.map(|schedule| &schedule.expression),
         "ScheduleExpressionTimezone": schedule.map(|schedule| &schedule.timezone),
         "NextTick": next_ms.map(seconds),

@@ -23,6 +23,7 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
     let redrive = json!({ "RedrivePolicy": json!({ "deadLetterTargetArn": failed, "maxReceiveCount": 9 }).to_string() });
     let id = "00000000-0000-4000-8000-000000000000";
     let (topic, subscription) = (json!({ "Name": "events" }), target.subscription_arn());
+    let event = json!({ "Name": "default", "Event": { "Source": "a", "DetailType": "a", "Detail": "{}" } });
     vec![
         ("ListTopics", VIEWERS, "", json!({})),
         ("DescribeTopic", VIEWERS, "", topic.clone()),
@@ -34,6 +35,22 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
         ("Unsubscribe", "tenant", "", json!({ "Arn": subscription })),
         ("Publish", "tenant", "", json!({ "Topic": "events", "Message": "a" })),
         ("DeleteTopic", "tenant", "", topic),
+        ("CreateSchedule", "tenant", "", json!({ "Name": "a/b", "Attributes": { "ScheduleExpression": "at(2190-01-01T00:00:00)", "Target": "orders" } })),
+        ("UpdateSchedule", "tenant", "", json!({ "Name": "a/b", "Attributes": { "State": "DISABLED" } })),
+        ("DescribeSchedule", VIEWERS, "", json!({ "Name": "a/b" })),
+        ("ListSchedules", VIEWERS, "", json!({})),
+        ("ListScheduleGroups", VIEWERS, "", json!({})),
+        ("DeleteSchedule", "tenant", "", json!({ "Name": "a/b" })),
+        ("DeleteScheduleGroup", "tenant", "", json!({ "Name": "a" })),
+        ("CreateBus", "tenant", "", json!({ "Name": "a" })),
+        ("UpdateBus", "tenant", "", json!({ "Name": "a", "Attributes": { "Description": "a" } })),
+        ("PutRule", "tenant", "", json!({ "Bus": "a", "Name": "b", "Attributes": { "EventPattern": r#"{"a":[1]}"# } })),
+        ("ListBuses", VIEWERS, "", json!({})),
+        ("DescribeBus", VIEWERS, "", json!({ "Name": "default" })),
+        ("TestEvent", VIEWERS, "", event.clone()),
+        ("PutEvent", "tenant", "", event),
+        ("DeleteRule", "tenant", "", json!({ "Bus": "a", "Name": "b" })),
+        ("DeleteBus", "tenant", "", json!({ "Name": "a" })),
         ("ListQueues", VIEWERS, "", json!({ "QueueNamePrefix": "planted" })),
         ("ListQueueNumbers", VIEWERS, "", json!({ "QueueNamePrefix": "planted" })),
         ("GetQueueUrl", VIEWERS, "send consume", json!({ "QueueName": "orders", "QueueOwnerAWSAccountId": target.id })),
@@ -78,7 +95,7 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
     ]
 }
 
-/// Whether a permitted action may still fail: it depends on the state of a move task or a replay, or needs a FIFO queue.
+/// Whether a permitted action may still fail: it depends on the state of a move task, replay or schedule, or needs a FIFO queue.
 fn may_fail(action: &str) -> bool {
     [
         "CancelMessageMoveTask",
@@ -86,6 +103,7 @@ fn may_fail(action: &str) -> bool {
         "ListBlockedGroups",
         "StartReplay",
         "CancelReplay",
+        "DescribeSchedule",
     ]
     .contains(&action)
 }

@@ -57,6 +57,32 @@ pub async fn check_urls(fixture: &Fixture) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Only the roles that can read messages see the input of a schedule.
+pub async fn check_inputs(fixture: &Fixture) -> anyhow::Result<()> {
+    let own = fixture.tenant().await?;
+    let attributes = json!({ "ScheduleExpression": "at(2190-01-01T00:00:00)", "Target": "orders", "Input": "private" });
+    let create = json!({ "Name": "a", "Attributes": attributes });
+    assert_eq!(
+        fixture
+            .sqs(ADMIN_TOKEN, &own.id, "CreateSchedule", &create)
+            .await
+            .code,
+        "Ok"
+    );
+    for (role, shown) in [
+        ("tenant", "private"),
+        ("provisioning", "****"),
+        ("read_only", "****"),
+    ] {
+        let token = fixture.token(role, &own).await?;
+        let schedule = fixture
+            .sqs(&token, &own.id, "DescribeSchedule", &json!({ "Name": "a" }))
+            .await;
+        assert_eq!(schedule.json()?["Attributes"]["Input"], shown, "{role}");
+    }
+    Ok(())
+}
+
 /// A sign-up does not get the operator's tenant.
 pub async fn check_default_tenant(fixture: &Fixture) -> anyhow::Result<()> {
     let created = fixture

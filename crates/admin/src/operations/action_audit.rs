@@ -25,6 +25,11 @@ enum Field {
     DestinationArn,
     TopicName,
     Topic,
+    ScheduleName,
+    GroupName,
+    BusName,
+    RuleName,
+    Targets,
     MessageIds,
     MessageGroupId,
     FromMs,
@@ -88,6 +93,14 @@ impl ActionAudit {
             Field::DestinationArn => target.with("destination", queue("DestinationArn")),
             Field::TopicName => target.with("topic", text("Name")),
             Field::Topic => target.with("topic", text("Topic")),
+            Field::ScheduleName => target.with("schedule", text("Name")),
+            Field::GroupName => target.with("schedule_group", text("Name")),
+            Field::BusName => target.with("bus", text("Name")),
+            Field::RuleName => target.with("bus", text("Bus")).with("rule", text("Name")),
+            Field::Targets => target
+                .with("targets", names("Targets"))
+                .with("destination", destinations(&input))
+                .with("removed_targets", names("RemoveTargets")),
             Field::MessageIds => target.with("messages", count("MessageIds")),
             Field::MessageGroupId => target.with("message_group", text("MessageGroupId")),
             Field::FromMs => target.with("from_ms", number("FromMs")),
@@ -111,6 +124,18 @@ impl ActionAudit {
     }
 }
 
+/// The destinations that a request sets on a schedule, or on the targets of a rule.
+fn destinations(input: &Value) -> Option<String> {
+    let targets = input["Targets"].as_object().into_iter().flatten();
+    let all = targets
+        .map(|(_, attributes)| attributes)
+        .chain([&input["Attributes"]]);
+    let named: Vec<_> = all
+        .filter_map(|attributes| attributes["Target"].as_str())
+        .collect();
+    (!named.is_empty()).then(|| named.join(","))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -125,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_is_audited_by_name_and_without_its_messages() {
+    fn a_resource_is_audited_by_name_and_without_its_messages() {
         let publish = json!({
             "Topic": "events", "Message": "private", "Subject": "private",
             "MessageAttributes": { "private": { "DataType": "String", "StringValue": "private" } },
@@ -133,6 +158,16 @@ mod tests {
         let arn = "arn:aws:sns:us-east-1:000000000000:events:0a-1b";
         for (action, input, expected) in [
             ("Publish", publish, "topic=events"),
+            (
+                "CreateSchedule",
+                json!({ "Name": "a/b", "Attributes": { "Input": "private", "Target": "jobs" } }),
+                "schedule=a/b attributes=Input,Target destination=jobs",
+            ),
+            (
+                "PutRule",
+                json!({ "Bus": "a", "Name": "b", "Targets": { "c": { "Input": "private", "Target": "jobs" } } }),
+                "bus=a rule=b targets=c destination=jobs",
+            ),
             (
                 "UpdateTopic",
                 json!({ "Name": "events", "Tags": { "a": "private" }, "RemoveTags": ["b"] }),

@@ -2,6 +2,7 @@
 
 use futures_util::future::BoxFuture;
 use hikyaku_admin_api::operations::QueueOperation;
+use hikyaku_admin_api::schedules::{DescribeSchedule, ScheduleDescription};
 use hikyaku_admin_api::topics::{DescribeTopic, TopicDescription};
 use hikyaku_admin_api::{Declaration, Permission};
 use hikyaku_aws::arn::Arn;
@@ -68,6 +69,8 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
     let source = call.caller.scope.and(call.caller.source);
     let hides_secrets = request.action == DescribeTopic::DECLARATION.name
         && !call.caller.role.grants(Permission::ManageQueues);
+    let hides_input = request.action == DescribeSchedule::DECLARATION.name
+        && !call.caller.role.grants(Permission::ReadMessages);
     let result = match actions
         .run(tenant, source, &request.action, &request.input)
         .await
@@ -75,6 +78,11 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
         Ok(output) if hides_secrets => {
             let redacted =
                 redact_topic(&output).map_err(|error| Status::internal(error.to_string()));
+            SqsResult::Output(redacted?.into())
+        }
+        Ok(output) if hides_input => {
+            let redacted =
+                redact_schedule(&output).map_err(|error| Status::internal(error.to_string()));
             SqsResult::Output(redacted?.into())
         }
         Ok(output) => {
@@ -115,6 +123,15 @@ fn redact_topic(description: &[u8]) -> serde_json::Result<Vec<u8>> {
         webhook.endpoint = format!("{}/{MASK}{number}", redacted(&webhook.endpoint));
     }
     serde_json::to_vec(&topic)
+}
+
+/// Masks the input of a schedule, which is the body of its messages.
+fn redact_schedule(description: &[u8]) -> serde_json::Result<Vec<u8>> {
+    let mut schedule: ScheduleDescription = serde_json::from_slice(description)?;
+    if let Some(input) = schedule.attributes.get_mut("Input") {
+        MASK.clone_into(input);
+    }
+    serde_json::to_vec(&schedule)
 }
 
 /// The lists of messages in a response, without their contents.

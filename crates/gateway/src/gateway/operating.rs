@@ -86,12 +86,12 @@ impl Gateway {
             permits: Mutex::default(),
         };
         if let Some(operation) = operation {
-            let mut call = context.for_action(hikyaku_sns::action::Action::ListTopics);
+            let mut call = context.for_action(());
             // Links in envelopes have to lead somewhere.
             if let (None, Some(own)) = (&self.config.public_url, self.own_url.get()) {
                 call.base_url = own;
             }
-            return operator::run(operation, call).await;
+            return operator::run(operation, &call).await;
         }
         let mut call: Call<'_> =
             context.for_action(Action::from_name(action).ok_or_else(|| unknown_target(action))?);

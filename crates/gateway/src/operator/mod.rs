@@ -3,9 +3,13 @@
 //! The admin port has authorised the caller's role. Queue policies do not apply, so that a `Deny` cannot keep an operator
 //! from unblocking a queue. A handler finds queues only through its [`Call`], which confines it to one tenant.
 
+mod aws_actions;
+mod buses;
 pub(crate) mod call;
+mod describe_bus;
 mod describe_topic;
 mod error;
+mod events;
 mod list_blocked_groups;
 mod list_largest_groups;
 mod list_queue_numbers;
@@ -16,6 +20,7 @@ mod release_messages;
 mod remove_messages;
 mod replays;
 mod resume_subscription;
+mod schedules;
 mod selection;
 mod topics;
 
@@ -25,6 +30,7 @@ use hikyaku_sns::error::SnsError;
 use hikyaku_sqs::error::SqsError;
 use serde::Serialize;
 
+use self::aws_actions::Operator;
 use self::call::Call;
 use crate::services::sns::call::Call as SnsCall;
 use crate::services::sqs::call::NO_OUTPUT;
@@ -35,7 +41,11 @@ trait Handler: QueueOperation {
 }
 
 /// Runs an operation, and returns its response as JSON.
-pub(crate) async fn run(request: QueueRequest, sns: SnsCall<'_>) -> Result<Vec<u8>, SqsError> {
+pub(crate) async fn run(
+    request: QueueRequest,
+    operator: &Operator<'_>,
+) -> Result<Vec<u8>, SqsError> {
+    let sns: SnsCall<'_> = operator.for_action(hikyaku_sns::action::Action::ListTopics);
     let call = &Call {
         node: sns.node,
         tenant: sns.tenant,
@@ -58,6 +68,28 @@ pub(crate) async fn run(request: QueueRequest, sns: SnsCall<'_>) -> Result<Vec<u
             .map(|()| NO_OUTPUT),
         QueueRequest::Unsubscribe(request) => of_topic(topics::unsubscribe(request, sns).await),
         QueueRequest::Publish(request) => of_topic(topics::publish(request, sns).await),
+        QueueRequest::ListScheduleGroups(_) => encode(schedules::list_groups(operator).await),
+        QueueRequest::ListSchedules(request) => encode(schedules::list(request, operator).await),
+        QueueRequest::DescribeSchedule(request) => {
+            encode(schedules::describe(request, operator).await)
+        }
+        QueueRequest::CreateSchedule(request) => encode(schedules::create(request, operator).await),
+        QueueRequest::UpdateSchedule(request) => encode(schedules::update(request, operator).await),
+        QueueRequest::DeleteSchedule(request) => encode(schedules::delete(request, operator).await),
+        QueueRequest::DeleteScheduleGroup(request) => {
+            encode(schedules::delete_group(request, operator).await)
+        }
+        QueueRequest::ListBuses(request) => encode(buses::list(request, operator).await),
+        QueueRequest::DescribeBus(request) => {
+            encode(describe_bus::describe(request, operator).await)
+        }
+        QueueRequest::CreateBus(request) => encode(buses::create(request, operator).await),
+        QueueRequest::UpdateBus(request) => encode(buses::update(request, operator).await),
+        QueueRequest::DeleteBus(request) => encode(buses::delete(request, operator).await),
+        QueueRequest::PutRule(request) => encode(buses::put_rule(request, operator).await),
+        QueueRequest::DeleteRule(request) => encode(buses::delete_rule(request, operator).await),
+        QueueRequest::PutEvent(request) => encode(events::put(request, operator).await),
+        QueueRequest::TestEvent(request) => encode(events::test(request, operator).await),
         QueueRequest::ListQueueNumbers(request) => respond(request, call).await,
         QueueRequest::PauseQueue(request) => respond(request, call).await,
         QueueRequest::ResumeQueue(request) => respond(request, call).await,
@@ -75,6 +107,10 @@ pub(crate) async fn run(request: QueueRequest, sns: SnsCall<'_>) -> Result<Vec<u
 
 async fn respond(request: impl Handler, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
     Ok(to_json(&request.handle(call).await?))
+}
+
+fn encode(result: Result<impl Serialize, SqsError>) -> Result<Vec<u8>, SqsError> {
+    result.map(|response| to_json(&response))
 }
 
 fn of_topic(result: Result<impl Serialize, SnsError>) -> Result<Vec<u8>, SqsError> {

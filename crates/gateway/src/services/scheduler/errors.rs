@@ -35,7 +35,7 @@ pub(super) fn of_change(group: &str, error: ControlError<EventError>) -> Schedul
 }
 
 /// A call of the data plane that failed.
-pub(super) fn of_call(error: CallError) -> SchedulerError {
+pub(crate) fn of_call(error: CallError) -> SchedulerError {
     let code = match error {
         // The group may have been created again. The client's retry finds out, once this node's catalogue has caught up.
         CallError::Unavailable { .. } | CallError::QueueGone => return unavailable(),

@@ -63,5 +63,8 @@ fn entry(call: &Call<'_>, group: &str, stored: &StoredTimer) -> (String, Value) 
     let arn = call.schedule_arn(group, &timer.key);
     let summary = response::summary(&arn, schedule.as_ref(), timer.is_enabled);
     let key = format!("{group}/{}", timer.key);
-    (key, for_caller(call, summary, schedule.as_ref(), timer))
+    (
+        key,
+        for_caller(call, summary, &arn, schedule.as_ref(), timer),
+    )
 }

@@ -3,7 +3,7 @@
 mod audit;
 mod authorise;
 pub(crate) mod call;
-mod errors;
+pub(crate) mod errors;
 mod groups;
 mod list_schedules;
 mod put_schedule;
@@ -15,6 +15,7 @@ use hikyaku_aws::protocol::Input;
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_cluster::{RequestClass, Work};
 use hikyaku_metadata::{QueueRecord, SourceChange};
+use hikyaku_queue::Name;
 use hikyaku_scheduler::action::Action;
 use hikyaku_scheduler::error::SchedulerError;
 use hikyaku_scheduler::request::{Operation, Request};
@@ -68,9 +69,9 @@ impl Service for Scheduler {
         Box::pin(async move {
             match audit::trail_of(&request, call).await? {
                 Some((trail, rule)) => {
-                    audited(call.node, trail, rule, execute(request, call)).await
+                    audited(call.node, trail, rule, execute(request, None, call)).await
                 }
-                None => execute(request, call).await,
+                None => execute(request, None, call).await,
             }
         })
     }
@@ -92,13 +93,22 @@ impl Service for Scheduler {
 }
 
 /// Runs an action for an operator, from a JSON object with all its members. The admin port writes the audit record.
-pub(crate) async fn operate(json: &[u8], mut call: Call<'_>) -> Result<Vec<u8>, SchedulerError> {
+/// `expected` is the version that an update must replace.
+pub(crate) async fn operate(
+    json: &[u8],
+    expected: Option<Name>,
+    mut call: Call<'_>,
+) -> Result<Vec<u8>, SchedulerError> {
     let request = Request::parse(call.action, Input::Json(json), call.accepted_regions)?;
     call.granted = authorise::authorise(&request, &call).await?;
-    execute(request, &call).await
+    execute(request, expected, &call).await
 }
 
-async fn execute(request: Request, call: &Call<'_>) -> Result<Vec<u8>, SchedulerError> {
+async fn execute(
+    request: Request,
+    expected: Option<Name>,
+    call: &Call<'_>,
+) -> Result<Vec<u8>, SchedulerError> {
     let group = request.group.as_deref().unwrap_or_default();
     if request.group.is_some() && call.action != Action::CreateScheduleGroup {
         call.check_group_exists(group)?;
@@ -114,6 +124,7 @@ async fn execute(request: Request, call: &Call<'_>) -> Result<Vec<u8>, Scheduler
                 &call.schedule_arn(group, &name),
                 *schedule,
                 is_enabled,
+                expected,
             )
             .await?
         }

@@ -1,7 +1,7 @@
 //! `CreateSchedule` and `UpdateSchedule`.
 
 use hikyaku_aws::error::AwsError;
-use hikyaku_queue::{PutTimer, Tick, Timer, TimerCondition, TimerError};
+use hikyaku_queue::{Name, PutTimer, Tick, Timer, TimerCondition, TimerError};
 use hikyaku_scheduler::action::Action;
 use hikyaku_scheduler::arn::ScheduleArn;
 use hikyaku_scheduler::error::{ErrorCode, SchedulerError};
@@ -18,11 +18,13 @@ use crate::limits::quotas::{self, QuotaExceeded};
 /// How often an update is tried while others replace the same schedule.
 const ATTEMPTS: usize = 8;
 
+/// An update is a conflict unless it replaces the `expected` version, if one is given.
 pub(super) async fn run(
     call: &Call<'_>,
     arn: &ScheduleArn,
     given: Schedule,
     is_enabled: bool,
+    expected: Option<Name>,
 ) -> Result<Value, SchedulerError> {
     let now_ms = call.node.clock().wall_ms();
     let mut schedule = Schedule {
@@ -41,6 +43,9 @@ pub(super) async fn run(
         } else {
             let stored = find(call, &arn.name).await?;
             let stored = stored.ok_or_else(|| SchedulerError::no_schedule(&arn.name))?;
+            if expected.is_some_and(|version| version != stored.timer.version) {
+                return Err(exists(&arn.name));
+            }
             schedule.created_ms =
                 Schedule::decode(&stored.definition).map_or(now_ms, |old| old.created_ms);
             Some(stored.timer)

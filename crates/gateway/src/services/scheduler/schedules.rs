@@ -25,8 +25,11 @@ pub(super) async fn get(call: &Call<'_>, arn: &ScheduleArn) -> Result<Value, Sch
     let stored = find(call, &arn.name).await?;
     let stored = stored.ok_or_else(|| SchedulerError::no_schedule(&arn.name))?;
     let schedule = Schedule::decode(&stored.definition)?;
-    let output = response::description(arn, &schedule, stored.timer.is_enabled);
-    Ok(for_caller(call, output, Some(&schedule), &stored.timer))
+    Ok(response::description(
+        arn,
+        &schedule,
+        stored.timer.is_enabled,
+    ))
 }
 
 pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<Value, SchedulerError> {
@@ -41,6 +44,7 @@ pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<Value, Schedul
 pub(super) fn for_caller(
     call: &Call<'_>,
     output: Value,
+    arn: &ScheduleArn,
     schedule: Option<&Schedule>,
     timer: &Timer,
 ) -> Value {
@@ -51,5 +55,5 @@ pub(super) fn for_caller(
         .next
         .filter(|_| timer.is_enabled)
         .map(|tick| tick.at_ms);
-    response::with_ticks(output, schedule, next_ms, timer.last_tick_ms)
+    response::with_ticks(output, arn, schedule, next_ms, timer.last_tick_ms)
 }

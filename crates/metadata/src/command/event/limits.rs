@@ -13,7 +13,8 @@ use crate::state::rule_totals::charged_bytes;
 
 /// As at AWS. Together they bound the routes of one event.
 const RULES_PER_BUS: u64 = 300;
-const TARGETS_PER_RULE: u64 = 5;
+/// The most targets of a rule.
+pub const TARGETS_PER_RULE: u64 = 5;
 
 /// The size of a tenant's rules, in bytes. Every process holds them in memory.
 const BYTES_PER_TENANT: u64 = 32 << 20;

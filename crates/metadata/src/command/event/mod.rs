@@ -4,4 +4,4 @@ pub(crate) mod change_rule;
 pub(crate) mod change_source;
 pub(crate) mod create_source;
 pub(crate) mod error;
-mod limits;
+pub(crate) mod limits;

@@ -1,0 +1,240 @@
+//! The admin operations that list and change buses and rules.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use hikyaku_admin_api::attribute_table::{AttributeTable, Attributes, TARGET};
+use hikyaku_admin_api::buses::{
+    BusSummary, Buses, CreateBus, DeleteBus, DeleteRule, ListBuses, PutRule, UpdateBus,
+};
+use hikyaku_aws::protocol::Input;
+use hikyaku_events::action::Action;
+use hikyaku_events::error::EventsError;
+use hikyaku_events::request::Request;
+use hikyaku_events::rule::Rule;
+use hikyaku_events::target::Target;
+use hikyaku_metadata::{QueueRecord, RuleRecord, SourceKind, TARGETS_PER_RULE};
+use hikyaku_sqs::error::{ErrorCode, SqsError};
+use serde_json::{Value, json};
+
+use super::aws_actions::{Operator, items, of_events, text, unreadable};
+
+/// The response of `DescribeEventBus`, and the bus's record. The default bus has none before its first write.
+pub(super) async fn find(
+    call: &Operator<'_>,
+    name: &str,
+) -> Result<(Value, Option<Arc<QueueRecord>>), SqsError> {
+    let bus = call
+        .events(Action::DescribeEventBus, &json!({ "Name": name }))
+        .await?;
+    let record = record_of(call, &bus);
+    Ok((bus, record))
+}
+
+fn record_of(call: &Operator<'_>, bus: &Value) -> Option<Arc<QueueRecord>> {
+    call.node
+        .catalogue()
+        .source(SourceKind::Bus, call.tenant.id, bus["Name"].as_str()?)
+}
+
+pub(super) fn rules_of(call: &Operator<'_>, bus: &QueueRecord) -> Vec<Arc<RuleRecord>> {
+    let found = call.node.catalogue().bus_with_rules(bus.descriptor.id);
+    found.map(|(_, rules)| rules).unwrap_or_default()
+}
+
+async fn find_rule(
+    call: &Operator<'_>,
+    bus: &str,
+    name: &str,
+) -> Result<Option<Arc<RuleRecord>>, SqsError> {
+    let (_, bus) = find(call, bus).await?;
+    Ok(bus.and_then(|bus| call.node.catalogue().rule(bus.descriptor.id, name)))
+}
+
+pub(super) fn rule_attributes(
+    call: &Operator<'_>,
+    record: &RuleRecord,
+) -> Result<Attributes, SqsError> {
+    let rule = Rule::decode(&record.definition).ok_or_else(unreadable)?;
+    let mut members = json!(rule);
+    members["State"] = rule.state(record.is_enabled).into();
+    if let Some(schedule) = &record.schedule {
+        members["ScheduleExpression"] = schedule.expression.as_str().into();
+    }
+    Ok(AttributeTable::RULE.attributes(&members, &call.home()))
+}
+
+pub(super) fn target_attributes(call: &Operator<'_>, stored: &str) -> Result<Attributes, SqsError> {
+    let target = Target::decode(stored).ok_or_else(unreadable)?;
+    Ok(AttributeTable::TARGET.attributes(&json!(target), &call.home()))
+}
+
+pub(super) async fn list(request: ListBuses, call: &Operator<'_>) -> Result<Buses, SqsError> {
+    let (mut buses, mut input) = (Vec::new(), json!({}));
+    loop {
+        let mut page = call.events(Action::ListEventBuses, &input).await?;
+        buses.extend(items(&page["EventBuses"]).map(|bus| BusSummary {
+            name: text(&bus["Name"]),
+            arn: text(&bus["Arn"]),
+            rules: record_of(call, bus).map_or(0, |record| rules_of(call, &record).len() as u64),
+        }));
+        input["NextToken"] = page["NextToken"].take();
+        if input["NextToken"].is_null() {
+            buses.retain(|bus| bus.name.starts_with(&request.prefix));
+            return Ok(Buses {
+                buses,
+                home: call.home(),
+            });
+        }
+    }
+}
+
+pub(super) async fn create(request: CreateBus, call: &Operator<'_>) -> Result<(), SqsError> {
+    let mut input = call.members(AttributeTable::BUS, &request.attributes)?;
+    input["Name"] = request.name.as_str().into();
+    let Err(error) = call.events(Action::CreateEventBus, &input).await else {
+        return Ok(());
+    };
+    match find(call, &request.name).await {
+        Ok((existing, _)) if call.is_same(AttributeTable::BUS, &existing, &input) => Ok(()),
+        Ok(_) | Err(_) => Err(error),
+    }
+}
+
+pub(super) async fn update(request: UpdateBus, call: &Operator<'_>) -> Result<(), SqsError> {
+    let (bus, _) = find(call, &request.name).await?;
+    let mut attributes = AttributeTable::BUS.attributes(&bus, &call.home());
+    attributes.extend(request.attributes);
+    let mut input = call.members(AttributeTable::BUS, &attributes)?;
+    input["Name"] = request.name.into();
+    call.events(Action::UpdateEventBus, &input).await.map(drop)
+}
+
+pub(super) async fn delete(request: DeleteBus, call: &Operator<'_>) -> Result<(), SqsError> {
+    find(call, &request.name).await?;
+    call.events(Action::DeleteEventBus, &json!({ "Name": request.name }))
+        .await
+        .map(drop)
+}
+
+/// Takes up to three actions, which are all validated before the first.
+pub(super) async fn put_rule(request: PutRule, call: &Operator<'_>) -> Result<(), SqsError> {
+    let record = find_rule(call, &request.bus, &request.name).await?;
+    if record.is_none() && request.attributes.is_empty() {
+        return Err(of_events(EventsError::no_rule(&request.name, &request.bus)));
+    }
+    let mut steps = Vec::from_iter(rule_step(&request, record.as_deref(), call)?);
+    steps.extend(target_steps(&request, record.as_deref(), call)?);
+    for (action, input) in &mut steps {
+        input["EventBusName"] = request.bus.as_str().into();
+        Request::parse(*action, Input::Json(input.to_string().as_bytes()), None)
+            .map_err(of_events)?;
+    }
+    let stored = record.and_then(|record| Rule::decode(&record.definition));
+    let writer = stored
+        .as_ref()
+        .map(|rule| call.as_writer(&rule.region, &rule.base_url));
+    for (action, input) in &steps {
+        writer
+            .as_ref()
+            .unwrap_or(call)
+            .events(*action, input)
+            .await?;
+    }
+    Ok(())
+}
+
+fn rule_step(
+    request: &PutRule,
+    record: Option<&RuleRecord>,
+    call: &Operator<'_>,
+) -> Result<Option<(Action, Value)>, SqsError> {
+    let state = request.attributes.get("State").map(String::as_str);
+    // A change of the state alone does not overwrite a concurrent change of the definition.
+    let (action, mut input) = match (request.attributes.len(), state) {
+        (0, _) => return Ok(None),
+        (1, Some("DISABLED")) => (Action::DisableRule, json!({})),
+        (1, Some("ENABLED")) => (Action::EnableRule, json!({})),
+        _ => {
+            let current = record.map(|record| rule_attributes(call, record));
+            let mut attributes = current.transpose()?.unwrap_or_default();
+            attributes.extend(request.attributes.clone());
+            (
+                Action::PutRule,
+                call.members(AttributeTable::RULE, &attributes)?,
+            )
+        }
+    };
+    input["Name"] = request.name.as_str().into();
+    Ok(Some((action, input)))
+}
+
+fn target_steps(
+    request: &PutRule,
+    record: Option<&RuleRecord>,
+    call: &Operator<'_>,
+) -> Result<Vec<(Action, Value)>, SqsError> {
+    let stored = |id: &str| record.and_then(|record| record.targets.get(id));
+    if let Some(id) = request
+        .remove_targets
+        .iter()
+        .find(|id| stored(id).is_none())
+    {
+        let message = format!("Rule {} has no target {id}.", request.name);
+        return Err(SqsError::new(ErrorCode::ResourceNotFound, message));
+    }
+    let (mut steps, mut targets) = (Vec::new(), Vec::new());
+    for (id, changes) in &request.targets {
+        let mut attributes = match stored(id) {
+            Some(stored) => target_attributes(call, stored)?,
+            None => Attributes::from([(TARGET.to_owned(), id.clone())]),
+        };
+        attributes.extend(changes.clone());
+        let mut target = call.members(AttributeTable::TARGET, &attributes)?;
+        target["Id"] = id.as_str().into();
+        targets.push(target);
+    }
+    if !targets.is_empty() {
+        steps.push((
+            Action::PutTargets,
+            json!({ "Rule": request.name, "Targets": targets }),
+        ));
+    }
+    if !request.remove_targets.is_empty() {
+        steps.push((
+            Action::RemoveTargets,
+            json!({ "Rule": request.name, "Ids": request.remove_targets }),
+        ));
+    }
+    // Events are lost between a removal and its replacement, so removals come first only to make room.
+    let added = request
+        .targets
+        .keys()
+        .filter(|id| stored(id).is_none())
+        .count();
+    let peak = (added + record.map_or(0, |record| record.targets.len())) as u64;
+    if peak > TARGETS_PER_RULE + BTreeSet::from_iter(&request.remove_targets).len() as u64 {
+        let message = format!("A rule has at most {TARGETS_PER_RULE} targets.");
+        return Err(SqsError::new(ErrorCode::OverLimit, message));
+    }
+    if peak > TARGETS_PER_RULE {
+        steps.reverse();
+    }
+    Ok(steps)
+}
+
+pub(super) async fn delete_rule(request: DeleteRule, call: &Operator<'_>) -> Result<(), SqsError> {
+    let DeleteRule { bus, name } = request;
+    let rule = find_rule(call, &bus, &name).await?;
+    let rule = rule.ok_or_else(|| of_events(EventsError::no_rule(&name, &bus)))?;
+    if !rule.targets.is_empty() {
+        let input = json!({ "EventBusName": bus, "Rule": name, "Ids": Vec::from_iter(rule.targets.keys()) });
+        call.events(Action::RemoveTargets, &input).await?;
+    }
+    call.events(
+        Action::DeleteRule,
+        &json!({ "EventBusName": bus, "Name": name }),
+    )
+    .await
+    .map(drop)
+}

@@ -1,0 +1,106 @@
+//! `DescribeBus`: a bus with its rules, and why their events do not arrive.
+
+use futures_util::future::join_all;
+use hikyaku_admin_api::attribute_table::AttributeTable;
+use hikyaku_admin_api::buses::{
+    BusDescription, Deliveries, DescribeBus, RuleDescription, TargetDescription,
+};
+use hikyaku_admin_api::topics::DeliveryError;
+use hikyaku_delivery::routing::statistics::{self, RuleStatistics};
+use hikyaku_metadata::{QueueRecord, RuleRecord};
+use hikyaku_queue::SubscriptionStatus;
+use hikyaku_sqs::error::SqsError;
+
+use super::aws_actions::{Operator, text};
+use super::buses::{find, rule_attributes, rules_of, target_attributes};
+
+pub(super) async fn describe(
+    request: DescribeBus,
+    call: &Operator<'_>,
+) -> Result<BusDescription, SqsError> {
+    let (members, record) = find(call, &request.name).await?;
+    let mut bus = BusDescription {
+        name: text(&members["Name"]),
+        arn: text(&members["Arn"]),
+        attributes: AttributeTable::BUS.attributes(&members, &call.home()),
+        complete: true,
+        ..BusDescription::default()
+    };
+    let Some(record) = record else {
+        return Ok(bus);
+    };
+    let mut statistics = statistics::of_bus(call.node, &record).await;
+    for rule in rules_of(call, &record) {
+        let counts = statistics.rules.remove(&rule.key.name).unwrap_or_default();
+        bus.rules.push(describe_rule(call, &rule, counts)?);
+        // The rules of a bus may have megabytes.
+        tokio::task::yield_now().await;
+    }
+    let ticks = join_all(
+        bus.rules
+            .iter_mut()
+            .map(|rule| add_ticks(call, &record, rule)),
+    )
+    .await;
+    bus.events = statistics.events;
+    bus.complete = statistics.is_complete && !ticks.contains(&false);
+    Ok(bus)
+}
+
+fn describe_rule(
+    call: &Operator<'_>,
+    rule: &RuleRecord,
+    mut counts: RuleStatistics,
+) -> Result<RuleDescription, SqsError> {
+    let mut targets = Vec::new();
+    for (id, stored) in &rule.targets {
+        targets.push(TargetDescription {
+            id: id.clone(),
+            attributes: target_attributes(call, stored)?,
+            deliveries: counts
+                .targets
+                .remove(id)
+                .map(deliveries)
+                .unwrap_or_default(),
+        });
+    }
+    Ok(RuleDescription {
+        name: rule.key.name.clone(),
+        attributes: rule_attributes(call, rule)?,
+        matched: counts.matched,
+        targets,
+        ..RuleDescription::default()
+    })
+}
+
+/// Reads the ticks of a scheduled rule. Returns `false` if its partition is unavailable.
+async fn add_ticks(call: &Operator<'_>, bus: &QueueRecord, rule: &mut RuleDescription) -> bool {
+    if !rule.attributes.contains_key("ScheduleExpression") {
+        return true;
+    }
+    let stored = call.node.timer(bus, &rule.name).await;
+    if let Ok(Some(stored)) = &stored {
+        rule.next_tick = stored
+            .timer
+            .next
+            .filter(|_| stored.timer.is_enabled)
+            .map(|tick| tick.at_ms);
+        rule.last_tick = stored.timer.last_tick_ms;
+    }
+    stored.is_ok()
+}
+
+pub(super) fn deliveries(status: SubscriptionStatus) -> Deliveries {
+    Deliveries {
+        delivered: status.counts.delivered,
+        failed: status.counts.denied + status.counts.failed,
+        dead_lettered: status.counts.dead_lettered,
+        backlog: status.waiting,
+        last_error: status
+            .last_failure
+            .map(|(timestamp, failure)| DeliveryError {
+                timestamp,
+                message: statistics::describe(&failure),
+            }),
+    }
+}
