@@ -55,11 +55,15 @@ enum Command {
     Queue(commands::queue::Queue),
     /// List, create, configure and delete topics, and manage their subscriptions.
     Topic(commands::topic::Topic),
+    /// List, create, configure and delete schedules, and preview their ticks.
+    Schedule(commands::schedule::Schedule),
+    /// Manage event buses with their rules and targets, and test or send events.
+    Bus(commands::bus::Bus),
     /// Monitor the depth and message rates of active queues.
     Top(commands::queue::top::Top),
-    /// Create and update queues and topics to match a TOML file.
+    /// Create and update queues, topics, buses and schedules to match a TOML file.
     Apply(commands::apply::Apply),
-    /// Print queue and topic definitions as a TOML file for `apply`.
+    /// Print queues, topics, buses and recurring schedules as a TOML file for `apply`.
     Export(commands::apply::export::Export),
     /// Send a message to a queue and print its id.
     Send(commands::message::send::Send),
@@ -164,6 +168,8 @@ fn main() -> ExitCode {
         Command::Cluster(cluster) => cluster.run(),
         Command::Queue(queue) => queue.run(),
         Command::Topic(topic) => topic.run(),
+        Command::Schedule(schedule) => schedule.run(),
+        Command::Bus(bus) => bus.run(),
         Command::Top(top) => top.run(),
         Command::Apply(apply) => apply.run(),
         Command::Export(export) => export.run(),

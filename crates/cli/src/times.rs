@@ -60,10 +60,15 @@ impl Time {
 
     /// The time, with a duration counted forwards from now.
     pub fn future(self) -> String {
-        time::format(match self {
+        time::format(self.future_ms())
+    }
+
+    /// The same, in ms since the epoch.
+    pub fn future_ms(self) -> u64 {
+        match self {
             Self::Absolute(at_ms) => at_ms,
             Self::Relative(seconds) => (now_seconds() + seconds) * 1_000,
-        })
+        }
     }
 }
 

@@ -1,5 +1,7 @@
-//! Definitions of queues, topics and subscriptions, as files and flags give them.
+//! Definitions of queues, topics, buses and schedules, as files and flags give them.
 
+pub mod event_file;
+pub mod event_rules;
 pub mod file_entry;
 pub mod home;
 pub mod queue_file;

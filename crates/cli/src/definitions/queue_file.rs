@@ -1,18 +1,22 @@
-//! The queues file: TOML with a table for each queue and topic, and attributes as SQS and SNS name them.
+//! The queues file: TOML with a table for each queue, topic, bus and schedule, and attributes as AWS names them.
 //!
 //! Names and values are validated here with the server's own parsers. Rules that depend on existing queues are checked
 //! when the changes are planned.
 
+use super::event_file::{
+    BUS_LEVELS, BUS_PREFIX, Definition, SCHEDULE_LEVELS, SCHEDULE_PREFIX, nested_lines,
+};
 use super::file_entry::{
     DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Problem, TAGS, parse_target, tag_texts, text,
     unknown_attribute,
 };
 use super::home::{Home, ORIGIN};
 use super::topic_file::{
-    SUBSCRIPTIONS, TOPIC_PREFIX, WantedTopic, parse_topic, subject, subscription_key,
+    SUBSCRIPTIONS, TOPIC_PREFIX, WantedTopic, kind_and_name, parse_topic, subject, subscription_key,
 };
 use crate::output::escape;
 use anyhow::{Context, anyhow, bail, ensure};
+use hikyaku_admin_api::schedules::{join_name, split_name};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
 use hikyaku_sqs::queue_attributes::redrive::MAX_RECEIVE_COUNT as RECEIVES_MAX;
@@ -40,6 +44,8 @@ pub const KEEP_OTHER_TOPICS: &str = "export:keep-other-topics";
 pub struct QueueFile {
     pub queues: Queues,
     pub topics: BTreeMap<String, WantedTopic>,
+    pub buses: BTreeMap<String, Definition>,
+    pub schedules: BTreeMap<String, Definition>,
     /// The region and account that its policies were written for, if they are to be rewritten.
     pub origin: Option<Home>,
     keeps_other_topics: bool,
@@ -67,6 +73,11 @@ impl QueueFile {
     /// Whether `--delete-others` deletes the topics and subscriptions that it omits.
     pub fn declares_all_topics(&self) -> bool {
         !self.topics.is_empty() && !self.keeps_other_topics
+    }
+
+    /// Whether it has a table of this name.
+    pub fn declares(&self, table: &str) -> bool {
+        self.lines.contains_key(table)
     }
 
     /// Reads a file, or standard input for `-`.
@@ -118,7 +129,7 @@ impl QueueFile {
                     "{source}, line {line}: {name} is not a queue: each queue is a table, [{name}]"
                 );
             };
-            if name.starts_with(TOPIC_PREFIX) {
+            if kind_and_name(&name).0 != "queue" {
                 declared.push((name, table, item, line));
                 continue;
             }
@@ -152,6 +163,23 @@ impl QueueFile {
                 lines.extend(subscription_lines(item, line_of));
                 let wanted = parse_topic(topic, table, &mut problems);
                 file.topics.insert(topic.to_owned(), wanted);
+                file.lines.insert(name, lines);
+                continue;
+            }
+            if let Some(bus) = name.strip_prefix(BUS_PREFIX) {
+                lines.extend(nested_lines("", item, &line_of));
+                let wanted = Definition::parse(&name, "", table, BUS_LEVELS, &mut problems);
+                file.buses.insert(bus.to_owned(), wanted);
+                file.lines.insert(name, lines);
+                continue;
+            }
+            if let Some((group, schedule)) = name.strip_prefix(SCHEDULE_PREFIX).map(split_name) {
+                let schedule = join_name(group, schedule);
+                let name = format!("{SCHEDULE_PREFIX}{schedule}");
+                let wanted = Definition::parse(&name, "", table, SCHEDULE_LEVELS, &mut problems);
+                if file.schedules.insert(schedule, wanted).is_some() {
+                    problems.push(Problem::new(&name, "", "the schedule is declared twice"));
+                }
                 file.lines.insert(name, lines);
                 continue;
             }

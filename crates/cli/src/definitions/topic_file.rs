@@ -32,12 +32,18 @@ pub fn table_name(topic: &str) -> String {
     format!("{TOPIC_PREFIX}{topic}")
 }
 
-/// The queue or topic of a table, as messages name it.
-pub fn subject(table: &str) -> String {
-    match table.strip_prefix(TOPIC_PREFIX) {
-        Some(topic) => format!("topic {topic}"),
-        None => format!("queue {table}"),
+/// What a table declares, such as `topic`, and its name.
+pub fn kind_and_name(table: &str) -> (&str, &str) {
+    match table.split_once(':') {
+        Some((kind @ ("topic" | "bus" | "schedule"), name)) => (kind, name),
+        Some(_) | None => ("queue", table),
     }
+}
+
+/// What a table declares, as messages name it.
+pub fn subject(table: &str) -> String {
+    let (kind, name) = kind_and_name(table);
+    format!("{kind} {name}")
 }
 
 /// How errors and plans name a key of a subscription; the subscription itself if the key is empty.

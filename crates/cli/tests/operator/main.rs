@@ -6,11 +6,13 @@
 )]
 
 mod apply;
+mod apply_events;
 mod apply_topics;
 mod connection;
 mod contexts;
 mod dev;
 mod doctor;
+mod events;
 mod fake;
 mod messages;
 mod options;

@@ -23,7 +23,7 @@ pub fn line(server: &Server, line: &str) -> String {
 
 /// Repeats a command until its output contains a text: counts and audit records appear shortly after their cause.
 #[track_caller]
-fn eventually(server: &Server, command: &str, expected: &str) -> String {
+pub fn eventually(server: &Server, command: &str, expected: &str) -> String {
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
         let shown = line(server, command);

@@ -1,7 +1,7 @@
 //! Executes a plan.
 //!
-//! Queues and their redrive allow policies come before the redrive policies that depend on them, and topics follow.
-//! Deletions come last, so that a failed update deletes nothing.
+//! Queues and their redrive allow policies come before the redrive policies that depend on them, then topics, buses and
+//! schedules. Deletions come last, so that a failed update deletes nothing.
 
 use super::diff::{QueueDiff, Redrive};
 use super::plan::Plan;
@@ -51,6 +51,17 @@ pub async fn execute(sqs: &mut impl Sqs, file: &QueueFile, plan: &Plan) -> anyho
         update_topic(sqs, diff)
             .await
             .with_context(|| stopped(&diff.table))?;
+    }
+    let events = &plan.events;
+    for step in events
+        .creations
+        .iter()
+        .chain(&events.updates)
+        .chain(&events.deletions)
+    {
+        sqs.call(step.operation, &step.request)
+            .await
+            .with_context(|| stopped(&step.table))?;
     }
     for (arn, change) in &plan.topics.unsubscribed {
         let request = Unsubscribe { arn: arn.clone() };

@@ -1,5 +1,6 @@
-//! `hikyaku export`: writes the queues and topics of a tenant as a file that `apply` reads.
+//! `hikyaku export`: writes the queues, topics, buses and schedules of a tenant as a file that `apply` reads.
 
+use super::event_state::{all_buses, read_bus, read_schedule, visit_schedules};
 use super::public_api::PublicApi;
 use super::state::{QueueState, Sqs, list_names, read_tags};
 use super::topic_state::{all_topics, read_topic};
@@ -7,6 +8,10 @@ use crate::commands::block_on;
 use crate::connection::TenantArgs;
 use crate::connection::endpoint::{SnsRejection, is_missing_queue};
 use crate::connection::sqs::TenantQueues;
+use crate::definitions::event_file::{
+    BUS_LEVELS, BUS_PREFIX, Definition, Level, SCHEDULE_LEVELS, SCHEDULE_PREFIX,
+};
+use crate::definitions::event_rules::is_recurring;
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings, TAGS};
 use crate::definitions::home::{Home, ORIGIN};
 use crate::definitions::queue_file::KEEP_OTHER_TOPICS;
@@ -16,6 +21,7 @@ use crate::output::{escape, note};
 use anyhow::{Context, ensure};
 use clap::Args;
 use hikyaku_admin_api::topics::TopicDescription;
+use hikyaku_events::arn::DEFAULT_BUS;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
 use std::collections::BTreeMap;
@@ -86,6 +92,7 @@ pub async fn export(sqs: &mut impl Sqs) -> anyhow::Result<String> {
             topic => tables.extend(topic?.iter().flat_map(topic_tables)),
         }
     }
+    tables.extend(event_tables(sqs).await?);
     let file = tables.join("\n");
     match home.filter(|home| !sqs.is_admin() && home.occurs_in(&file)) {
         Some(home) => Ok(format!("{} = \"{home}\"\n\n{file}", key(ORIGIN))),
@@ -134,6 +141,56 @@ fn topic_tables(topic: &TopicDescription) -> Vec<String> {
             "[{header}.{SUBSCRIPTIONS}.{}]\n{attributes}",
             key(&endpoint)
         ));
+    }
+    tables
+}
+
+/// The tables of the buses and of the recurring schedules. The default bus has one only if it is used.
+async fn event_tables(sqs: &mut impl Sqs) -> anyhow::Result<Vec<String>> {
+    let (mut tables, mut schedules) = (Vec::new(), Vec::new());
+    let Some(existing) = all_buses(sqs).await? else {
+        return Ok(tables);
+    };
+    for name in existing.buses.into_iter().map(|bus| bus.name) {
+        if let Some(bus) = read_bus(sqs, &name).await?
+            && !(name == DEFAULT_BUS && bus.attributes.is_empty() && bus.children.is_empty())
+        {
+            tables.extend(nested_tables(
+                &key(&format!("{BUS_PREFIX}{name}")),
+                &bus,
+                BUS_LEVELS,
+            ));
+        }
+    }
+    visit_schedules(sqs, "", |schedule| {
+        schedules.extend(is_recurring(&schedule).then_some(schedule.name));
+    })
+    .await?;
+    for name in schedules {
+        if let Some(schedule) = read_schedule(sqs, &name).await? {
+            tables.extend(nested_tables(
+                &key(&format!("{SCHEDULE_PREFIX}{name}")),
+                &schedule,
+                SCHEDULE_LEVELS,
+            ));
+        }
+    }
+    Ok(tables)
+}
+
+fn nested_tables(header: &str, definition: &Definition, levels: &[Level]) -> Vec<String> {
+    let mut tables = vec![format!(
+        "[{header}]\n{}",
+        attribute_lines(&definition.attributes)
+    )];
+    if let [(_, Some(children_key)), below @ ..] = levels {
+        for (name, child) in &definition.children {
+            tables.extend(nested_tables(
+                &format!("{header}.{children_key}.{}", key(name)),
+                child,
+                below,
+            ));
+        }
     }
     tables
 }

@@ -1,6 +1,9 @@
 //! `hikyaku apply`: makes the queues and topics of a tenant match a file. The whole file is validated before the first change.
 
 mod diff;
+mod event_diff;
+pub mod event_plan;
+pub mod event_state;
 mod execute;
 pub mod export;
 mod origin;
@@ -19,7 +22,7 @@ use crate::connection::TenantArgs;
 use crate::connection::admin::RefusedAction;
 use crate::connection::sqs::TenantQueues;
 use crate::definitions::queue_file::QueueFile;
-use crate::definitions::topic_file::{TOPIC_PREFIX, subject};
+use crate::definitions::topic_file::{kind_and_name, subject};
 use crate::output::table::Table;
 use crate::output::{escape, is_interactive, note, prompt};
 use anyhow::ensure;
@@ -42,7 +45,7 @@ pub struct Apply {
     #[command(flatten)]
     args: TenantArgs,
 
-    /// TOML file with one table per queue and topic, using SQS and SNS attribute names. `-` reads standard input.
+    /// TOML file with one table per queue, topic, bus and schedule. `-` reads standard input.
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,
 
@@ -89,6 +92,9 @@ impl Apply {
         let output = &self.args.connection.output;
         if changes.is_empty() && plan.omitted().next().is_none() {
             note(match file.topics.is_empty() {
+                _ if !(file.buses.is_empty() && file.schedules.is_empty()) => {
+                    "no changes: everything matches the file"
+                }
                 true => "no changes: the queues match the file",
                 false => "no changes: the queues and topics match the file",
             });
@@ -97,10 +103,7 @@ impl Apply {
             return Ok(());
         }
         let json = |change: &Change| {
-            let (kind, name) = match change.table.strip_prefix(TOPIC_PREFIX) {
-                Some(topic) => ("topic", topic),
-                None => ("queue", &*change.table),
-            };
+            let (kind, name) = kind_and_name(&change.table);
             json!({
                 kind: name,
                 "what": change.what,
@@ -175,6 +178,11 @@ fn deletions(plan: &Plan) -> Vec<String> {
             "subscription",
             "subscriptions",
         ),
+        (
+            plan.events.deleted,
+            "schedule, bus, rule or target",
+            "schedules, buses, rules or targets",
+        ),
     ];
     let words = counts
         .into_iter()
@@ -188,8 +196,11 @@ fn deletions(plan: &Plan) -> Vec<String> {
 
 /// Reports the queues and settings that stay although the file does not declare them, and deactivated subscriptions.
 fn report_kept(plan: &Plan) {
-    for (queue, referrer) in &plan.kept {
-        note(&format!("keeping queue {queue}: {referrer} refers to it"));
+    for (table, referrer) in &plan.kept {
+        note(&format!(
+            "keeping {}: {referrer} refers to it",
+            subject(table)
+        ));
     }
     for topic in &plan.topics.declared {
         for endpoint in &topic.deactivated {

@@ -1,11 +1,14 @@
 //! Plans all changes for a queues file, and validates references between queues. Planning only reads.
 
 use super::diff::{Change, QueueDiff, Redrive};
+use super::event_diff::EventDiff;
+use super::event_plan::{plan_events, used_tables};
 use super::state::{QueueState, Sqs, any_arn, list_names, read_tags};
 use super::topic_plan::TopicPlan;
 use crate::connection::admin::RefusedAction;
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, Problem};
 use crate::definitions::queue_file::{QueueFile, WantedQueue};
+use crate::definitions::topic_file::table_name;
 use anyhow::{Context, ensure};
 use clap::Args;
 use hikyaku_sqs::arn::QueueArn;
@@ -26,16 +29,18 @@ pub struct Plan {
     pub queues: BTreeMap<String, QueueDiff>,
     /// Queues to delete.
     pub deleted: Vec<String>,
-    /// Undeclared queues that are not deleted, each with a table that refers to it.
+    /// The tables of undeclared queues and topics that are not deleted, each with a table that refers to it.
     pub kept: BTreeMap<String, String>,
     pub topics: TopicPlan,
+    pub events: EventDiff,
 }
 
 // How to treat queues and settings that the file omits.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct Pruning {
     /// Delete queues that are not in the file, including their messages. Dead-letter queues in use are kept. If the file
-    /// has topics, also delete the topics and subscriptions that are not in it.
+    /// has topics, also delete the topics and subscriptions that are not in it; likewise buses, rules and targets, and the
+    /// recurring schedules of the groups that it uses.
     #[arg(long)]
     pub delete_others: bool,
 
@@ -91,10 +96,16 @@ impl Plan {
             &mut problems,
         )
         .await?;
+        plan.events = plan_events(sqs, file, pruning.reset_omitted, pruning.delete_others).await?;
+        problems.append(&mut plan.events.problems);
         file.reject(problems)?;
         if pruning.delete_others {
-            plan.topics.delete_others(sqs, file).await?;
-            plan.delete_others(sqs, file).await?;
+            let mut used = used_tables(&plan.events);
+            plan.topics.delete_others(sqs, file, &used).await?;
+            for topic in &plan.topics.kept {
+                plan.kept.extend(used.remove_entry(&table_name(topic)));
+            }
+            plan.delete_others(sqs, file, used).await?;
         }
         Ok(plan)
     }
@@ -112,6 +123,7 @@ impl Plan {
         created
             .chain(updated)
             .chain(topics)
+            .chain(self.events.changes.clone())
             .chain(deleted)
             .collect()
     }
@@ -123,6 +135,7 @@ impl Plan {
             .values()
             .flat_map(|diff| &diff.omitted)
             .chain(topics)
+            .chain(&self.events.omitted)
     }
 
     /// Checks that the new dead-letter queue of `source` will exist and accept it.
@@ -177,12 +190,17 @@ impl Plan {
         Ok(())
     }
 
-    /// Plans to delete all queues except those that the file names, those that remaining subscriptions use, and the
-    /// dead-letter queues of those that stay.
-    async fn delete_others(&mut self, sqs: &mut impl Sqs, file: &QueueFile) -> anyhow::Result<()> {
+    /// Plans to delete all queues except those that the file names, those that remaining subscriptions use, those that
+    /// are `used` as targets, and the dead-letter queues of those that stay.
+    async fn delete_others(
+        &mut self,
+        sqs: &mut impl Sqs,
+        file: &QueueFile,
+        used: BTreeMap<String, String>,
+    ) -> anyhow::Result<()> {
         let mut others = list_names(sqs).await?;
         others.retain(|name| !file.queues.contains_key(name));
-        let mut references = Vec::new();
+        let mut references = Vec::from_iter(used);
         for (name, wanted) in &file.queues {
             let remaining = self.queues[name].result.redrive_policy();
             let target =

@@ -82,8 +82,8 @@ fn arn(name: &str) -> String {
 
 impl Sqs for Tenant {
     async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
-        if action == "ListTopics" {
-            return Ok(json!({ "Topics": [] }));
+        if matches!(action, "ListTopics" | "ListBuses" | "ListSchedules") {
+            return Ok(json!({ "Topics": [], "Buses": [], "Home": "", "Schedules": [] }));
         }
         let given = strings(&input["Attributes"]);
         let changes = AttributeChanges::parse(given.iter().map(|(key, value)| (&**key, &**value)))?;

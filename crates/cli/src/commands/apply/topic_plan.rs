@@ -14,6 +14,7 @@ use crate::definitions::topic_rules::check_deletable;
 use anyhow::Context;
 use hikyaku_admin_api::topics::TopicDescription;
 use hikyaku_sqs::arn::QueueArn;
+use std::collections::BTreeMap;
 
 /// The changes for the topics of a file.
 #[derive(Debug, Default)]
@@ -24,6 +25,8 @@ pub struct TopicPlan {
     pub unsubscribed: Vec<(String, Change)>,
     /// Topics to delete.
     pub deleted: Vec<String>,
+    /// Undeclared topics that stay because rules or schedules send to them.
+    pub kept: Vec<String>,
 }
 
 impl TopicPlan {
@@ -62,11 +65,12 @@ impl TopicPlan {
         Ok(plan)
     }
 
-    /// Plans to delete the topics and subscriptions that the file omits.
+    /// Plans to delete the topics and subscriptions that the file omits, except topics whose tables are in `used`.
     pub async fn delete_others(
         &mut self,
         sqs: &mut impl Sqs,
         file: &QueueFile,
+        used: &BTreeMap<String, String>,
     ) -> anyhow::Result<()> {
         if !file.declares_all_topics() {
             return Ok(());
@@ -74,6 +78,10 @@ impl TopicPlan {
         let topics = all_topics(sqs).await?.unwrap_or_default();
         self.deleted = topics.into_iter().map(|it| it.name).collect();
         self.deleted.retain(|name| !file.topics.contains_key(name));
+        self.kept = self
+            .deleted
+            .extract_if(.., |name| used.contains_key(&table_name(name)))
+            .collect();
         for name in &self.deleted {
             if let Some(topic) = read_topic(sqs, name).await? {
                 check_deletable(&topic).context("nothing was changed")?;
@@ -103,7 +111,7 @@ impl TopicPlan {
                     .map(|it| (it.clone(), diff.table.clone())),
             );
         }
-        if file.declares_all_topics() {
+        if file.declares_all_topics() && self.kept.is_empty() {
             return Ok(references);
         }
         let topics = all_topics(sqs).await?.unwrap_or_default();
@@ -112,6 +120,7 @@ impl TopicPlan {
         for summary in topics
             .iter()
             .filter(|topic| topic.subscriptions > 0 || !has_counts)
+            .filter(|topic| !file.declares_all_topics() || self.kept.contains(&topic.name))
         {
             let Some(topic) = read_topic(sqs, &summary.name).await? else {
                 continue;

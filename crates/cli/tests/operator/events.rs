@@ -1,0 +1,196 @@
+//! `schedule` and `bus` against a real server.
+
+use crate::apply::{apply, export};
+use crate::server::Server;
+use crate::topics::{eventually, line, try_line};
+use crate::{run, shown};
+use serde_json::{Value, json};
+
+const PAST: &str = "at(2020-01-01T09:00:00)";
+const FUTURE: &str = "at(2190-01-01T00:00:00)";
+
+fn json_of(server: &Server, command: &str) -> Value {
+    serde_json::from_str(&line(server, &format!("{command} -o json"))).unwrap()
+}
+
+#[test]
+fn next_prints_ticks_across_a_clock_change_without_a_server() {
+    let next = ["schedule", "next", "cron(30 2 * * ? *)"];
+    let flags = [
+        "--timezone=Europe/Berlin",
+        "--from=2031-03-29",
+        "--count=2",
+        "--no-headers",
+    ];
+    assert_eq!(
+        shown(&[&next[..], &flags[..]].concat(), &[]),
+        "2031-03-29T01:30:00Z  2031-03-29T02:30:00+01:00\n2031-03-31T00:30:00Z  2031-03-31T02:30:00+02:00\n"
+    );
+    assert_eq!(run(&["schedule", "next", "30 2 * * *"], &[]).code, 1);
+}
+
+#[test]
+fn show_explains_why_a_schedule_did_not_fire_or_arrive() {
+    let server = Server::start(&[]);
+    line(&server, "queue create jobs");
+    let create = format!(
+        "schedule create mail/a {PAST} jobs Input=hello State=DISABLED ScheduleExpressionTimezone=Asia/Tokyo"
+    );
+    assert_eq!(json_of(&server, &create)["Status"], "disabled");
+    line(&server, &create);
+    line(&server, "schedule set mail/a State=");
+    eventually(&server, "peek jobs", "hello");
+    eventually(&server, "schedule show mail/a", "finished");
+
+    let lost = try_line(&server, &format!("schedule create lost {PAST} absent"));
+    assert!(
+        lost.notes.contains("queue absent does not exist"),
+        "{lost:?}"
+    );
+    eventually(&server, "schedule show lost", "the target does not exist");
+    let later = json_of(&server, &format!("schedule create mail/b {FUTURE} jobs"));
+    assert_eq!(later["Status"], "waiting until 2190-01-01T00:00:00Z");
+    assert_eq!(
+        line(&server, "schedule list mail/ -o csv --no-headers"),
+        format!(
+            "mail/a,ENABLED,{PAST},Asia/Tokyo,jobs,2020-01-01T00:00:00Z,never\nmail/b,ENABLED,{FUTURE},UTC,jobs,never,2190-01-01T00:00:00Z\n"
+        )
+    );
+    line(&server, "schedule delete-group mail --yes");
+    assert_eq!(line(&server, "schedule list -o name"), "lost\n");
+
+    line(&server, "tenant create acme");
+    line(
+        &server,
+        &format!("schedule create a {FUTURE} jobs --tenant acme"),
+    );
+    line(&server, "tenant suspend acme");
+    eventually(&server, "schedule show a --tenant acme", "suspended");
+}
+
+#[test]
+fn concurrent_changes_of_a_schedule_are_all_kept() {
+    let server = &Server::start(&[]);
+    line(server, &format!("schedule create a {FUTURE} jobs"));
+    let names = [
+        "Input",
+        "Description",
+        "MessageGroupId",
+        "DeadLetterQueue",
+        "MaximumWindowInMinutes",
+        "MaximumRetryAttempts",
+    ];
+    std::thread::scope(|scope| {
+        for name in names {
+            scope.spawn(move || line(server, &format!("schedule set a {name}=7")));
+        }
+    });
+    let schedule = json_of(server, "schedule show a");
+    for name in names {
+        assert_eq!(schedule["Attributes"][name], "7", "{name}");
+    }
+}
+
+#[test]
+fn test_and_show_explain_why_an_event_did_not_arrive() {
+    let server = Server::start(&[]);
+    apply(&server, "[billing]\n[failed]", &[]);
+    for command in [
+        "create shop",
+        "create shop",
+        r#"put-rule shop paid EventPattern={"source":["till"]}"#,
+        "put-target shop paid billing InputPath=$.detail",
+        "put-target shop paid news Target=topic:absent",
+        "put-target shop paid news DeadLetterQueue=failed",
+        r#"put-rule shop other EventPattern={"source":["web"]}"#,
+        r#"put-rule shop off EventPattern={"source":["till"]}"#,
+        "put-rule shop off State=DISABLED",
+    ] {
+        line(&server, &format!("bus {command}"));
+    }
+    let event = r#"shop {"order":7} --source till --detail-type paid"#;
+    assert_eq!(
+        json_of(&server, &format!("bus test {event}")),
+        json!([
+            { "Name": "off", "Matches": true, "Enabled": false, "Targets": [] },
+            { "Name": "other", "Matches": false, "Enabled": true, "Targets": [] },
+            { "Name": "paid", "Matches": true, "Enabled": true, "Targets": [
+                { "Id": "billing", "Target": "billing", "Payload": r#"{"order":7}"# },
+                { "Id": "news", "Target": "topic:absent", "Payload": "", "Error": "the target does not exist" },
+            ] },
+        ])
+    );
+    line(&server, &format!("bus send {event}"));
+    let counts =
+        "paid,ENABLED,1,billing,billing,1,0,0,0,\npaid,ENABLED,1,news,topic:absent,0,1,1,0,";
+    let shown = eventually(&server, "bus show shop -o csv", counts);
+    assert!(
+        shown.contains("off,DISABLED,0,") && shown.contains("the target does not exist"),
+        "{shown}"
+    );
+    line(&server, "bus delete shop --yes");
+    assert_eq!(line(&server, "bus list -o name"), "default\n");
+
+    apply(
+        &server,
+        "['bus:default'.rules.late]\nScheduleExpression = 'cron(0 0 1 1 ? 2190)'",
+        &[],
+    );
+    eventually(&server, "bus show default late", "2190-01-01T00:00:00Z");
+}
+
+#[test]
+fn a_mistake_is_named_and_changes_nothing() {
+    let server = Server::start(&[]);
+    let file = "[jobs]\n['bus:default'.rules.a]\nEventPattern.source = ['a']\ntargets.jobs = {}\n\
+                ['schedule:a']\nScheduleExpression = 'rate(1 day)'\nTarget = 'jobs'";
+    apply(&server, file, &[]);
+    let before = export(&server);
+    for (command, expected) in [
+        (
+            "schedule create new/a never jobs",
+            "Invalid Schedule Expression",
+        ),
+        (
+            "schedule create new/a at(2190-01-01T00:00:00) bus:default",
+            "EventBridgeParameters",
+        ),
+        (
+            "schedule create a at(2190-01-01T00:00:00) jobs",
+            "already exists",
+        ),
+        ("schedule set a Imput=1", "did you mean Input?"),
+        ("schedule set a Input=1 Input=2", "given twice"),
+        ("schedule set a EndDate=soon", "EndDate: expected"),
+        ("schedule set b Input=1", "does not exist"),
+        ("schedule delete a", "--yes"),
+        (
+            "bus put-rule default a EventPattern=[]",
+            "Event pattern is not valid",
+        ),
+        ("bus put-target default b jobs", "does not exist"),
+        ("bus delete-target default a other --yes", "no target other"),
+        ("bus delete-rule default b --yes", "does not exist"),
+        ("bus delete default --yes", "cannot be deleted"),
+        (
+            "bus send absent {} --source a --detail-type a",
+            "does not exist",
+        ),
+        (
+            "bus send default [] --source a --detail-type a",
+            "malformed",
+        ),
+        (
+            "bus test default [] --source a --detail-type a",
+            "malformed",
+        ),
+    ] {
+        let output = try_line(&server, command);
+        assert!(
+            output.code == 1 && output.notes.contains(expected),
+            "{command}: {output:?}"
+        );
+    }
+    assert_eq!(export(&server), before);
+    assert_eq!(line(&server, "schedule groups -o name"), "default\n");
+}
