@@ -352,6 +352,19 @@ tests:
             exp_annotations: {summary: q has dropped published messages that it could not deliver to a subscriber}
       - {alertname: HikyakuTopicDeliveriesDropped, eval_time: 30m, exp_alerts: []}
 
+  - name: a burst of ticks drains (burst), or ticks stay late across a failover (q)
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_tick_lateness_seconds{namespace="n", release="burst", pod="q-0"}', values: 0x6 60+60x3 0x5}
+      - {series: 'hikyaku_tick_lateness_seconds{namespace="n", release="q", pod="q-0"}', values: 0+60x7 0x7}
+      - {series: 'hikyaku_tick_lateness_seconds{namespace="n", release="q", pod="q-1"}', values: 0x7 480+60x7}
+    alert_rule_test:
+      - alertname: HikyakuTicksLate
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q}
+            exp_annotations: {summary: A schedule of q is 10m 0s late}
+
   - name: backups succeed (fresh), stop (stale), never succeed (never), or were disabled (disabled)
     interval: 1m
     input_series:

@@ -25,6 +25,14 @@ queues: {}
 #   events: {subscriptions: {orders: {RawMessageDelivery: true}}}. Removing one here does not delete it.
 topics: {}
 
+# Event buses of the default tenant to create or update, with their rules and targets, such as
+#   default: {rules: {paid: {EventPattern: {source: [shop]}, targets: {orders: {}}}}}. Removing one here does not delete it.
+buses: {}
+
+# Schedules of the default tenant to create or update, by NAME or GROUP/NAME, such as
+#   hourly: {ScheduleExpression: rate(1 hour), Target: orders}. Removing one here does not delete it.
+schedules: {}
+
 # Nodes store the messages.
 nodes:
   # Number of nodes: 1, 3, 5 or 7. On scale-in, the highest-numbered nodes are decommissioned before they stop.
@@ -226,7 +234,7 @@ backup:
   # Fields to set in the pod spec, after those of controller.podSpec.
   podSpec: {}
   restore:
-    # Run a Job that restores from the location. Meanwhile no backups are taken, and `queues` and `topics` are not applied.
+    # Run a Job that restores from the location. Meanwhile no backups are taken, and `queues`, `topics`, `buses` and `schedules` are not applied.
     enabled: false
     # Flags for `hikyaku backup restore`, such as [--backup=ID].
     args: []

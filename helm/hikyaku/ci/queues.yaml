@@ -26,3 +26,18 @@ topics:
     subscriptions:
       jobs.fifo: {}
   idle: {}
+buses:
+  shop.eu:
+    rules:
+      paid:
+        EventPattern: {detail: {total: [{numeric: [">", 9.5]}]}}
+        targets:
+          jobs: {}
+          news: {Target: "topic:events", InputPathsMap: {total: $.detail.total}, InputTemplate: '{"paid": <total>}'}
+schedules:
+  reports/daily:
+    ScheduleExpression: cron(0 9 * * ? *)
+    ScheduleExpressionTimezone: Asia/Tokyo
+    MaximumWindowInMinutes: 5
+    Target: jobs
+    Input: {at: <aws.scheduler.scheduled-time>}

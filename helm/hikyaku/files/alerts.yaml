@@ -199,6 +199,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} has dropped published messages that it could not deliver to a subscriber"
+      # A burst of schedules that are due together may take a minute or two.
+      - alert: HikyakuTicksLate
+        expr: max by (namespace, release) (hikyaku_tick_lateness_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A schedule of {{ $labels.release }} is {{ $value | humanizeDuration }} late"
       - alert: HikyakuReplicasMoveLong
         expr: max by (namespace, release) (hikyaku_moves) > 0
         for: 2h

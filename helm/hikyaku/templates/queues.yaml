@@ -1,5 +1,5 @@
 {{- /* A restore does not overwrite queues, so they are applied only after it. */}}
-{{- if and (or .Values.queues .Values.topics) (not ((.Values.backup).restore).enabled) }}
+{{- if and (or .Values.queues .Values.topics .Values.buses .Values.schedules) (not ((.Values.backup).restore).enabled) }}
 {{- $name := include "hikyaku.name" . }}
 {{- $file := include "hikyaku.queueFile" . }}
 {{- $job := include "hikyaku.queueJob" . }}
@@ -60,6 +60,23 @@ template:
 [{{ $table }}.subscriptions.{{ toJson $endpoint }}]
 {{- include "hikyaku.queueFileKeys" $subscription }}
 {{- end }}
+{{- end }}
+{{- range $bus, $attributes := .Values.buses }}
+{{- $table := toJson (print "bus:" $bus) }}
+[{{ $table }}]
+{{- include "hikyaku.queueFileKeys" (omit $attributes "rules") }}
+{{- range $name, $rule := $attributes.rules }}
+[{{ $table }}.rules.{{ toJson $name }}]
+{{- include "hikyaku.queueFileKeys" (omit $rule "targets") }}
+{{- range $id, $target := $rule.targets }}
+[{{ $table }}.rules.{{ toJson $name }}.targets.{{ toJson $id }}]
+{{- include "hikyaku.queueFileKeys" $target }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- range $schedule, $attributes := .Values.schedules }}
+[{{ toJson (print "schedule:" $schedule) }}]
+{{- include "hikyaku.queueFileKeys" $attributes }}
 {{- end }}
 {{- end }}
 
