@@ -190,7 +190,7 @@ test("a long audit log is read from its end, and a rejected section shows the re
 test("a tenant's token lands on its tenant, and sees no other", async () => {
   await open("", await tokenOf("tenant", "globex"));
   await page.getByRole("heading", { name: "globex" }).waitFor();
-  assert.deepEqual(await links(), ["Queues", "Topics", "Tenant"]);
+  assert.deepEqual(await links(), ["Queues", "Topics", "Buses", "Schedules", "Tenant"]);
   await page.getByRole("link", { name: "Queues", exact: true }).click();
   await page.getByText("1 queue: ").waitFor();
   await page.getByRole("link", { name: "orders" }).click();

@@ -2,6 +2,7 @@
 //
 // #/queues   #/queues/TENANT?find=orders&sort=waiting   #/queues/TENANT/QUEUE?tab=settings   #/cluster
 // #/tenants   #/tenants/TENANT?metric=sent&range=7d   #/topics/TENANT   #/topics/TENANT/TOPIC?show=problems
+// #/buses/TENANT   #/buses/TENANT/BUS   #/schedules/TENANT   #/schedules/TENANT/GROUP%2FNAME
 
 /** @typedef {import("./types.js").Route} Route */
 
@@ -11,10 +12,12 @@ export const DEFAULT_TENANT = "000000000000";
 export function readAddress() {
   const [path, options] = location.hash.replace(/^#\/?/, "").split("?");
   const [view, tenant = "", name = ""] = path.split("/").map(decoded);
-  const route = { tenant, queue: "", topic: "", options: new URLSearchParams(options) };
+  const route = { tenant, queue: "", name, options: new URLSearchParams(options) };
   if (view === "cluster") return { ...route, view };
   if (view === "tenants") return { ...route, view: tenant ? "tenant" : view };
-  if (view === "topics") return { ...route, view: name ? "topic" : view, topic: name };
+  if (view === "topics") return { ...route, view: name ? "topic" : view };
+  if (view === "buses") return { ...route, view: name ? "bus" : view };
+  if (view === "schedules") return { ...route, view: name ? "schedule" : view };
   if (!name) return { ...route, view: "queues" };
   return { ...route, view: "queue", tenant: tenant || DEFAULT_TENANT, queue: name };
 }
@@ -50,6 +53,25 @@ export const topicsAddress = (tenant) => `#/topics/${encodeURIComponent(tenant)}
  */
 export const topicAddress = (tenant, topic) =>
   `${topicsAddress(tenant)}/${encodeURIComponent(topic)}`;
+
+/** @param {string} tenant */
+export const busesAddress = (tenant) => `#/buses/${encodeURIComponent(tenant)}`;
+
+/**
+ * @param {string} tenant
+ * @param {string} bus
+ */
+export const busAddress = (tenant, bus) => `${busesAddress(tenant)}/${encodeURIComponent(bus)}`;
+
+/** @param {string} tenant */
+export const schedulesAddress = (tenant) => `#/schedules/${encodeURIComponent(tenant)}`;
+
+/**
+ * @param {string} tenant
+ * @param {string} schedule
+ */
+export const scheduleAddress = (tenant, schedule) =>
+  `${schedulesAddress(tenant)}/${encodeURIComponent(schedule)}`;
 
 /**
  * Changes an option of the view without a new entry in the browser's history.

@@ -113,3 +113,13 @@ export function run(tenant, action, input, signal) {
     signal,
   });
 }
+
+/**
+ * Turns the error for a missing topic, bus or schedule into `null`.
+ *
+ * @param {unknown} error
+ */
+export function orNull(error) {
+  if (error instanceof ApiError && error.code.startsWith("ResourceNotFound")) return null;
+  throw error;
+}

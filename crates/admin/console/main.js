@@ -1,14 +1,18 @@
 // The frame of the page: it shows the view that the address names, the state of the cluster, and asks for the token.
 
 import { denial, identity, may } from "./access.js";
-import { DEFAULT_TENANT, readAddress, tenantAddress, topicsAddress } from "./address.js";
+import { DEFAULT_TENANT, readAddress, tenantAddress } from "./address.js";
 import { onTokenWanted, read, readCluster } from "./api.js";
+import { busView } from "./bus.js";
+import { busesView } from "./buses.js";
 import { clusterView, verdict } from "./cluster.js";
 import { ask, field } from "./dialog.js";
 import { element, setText } from "./dom.js";
 import { onPollingError, pause, poll } from "./polling.js";
 import { queueView } from "./queue.js";
 import { queuesView } from "./queues.js";
+import { scheduleView } from "./schedule.js";
+import { schedulesView } from "./schedules.js";
 import { tenantView } from "./tenant.js";
 import { tenantsView } from "./tenants.js";
 import { topicView } from "./topic.js";
@@ -30,10 +34,17 @@ const VIEWS = {
   queue: [queueView, "queues", "View"],
   topics: [topicsView, "topics", "View"],
   topic: [topicView, "topics", "View"],
+  buses: [busesView, "buses", "View"],
+  bus: [busView, "buses", "View"],
+  schedules: [schedulesView, "schedules", "View"],
+  schedule: [scheduleView, "schedules", "View"],
   cluster: [clusterView, "cluster", "ViewCluster"],
   tenants: [tenantsView, "tenants", "ViewTenants"],
   tenant: [tenantView, "tenants", "ViewTenants"],
 };
+
+/** The sections that have no list across tenants. */
+const TENANT_SECTIONS = ["topics", "buses", "schedules"];
 
 const main = byId("main");
 const state = byId("state");
@@ -76,10 +87,10 @@ function showAddress() {
   const route = readAddress();
   const [create, section, permission] = VIEWS[route.view];
   if (section === "queues") route.tenant ||= identity.tenant ?? "";
-  // There is no list of the topics of all tenants.
-  if (section === "topics") route.tenant ||= identity.tenant ?? DEFAULT_TENANT;
-  byId("to-topics").setAttribute("href", topicsAddress(route.tenant));
-  const wanted = [route.view, route.tenant, route.queue, route.topic].join("/");
+  if (TENANT_SECTIONS.includes(section)) route.tenant ||= identity.tenant ?? DEFAULT_TENANT;
+  for (const name of TENANT_SECTIONS)
+    byId(`to-${name}`).setAttribute("href", `#/${name}/${encodeURIComponent(route.tenant)}`);
+  const wanted = [route.view, route.tenant, route.name].join("/");
   if (wanted === shown) return;
   const isFirst = view === null;
   shown = wanted;
@@ -91,13 +102,13 @@ function showAddress() {
     if (link.getAttribute("data-view") === section) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
-  showScope(["queues", "topics"].includes(section) ? route.tenant : "");
+  showScope(["queues", ...TENANT_SECTIONS].includes(section) ? route.tenant : "");
   // The focus was in the view that is gone. A screen reader reads on at the new one.
   if (!isFirst) main.focus();
 }
 
 /**
- * Names the tenant whose queues or topics are shown.
+ * Names the tenant whose resources are shown.
  *
  * @param {string} tenant empty for none
  */

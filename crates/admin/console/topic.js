@@ -2,7 +2,7 @@
 
 import { may } from "./access.js";
 import { topicsAddress } from "./address.js";
-import { ApiError, run } from "./api.js";
+import { orNull, run } from "./api.js";
 import { commandLine } from "./command_line.js";
 import { copy } from "./dialog.js";
 import { button, element, setText } from "./dom.js";
@@ -34,7 +34,7 @@ const FIGURES = [
  * @param {import("./types.js").Route} route
  * @returns {import("./types.js").View}
  */
-export function topicView({ tenant, topic: name, options }) {
+export function topicView({ tenant, name, options }) {
   let subscriptions = 0;
   const figures = figureList(FIGURES);
   const copyCommand = () => copy(commandLine(tenant, "topic show", [name]), "Command");
@@ -94,14 +94,4 @@ export function topicView({ tenant, topic: name, options }) {
     ),
     close: polling.stop,
   };
-}
-
-/**
- * Turns the error for a missing topic into `null`.
- *
- * @param {unknown} error
- */
-function orNull(error) {
-  if (error instanceof ApiError && error.code.startsWith("ResourceNotFound")) return null;
-  throw error;
 }

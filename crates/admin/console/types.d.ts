@@ -272,11 +272,23 @@ export interface AuditRecord {
 
 /** What the part of the address after `#` says. */
 export interface Route {
-  view: "queues" | "queue" | "topics" | "topic" | "cluster" | "tenants" | "tenant";
+  view:
+    | "queues"
+    | "queue"
+    | "topics"
+    | "topic"
+    | "buses"
+    | "bus"
+    | "schedules"
+    | "schedule"
+    | "cluster"
+    | "tenants"
+    | "tenant";
   /** Empty in a list of all tenants or of their queues. */
   tenant: string;
   queue: string;
-  topic: string;
+  /** Of the topic, bus or schedule. */
+  name: string;
   options: URLSearchParams;
 }
 
@@ -287,4 +299,57 @@ export interface View {
   /** Takes a new address of the same view and queue. */
   update?(route: Route): void;
   close(): void;
+}
+
+/** What became of the events or ticks for a target. */
+export interface Deliveries {
+  Delivered: number;
+  Failed: number;
+  DeadLettered: number;
+  Backlog: number;
+  LastError?: { Timestamp: number; Message: string };
+}
+
+/** In ms since the epoch. */
+interface Ticks {
+  LastTick?: number;
+  NextTick?: number;
+}
+
+export interface ScheduleSummary extends Ticks {
+  Name: string;
+  State: string;
+  Expression: string;
+  Timezone: string;
+  Target: string;
+}
+
+export interface Schedule extends Ticks {
+  Arn: string;
+  Attributes: Record<string, string>;
+  Status: string;
+  Deliveries: Deliveries;
+  Complete: boolean;
+}
+
+export interface Bus {
+  Arn: string;
+  Attributes: Record<string, string>;
+  Events: number;
+  Complete: boolean;
+  Rules: Rule[];
+}
+
+export interface Rule extends Ticks {
+  Name: string;
+  Attributes: Record<string, string>;
+  Matched: number;
+  Targets: { Attributes: Record<string, string>; Deliveries: Deliveries }[];
+}
+
+export interface TestedRule {
+  Name: string;
+  Matches: boolean;
+  Enabled: boolean;
+  Targets: { Target: string; Payload: string; Error?: string }[];
 }
