@@ -19,3 +19,6 @@ pub mod response;
 pub mod rule;
 pub mod target;
 pub mod transform;
+
+#[cfg(test)]
+mod tests;

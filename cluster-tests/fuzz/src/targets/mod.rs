@@ -2,6 +2,7 @@
 
 mod answers;
 mod corpus;
+mod events_requests;
 mod filters;
 mod frames;
 mod handler_responses;
@@ -34,6 +35,8 @@ pub const TARGETS: &[Target] = &[
     requests::JSON,
     requests::QUERY,
     sns_requests::QUERY,
+    events_requests::REQUESTS,
+    events_requests::TRANSFORMERS,
     filters::POLICIES,
     sigv4::HEADER,
     sigv4::PRESIGNED,

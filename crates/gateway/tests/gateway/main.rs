@@ -5,6 +5,7 @@
 mod access;
 mod aws_responses;
 mod contract;
+mod event_buses;
 mod expired_messages;
 mod fair_shares;
 mod firing;

@@ -82,7 +82,9 @@ impl Step {
             "→" => error("InvalidParameter", format!("Invalid parameter: {rest}")),
             "✗" => error("ValidationException", rest.to_owned()),
             "violates" => {
-                let [member, value, constraint] = words(rest);
+                let [member, rest] = words(rest);
+                let end = rest.rfind('\'').map_or("null".len(), |quote| quote + 1);
+                let (value, constraint) = (&rest[..end], &rest[end + 1..]);
                 let message = format!(
                     "1 validation error detected: Value {value} at '{member}' failed to satisfy constraint: Member must {constraint}"
                 );

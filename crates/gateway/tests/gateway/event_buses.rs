@@ -1,0 +1,181 @@
+//! The EventBridge API among the other features of the gateway. Its own rules are in `contract::events`.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hikyaku_cluster::AuditQuery;
+use hikyaku_metadata::Limit;
+use serde_json::{Value, json};
+
+use crate::contract::events::{state, wire};
+use crate::harness::TestServer;
+use crate::signers::{ALICE, BOB, now, send};
+use crate::tenant_isolation::arn_of;
+use crate::topics::access::{RESTRICTED, restrict};
+use crate::topics::fixture::{Fixture, tenant};
+
+const DENIED: &str = "AccessDeniedException";
+
+/// Members that are valid for every action: the bus `x`, and the rule `x` on it.
+fn members() -> Value {
+    json!({
+        "Name": "x", "Rule": "x", "EventBusName": "x", "EventPattern": { "secret": [1] }, "Event": {}, "Ids": ["t"],
+        "Targets": [{ "Id": "t", "Arn": arn_of(BOB, "q"), "Input": { "secret": 1 } }], "TargetArn": arn_of(BOB, "q"),
+        "ResourceARN": format!("arn:aws:events:us-east-1:{}:rule/x/x", BOB.tenant),
+        "Tags": [{ "Key": "team", "Value": "secret" }], "TagKeys": ["team"], "Entries": [entry("x")],
+    })
+}
+
+fn entry(bus: &str) -> Value {
+    json!({ "Source": "s", "DetailType": "d", "Detail": {}, "EventBusName": bus })
+}
+
+async fn fixture_with_rule() -> Fixture {
+    let fixture = Fixture::start().await;
+    for action in ["CreateEventBus", "PutRule"] {
+        fixture.events(BOB, action, members()).await;
+    }
+    fixture
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_must_be_signed_for_events() {
+    let fixture = Fixture::start().await;
+    for (service, expected) in [("events", "Rules"), ("sqs", "InvalidSignatureException")] {
+        // As the PHP SDK sends it: the content type is not signed.
+        let mut request = wire::request("ListRules", json!({}));
+        let content_type = request.headers_mut().remove("content-type").unwrap();
+        ALICE.sign(service, now(), &mut request);
+        request.headers_mut().insert("content-type", content_type);
+        let answer = send(&mut fixture.0.client().await, request).await;
+        assert!(answer.body.contains(expected), "{answer:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn related_apis_are_rejected_by_name() {
+    let server = TestServer::start().await;
+    for (path, name) in [("/v1/pipes/p", "Pipes"), ("/v1/registries", "Schemas")] {
+        let answer = server.client().await.get(path).await;
+        assert_eq!(
+            answer.headers["x-amzn-errortype"],
+            "UnknownOperationException"
+        );
+        assert!(answer.body.contains(&format!("{name} is not supported")));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_for_queues_may_run_no_action() {
+    let fixture = fixture_with_rule().await;
+    restrict(
+        &fixture,
+        json!({ "Effect": "Allow", "Action": "sqs:*", "Resource": "*" }),
+    )
+    .await;
+    let before = state::snapshot(&fixture.0);
+    for action in hikyaku_events::action::Action::ALL {
+        let result = fixture
+            .try_events(RESTRICTED, action.name(), members())
+            .await;
+        assert_eq!(result.unwrap_err().0, DENIED, "{action:?}");
+    }
+    assert_eq!(state::snapshot(&fixture.0), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_selects_buses_and_rules_by_arn_and_tags() {
+    let fixture = fixture_with_rule().await;
+    let statement = json!({
+        "Effect": "Allow", "Action": "events:*",
+        "Resource": ["arn:aws:events:*:*:event-bus/*", "arn:aws:events:*:*:rule/x/*"],
+        "Condition": { "StringEquals": { "aws:ResourceTag/team": "secret" } },
+    });
+    restrict(&fixture, statement).await;
+    let mut on_default_bus = members();
+    on_default_bus["EventBusName"] = json!("default");
+    fixture.events(BOB, "PutRule", on_default_bus.clone()).await;
+    for action in ["PutEvents", "DisableRule", "UntagResource"] {
+        fixture.events(RESTRICTED, action, members()).await;
+    }
+    for (action, members) in [
+        (
+            "PutEvents",
+            json!({ "Entries": [entry("x"), entry("default")] }),
+        ),
+        ("DisableRule", on_default_bus),
+        ("EnableRule", members()),
+    ] {
+        let result = fixture.try_events(RESTRICTED, action, members).await;
+        assert_eq!(result.unwrap_err().0, DENIED, "{action}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_changes_of_a_rule_are_all_kept() {
+    let fixture = fixture_with_rule().await;
+    let puts = ["a", "b", "c", "d", "e"].map(|id| {
+        let mut members = members();
+        members["Targets"][0]["Id"] = json!(id);
+        fixture.events(BOB, "PutTargets", members)
+    });
+    tokio::join!(join_all(puts), fixture.events(BOB, "PutRule", members()));
+    let listed = fixture.events(BOB, "ListTargetsByRule", members()).await;
+    assert_eq!(listed["Targets"].as_array().unwrap().len(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn put_events_takes_from_the_send_rate() {
+    let fixture = fixture_with_rule().await;
+    fixture.set_limit(BOB, Limit::SendsPerSecond, Some(1)).await;
+    let results = join_all((0..30).map(|_| fixture.try_events(BOB, "PutEvents", members()))).await;
+    let errors: Vec<_> = results.into_iter().filter_map(Result::err).collect();
+    assert_eq!(errors[0].0, "ThrottlingException");
+    fixture.events(BOB, "ListRules", members()).await;
+    let billed = fixture.0.node.meter().totals()[&tenant(BOB)].requests;
+    assert_eq!(billed, 33 - errors.len() as u64);
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_are_audited_without_patterns_inputs_and_tag_values() {
+    let fixture = Fixture::start().await;
+    let changes = [
+        "CreateEventBus",
+        "UpdateEventBus",
+        "PutRule",
+        "PutTargets",
+        "DisableRule",
+        "EnableRule",
+        "TagResource",
+        "UntagResource",
+        "RemoveTargets",
+        "DeleteRule",
+        "DeleteEventBus",
+    ];
+    for action in changes.into_iter().chain(["PutEvents", "ListEventBuses"]) {
+        fixture.events(BOB, action, members()).await;
+    }
+    fixture
+        .try_events(ALICE, "TagResource", members())
+        .await
+        .unwrap_err();
+    tokio::time::sleep(Duration::from_secs(5)).await;
+
+    let query = AuditQuery {
+        range_ms: 0..u64::MAX,
+        cursor: None,
+        limit: 100,
+    };
+    let page = fixture
+        .0
+        .node
+        .read_audit_log(&query, |record| record.action.starts_with("events:"));
+    let mut found = Vec::new();
+    for record in page.await.unwrap().records {
+        assert_eq!(record.details["bus"], "x");
+        assert!(!format!("{record:?}").contains("secret"), "{record:?}");
+        found.push(format!("{} {}", record.action, record.outcome.unwrap()));
+    }
+    assert_eq!(found.pop().unwrap(), format!("events:TagResource {DENIED}"));
+    assert_eq!(found, changes.map(|action| format!("events:{action} Ok")));
+}
