@@ -25,7 +25,7 @@ const RULES: Rules = Rules {
 const CONDITIONS_MAX: usize = 4096;
 
 /// The most condition tests of `TestEventPattern`, which take some tens of milliseconds.
-const TESTS_MAX: usize = 5_000_000;
+pub const TESTS_MAX: usize = 5_000_000;
 
 /// The members that the event of `TestEventPattern` must have.
 const REQUIRED: [&str; 6] = ["id", "account", "source", "time", "region", "detail-type"];

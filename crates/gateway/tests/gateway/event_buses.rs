@@ -127,7 +127,9 @@ async fn concurrent_changes_of_a_rule_are_all_kept() {
 #[tokio::test(start_paused = true)]
 async fn put_events_takes_from_the_send_rate() {
     let fixture = fixture_with_rule().await;
-    fixture.set_limit(BOB, Limit::SendsPerSecond, Some(1)).await;
+    fixture
+        .set_limit(BOB, Limit::RequestsPerSecond, Some(1))
+        .await;
     let results = join_all((0..30).map(|_| fixture.try_events(BOB, "PutEvents", members()))).await;
     let errors: Vec<_> = results.into_iter().filter_map(Result::err).collect();
     assert_eq!(errors[0].0, "ThrottlingException");

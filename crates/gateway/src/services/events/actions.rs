@@ -75,7 +75,11 @@ pub(super) async fn run(operation: Operation, call: &Call<'_>) -> Result<Vec<u8>
             .await
             .map(empty),
         Operation::TestEventPattern { pattern, event } => {
-            let result = pattern::test(&pattern, &event)?;
+            // At worst, every condition is tested against every value, and each takes two bytes.
+            let tests = pattern.len() * event.len() / 4;
+            let result = call.compute(tests.min(pattern::TESTS_MAX), || {
+                pattern::test(&pattern, &event)
+            })?;
             Ok(call.answer(&TestResult { result }))
         }
         Operation::UntagResource(keys) if is_rule => rules::change(call, RuleChange::Untag(keys))

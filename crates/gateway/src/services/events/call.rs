@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hikyaku_cluster::BYTES_PER_COST;
+use hikyaku_delivery::cpu_bound;
 use hikyaku_events::action::Action;
 use hikyaku_events::arn::DEFAULT_BUS;
 use hikyaku_events::error::EventsError;
@@ -22,6 +24,12 @@ pub(crate) struct Resources {
 }
 
 impl Call<'_> {
+    /// Runs a job that costs as much as a request of `bytes`, and counts it towards the tenant's fair share.
+    pub(super) fn compute<T>(&self, bytes: usize, job: impl FnOnce() -> T) -> T {
+        self.tally.add_cost(bytes / BYTES_PER_COST);
+        cpu_bound::run(bytes, job)
+    }
+
     pub(super) fn resources(&self) -> &Resources {
         self.granted
             .as_ref()

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use hikyaku_aws::page::Page;
-use hikyaku_delivery::cpu_bound;
 use hikyaku_events::arn::rule_arn;
 use hikyaku_events::error::EventsError;
 use hikyaku_events::request::PutRule;
@@ -97,7 +96,7 @@ pub(super) fn names_by_target(
         .iter()
         .filter(|rule| rule.targets.values().any(is_wanted));
     let names = matching.map(|rule| rule.key.name.clone());
-    let (rule_names, next_token) = cpu_bound::run(bytes, || page.select(names, String::as_str));
+    let (rule_names, next_token) = call.compute(bytes, || page.select(names, String::as_str));
     Ok(RuleNames {
         rule_names,
         next_token,
