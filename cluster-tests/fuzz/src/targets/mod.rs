@@ -2,6 +2,7 @@
 
 mod answers;
 mod corpus;
+mod event_patterns;
 mod events_requests;
 mod filters;
 mod frames;
@@ -38,6 +39,7 @@ pub const TARGETS: &[Target] = &[
     events_requests::REQUESTS,
     events_requests::TRANSFORMERS,
     filters::POLICIES,
+    event_patterns::PATTERNS,
     sigv4::HEADER,
     sigv4::PRESIGNED,
     names::NAMES,

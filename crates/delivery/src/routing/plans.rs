@@ -111,12 +111,7 @@ impl PlannedRule {
             .map(|(name, text)| PlannedTarget::parse(rule_target_id(record.id, name), text));
         let planned = Self {
             record: Arc::clone(record),
-            arn: rule_arn(
-                &rule.region,
-                &bus.tenant.to_string(),
-                bus.own_name(),
-                &record.key.name,
-            ),
+            arn: rule_arn(&rule.region, bus.tenant, bus.own_name(), &record.key.name),
             region: rule.region,
             base_url: rule.base_url,
             targets: targets.collect::<Option<_>>()?,

@@ -26,6 +26,7 @@ mod quotas;
 mod regions;
 mod replays;
 mod robustness;
+mod routing;
 mod serving;
 mod signers;
 mod slow_consumers;

@@ -38,3 +38,13 @@ async fn put_events() {
 async fn payloads() {
     hold(10, "payloads.txt").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn patterns() {
+    hold(31, "patterns.txt").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn delivery() {
+    hold(17, "delivery.txt").await;
+}

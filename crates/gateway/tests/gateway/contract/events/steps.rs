@@ -7,6 +7,9 @@
 //! target r {target}           PutTargets; the id defaults to `t`, and the ARN to «q.arn»
 //! template text               the same for r with this template, in which <v> is $.detail.v
 //! event {entry}               PutEvents; by default with the source `s`, the type `d` and an empty detail
+//! pattern text                PutRule with this pattern, as it is written
+//! matches {members}           TestEventPattern of that pattern, whose result is true; `misses` if it is false
+//! invalid reason              short for the error of an invalid pattern
 //! ✗ text                      short for `! ValidationException text`
 //! violates member value text  the same for a constraint: `Member must text`
 //! ```
@@ -59,6 +62,21 @@ pub fn expand(word: &str, rest: &str, prefix: &str, known: &mut Known) -> Option
         "event" => {
             let entry = json!({ "Source": "s", "DetailType": "d", "Detail": "{}" });
             ("PutEvents", json!({ "Entries": [merged(entry, rest)] }))
+        }
+        "pattern" => {
+            known.name("pattern", known.fill(rest));
+            (
+                "PutRule",
+                json!({ "Name": "pattern", "EventPattern": "«pattern»" }),
+            )
+        }
+        "matches" | "misses" => {
+            let required = r#"{"id":"i","account":"a","source":"s","time":"t","region":"r","detail-type":"d","#;
+            let event = known.fill(rest).replacen('{', required, 1);
+            (
+                "TestEventPattern",
+                json!({ "EventPattern": "«pattern»", "Event": event }),
+            )
         }
         _ => return None,
     };

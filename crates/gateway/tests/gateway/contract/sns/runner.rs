@@ -120,6 +120,9 @@ impl<'s> CaseRun<'s> {
             (None, Outcome::Output(found)) if word == "event" => {
                 is_so(found["FailedEntryCount"] == 0, found.to_string())
             }
+            (None, Outcome::Output(found)) if matches!(word, "matches" | "misses") => {
+                is_so(found["Result"] == (word == "matches"), found.to_string())
+            }
             (None, outcome) => output(outcome).map(drop),
             (Some(Expected::Output(expected)), Outcome::Output(found)) => {
                 self.compare(expected, &found, step.is_partial)

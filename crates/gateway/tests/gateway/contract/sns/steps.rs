@@ -81,6 +81,10 @@ impl Step {
             "<" | "<~" => Expected::Output(json(rest)),
             "→" => error("InvalidParameter", format!("Invalid parameter: {rest}")),
             "✗" => error("ValidationException", rest.to_owned()),
+            "invalid" => error(
+                "InvalidEventPatternException",
+                format!("Event pattern is not valid. Reason: {rest}"),
+            ),
             "violates" => {
                 let [member, rest] = words(rest);
                 let end = rest.rfind('\'').map_or("null".len(), |quote| quote + 1);
