@@ -57,7 +57,9 @@ impl Operator {
             responded.await
         };
         let json = tokio::time::timeout(TIMEOUT, call).await???;
-        Ok(serde_json::from_slice(&json)?)
+        // An operation without a result has an empty response.
+        let json: &[u8] = if json.is_empty() { b"null" } else { &json };
+        Ok(serde_json::from_slice(json)?)
     }
 
     /// Runs requests in a process; never ends.

@@ -158,6 +158,7 @@ impl Restore<'_> {
                 if received.is_empty() && client.is_empty(&url).await {
                     break;
                 }
+                flow.check_limits(&received);
                 for message in &received {
                     let count = message.number("ApproximateReceiveCount");
                     let before = receive_counts.insert(message.id.clone(), count);

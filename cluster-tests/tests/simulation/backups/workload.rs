@@ -1,6 +1,7 @@
 //! The producers and consumers of the cluster that is backed up. The consumers are slower, so that backlogs grow.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -26,6 +27,9 @@ const BATCHES: usize = 60;
 /// A message of the standard queue whose number is a multiple of this becomes a dead letter.
 const DEAD_LETTER_EVERY: usize = 4;
 
+/// Of the limited queue. It is below the number of groups.
+const BURST: usize = 4;
+
 /// A way in which messages reach a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
@@ -35,10 +39,12 @@ pub enum Flow {
     Fifo,
     /// Such a queue that subscribes to another tenant's FIFO topic.
     Topic,
+    /// A standard queue with a rate, and with one message in flight per group.
+    Limited,
 }
 
 impl Flow {
-    pub const ALL: [Self; 3] = [Self::Standard, Self::Fifo, Self::Topic];
+    pub const ALL: [Self; 4] = [Self::Standard, Self::Fifo, Self::Topic, Self::Limited];
 
     /// The queues that hold its messages, the consumer's first.
     pub fn queues(self) -> &'static [&'static str] {
@@ -46,11 +52,12 @@ impl Flow {
             Self::Standard => &["jobs", "dead"],
             Self::Fifo => &["orders.fifo"],
             Self::Topic => &["subscriber.fifo"],
+            Self::Limited => &["limited"],
         }
     }
 
     fn is_fifo(self) -> bool {
-        self != Self::Standard
+        matches!(self, Self::Fifo | Self::Topic)
     }
 
     /// The number of one of its messages.
@@ -60,12 +67,27 @@ impl Flow {
         number.unwrap_or_else(|| panic!("{self:?} delivered {message:?}"))
     }
 
+    /// Checks the messages of one receive against the queue's limits.
+    pub fn check_limits(self, received: &[Received]) {
+        let groups: BTreeSet<_> = received
+            .iter()
+            .map(|message| self.number(message) % GROUPS)
+            .collect();
+        assert!(
+            self != Self::Limited || received.len() <= groups.len().min(BURST),
+            "a receive exceeds a limit: {received:?}"
+        );
+    }
+
     pub async fn create(self, mut client: Client) {
         let mut attributes = json!({ "Policy": allow_everybody(&["sqs:SendMessage"]) });
         if let Some(dead) = self.queues().get(1) {
             client.create_queue(dead, json!({})).await;
             let policy = json!({ "deadLetterTargetArn": queue_arn(dead), "maxReceiveCount": 2 });
             attributes = json!({ "RedrivePolicy": policy.to_string(), "Hikyaku.Spread": "3" });
+        }
+        if self == Self::Limited {
+            attributes = json!({ "Hikyaku.MaxInFlightPerGroup": "1", "Hikyaku.Rate": format!("100/1:{BURST}") });
         }
         client.create_queue(self.queues()[0], attributes).await;
         let mut retry = Retry::new("subscription");
@@ -139,7 +161,7 @@ impl Flow {
     fn message(self, number: usize) -> Outgoing {
         Outgoing {
             body: format!("{self:?}-{number}"),
-            message_group: self.is_fifo().then(|| format!("g{}", number % GROUPS)),
+            message_group: (self != Self::Standard).then(|| format!("g{}", number % GROUPS)),
             deduplication_id: self.is_fifo().then(|| number.to_string()),
             delay_seconds: None,
         }
@@ -149,7 +171,9 @@ impl Flow {
         let (mut connection, name) = (client.connect().await?, self.queues()[0]);
         let results = match self {
             Self::Topic => connection.publish(&topic_arn(name), messages).await?,
-            Self::Standard | Self::Fifo => connection.send(&url(name), messages).await?,
+            Self::Standard | Self::Fifo | Self::Limited => {
+                connection.send(&url(name), messages).await?
+            }
         };
         for result in results {
             result?;

@@ -24,7 +24,9 @@ pub struct Limits {
 
 /// The queue, and what its consumers have seen.
 pub struct LimitedQueue {
-    url: String,
+    pub url: String,
+    /// How often the consumers release a body before they delete it.
+    pub failures: BTreeMap<&'static str, usize>,
     of_queue: Limits,
     of_group: Limits,
     /// How far the cluster's clocks may be from the true time.
@@ -41,6 +43,7 @@ struct Delivery {
     body: String,
     group: Option<String>,
     call: Range<Duration>,
+    is_released: bool,
 }
 
 /// Messages with these numbers as their bodies, which take turns among `groups` groups.
@@ -72,6 +75,7 @@ impl LimitedQueue {
         }
         Self {
             url: client.create_queue(name, attributes).await,
+            failures: BTreeMap::new(),
             of_queue,
             of_group,
             tolerance,
@@ -87,7 +91,7 @@ impl LimitedQueue {
         }
     }
 
-    /// Makes one long poll, keeps its messages for `hold`, and deletes them.
+    /// Makes one long poll, keeps its messages for `hold`, and deletes or releases them.
     pub async fn consume(&self, client: &mut Client, max: usize, hold: Duration) {
         let start = client.now();
         let Ok(messages) = client.long_poll(&self.url, max).await else {
@@ -97,9 +101,36 @@ impl LimitedQueue {
             self.record(message, start..client.now());
         }
         sleep(hold).await;
+        let (failed, messages): (Vec<_>, Vec<_>) = messages
+            .into_iter()
+            .partition(|message| self.try_fail(&message.body));
+        client.release(&self.url, &failed).await;
         let bodies = messages.iter().map(|message| message.body.clone());
         self.consumed.borrow_mut().extend(bodies);
         client.delete(&self.url, &messages).await;
+    }
+
+    /// Counts messages as consumed, because they can vanish at any time.
+    pub fn expect_removal(&self, messages: &[Message]) {
+        let bodies = messages.iter().map(|message| message.body.clone());
+        self.consumed.borrow_mut().extend(bodies);
+    }
+
+    /// Whether the body has failures left. If so, it no longer counts as in flight.
+    fn try_fail(&self, body: &str) -> bool {
+        let mut deliveries = self.deliveries.borrow_mut();
+        let of_body: Vec<_> = deliveries
+            .iter_mut()
+            .filter(|delivery| delivery.body == body)
+            .collect();
+        let fails = self
+            .failures
+            .get(body)
+            .is_some_and(|failures| of_body.len() <= *failures);
+        for delivery in of_body {
+            delivery.is_released |= fails;
+        }
+        fails
     }
 
     /// The number of different messages that were consumed.
@@ -122,8 +153,9 @@ impl LimitedQueue {
             .ids
             .borrow_mut()
             .insert(body.clone(), message.id.clone());
+        // Failed messages are redriven, which gives them a new id.
         assert!(
-            earlier.is_none_or(|id| id == message.id),
+            !self.failures.is_empty() || earlier.is_none_or(|id| id == message.id),
             "{message:?} entered {} twice",
             self.url
         );
@@ -134,6 +166,7 @@ impl LimitedQueue {
             body,
             group: group.map(str::to_owned),
             call,
+            is_released: false,
         });
         self.check(self.of_queue, deliveries.iter().collect(), now);
         let of_group = deliveries
@@ -148,6 +181,7 @@ impl LimitedQueue {
             let consumed = self.consumed.borrow();
             let in_flight = deliveries.iter().filter(|delivery| {
                 latest < delivery.call.start + VISIBILITY_TIMEOUT
+                    && !delivery.is_released
                     && !consumed.contains(&delivery.body)
             });
             let in_flight: Vec<_> = in_flight.collect();

@@ -3,6 +3,7 @@
 pub mod client;
 mod ledger;
 pub mod limited;
+mod limited_life_cycle;
 pub mod replays;
 pub mod timed;
 pub mod workload;

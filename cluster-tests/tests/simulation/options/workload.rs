@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all, join4};
+use futures_util::future::{join, join_all, join5};
 use hikyaku_queue::SHORT_DELAY_MAX_MS;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -12,6 +12,7 @@ use tokio::time::sleep;
 use super::client::{Client, Message, Retry};
 use super::ledger::SHORT_TTL_SECONDS;
 use super::limited::{LimitedQueue, Limits, numbered};
+use super::limited_life_cycle;
 use super::replays::{Archive, History, consume};
 use super::timed::{ABANDONED, RETRIED, TimedQueue};
 use crate::runner::FIRED;
@@ -60,7 +61,11 @@ pub async fn run(client: Client, seed: u64) -> Scheduled {
     let queues = queues.map(|(name, drops)| timed(client.clone(), name, drops, rng.random()));
     let replays = (history(client.clone()), archive(client.clone()));
     let limited = limited(client.clone(), rng.random_bool(0.3));
-    let (queues, (), (), ()) = join4(join_all(queues), replays.0, replays.1, limited).await;
+    let life_cycle = async {
+        let queue = create_limited(&mut client.clone(), "life-cycle", rng.random_bool(0.3)).await;
+        limited_life_cycle::run(client.clone(), queue).await;
+    };
+    let (queues, ..) = join5(join_all(queues), replays.0, replays.1, limited, life_cycle).await;
     Scheduled(client, queues)
 }
 
@@ -149,21 +154,29 @@ fn draw(rng: &mut StdRng, number: usize, is_fifo: bool, now: Duration) -> Messag
     message
 }
 
-/// Every message is sent twice, and the consumers ask for more than the limits allow.
-async fn limited(mut client: Client, is_fifo: bool) {
+async fn create_limited(client: &mut Client, name: &str, is_fifo: bool) -> LimitedQueue {
     let limits = |in_flight, per_second| Limits {
         in_flight,
         per_second,
     };
     let (name, of_queue, of_group) = match is_fifo {
-        true => ("limited.fifo", Limits::default(), limits(None, Some(1))),
+        true => (
+            format!("{name}.fifo"),
+            Limits::default(),
+            limits(None, Some(1)),
+        ),
         false => (
-            "limited",
+            name.to_owned(),
             limits(Some(4), Some(3)),
             limits(Some(2), Some(2)),
         ),
     };
-    let queue = LimitedQueue::create(&mut client, name, of_queue, of_group, TOLERANCE).await;
+    LimitedQueue::create(client, &name, of_queue, of_group, TOLERANCE).await
+}
+
+/// Every message is sent twice, and the consumers ask for more than the limits allow.
+async fn limited(mut client: Client, is_fifo: bool) {
+    let queue = create_limited(&mut client, "limited", is_fifo).await;
     let mut sender = client.clone();
     let producer = async {
         for batch in numbered(0..LIMITED, LIMITED_GROUPS).chunks(BATCH) {
@@ -173,7 +186,7 @@ async fn limited(mut client: Client, is_fifo: bool) {
         }
     };
     let consumers = HOLDS_MS.map(async |hold_ms| {
-        let (mut client, mut retry) = (client.clone(), Retry::new(name));
+        let (mut client, mut retry) = (client.clone(), Retry::new(&queue.url));
         while queue.consumed() < LIMITED {
             queue
                 .consume(&mut client, 3, Duration::from_millis(hold_ms))
