@@ -18,6 +18,7 @@ use sha2::{Digest, Sha256};
 use queue_url::url;
 
 mod dead_letter_order;
+mod flow_control;
 mod large_batches;
 mod options;
 mod queue_url;
@@ -301,6 +302,15 @@ async fn a_cluster_of_format_level_11_opens_whole() -> anyhow::Result<()> {
 async fn a_cluster_of_format_level_12_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-12-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 12).await?;
+    large_batches::check(&servers[0]).await?;
+    check_features_up_to_level_11(&servers).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_13_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-13-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 13).await?;
+    flow_control::check(&servers[0]).await?;
     large_batches::check(&servers[0]).await?;
     check_features_up_to_level_11(&servers).await
 }
