@@ -17,18 +17,25 @@ impl Slice {
         state.map_or(&DeliveryLimits::NONE, |state| &state.options.limits)
     }
 
-    /// Follows a change of the limits. A rate that has changed starts with full buckets.
-    pub(super) fn change_limits(&mut self, before: DeliveryLimits) {
+    /// Follows a change of the limits. Buckets keep their tokens, or frequent changes would lift a rate.
+    pub(super) fn change_limits(&mut self, before: DeliveryLimits, now: u64) {
         let limits = *self.limits();
         if limits.rate != before.rate
             && let Some(state) = &mut self.option_state
         {
-            state.bucket = None;
+            state.bucket = state
+                .bucket
+                .and_then(|bucket| bucket.converted(before.rate?, limits.rate?, now));
         }
         let cap = limits.max_in_flight_per_group;
         if limits.rate_per_group != before.rate_per_group {
-            self.messages
-                .set_group_limits(cap, limits.rate_per_group.map(GroupRates::new));
+            let rates = limits
+                .rate_per_group
+                .map(|rate| match self.messages.group_rates() {
+                    Some(rates) => rates.converted(rate, now),
+                    None => GroupRates::new(rate),
+                });
+            self.messages.set_group_limits(cap, rates);
         } else if cap != before.max_in_flight_per_group {
             self.messages
                 .set_group_limits(cap, self.messages.group_rates().cloned());

@@ -34,6 +34,17 @@ impl GroupRates {
         }
     }
 
+    /// The buckets for another rate, with the same tokens at `now`.
+    pub fn converted(&self, rate: Rate, now: u64) -> Self {
+        let mut rates = Self::new(rate);
+        for (key, bucket) in self.buckets.iter() {
+            if let Some(bucket) = bucket.converted(self.rate, rate, now) {
+                rates.put(Arc::clone(key), bucket);
+            }
+        }
+        rates
+    }
+
     pub fn rate(&self) -> Rate {
         self.rate
     }

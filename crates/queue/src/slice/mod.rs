@@ -88,7 +88,7 @@ impl Slice {
             expired: 0,
         };
         slice.update_retention_start(now);
-        slice.apply_options();
+        slice.apply_options(now);
         slice
     }
 
@@ -270,7 +270,7 @@ impl Slice {
                 fifo.set_scope(dedup_scope);
             }
         }
-        self.apply_options();
+        self.apply_options(now);
     }
 
     fn update_retention_start(&mut self, now: u64) {
@@ -284,7 +284,7 @@ impl Slice {
     }
 
     /// Follows the options and the replay orders of the descriptor.
-    fn apply_options(&mut self) {
+    fn apply_options(&mut self, now: u64) {
         let options = QueueOptions::of(&self.descriptor.extensions);
         if options.on_expiry.is_none() {
             self.by_priority_mut()
@@ -321,7 +321,7 @@ impl Slice {
         if options == QueueOptions::default() && state.is_empty() {
             self.option_state = None;
         }
-        self.change_limits(limits_before);
+        self.change_limits(limits_before, now);
     }
 
     /// Lets time pass up to `now`: counts deadlines and drops messages past their retention. Each message is

@@ -25,6 +25,17 @@ impl TokenBucket {
         self.full_at_tick = from.saturating_add(tokens as u64 * token_ticks(rate));
     }
 
+    /// The bucket for another rate that has the same tokens at `now`, including a part of one. `None` if either is full.
+    pub fn converted(self, from: Rate, to: Rate, now: u64) -> Option<Self> {
+        let missing_before = self.full_at_tick.saturating_sub(tick(from, now));
+        let filled_before = burst_ticks(from).saturating_sub(missing_before);
+        // The product is below 2^63.
+        let filled = filled_before * u64::from(to.seconds()) / u64::from(from.seconds());
+        let missing = burst_ticks(to).saturating_sub(filled);
+        let full_at_tick = tick(to, now).saturating_add(missing);
+        (missing_before > 0 && missing > 0).then_some(Self { full_at_tick })
+    }
+
     /// Log time of the next token, if there is none at `now`.
     pub fn empty_until(self, rate: Rate, now: u64) -> Option<u64> {
         let other_tokens = u64::from(rate.burst() - 1) * token_ticks(rate);
@@ -44,6 +55,10 @@ fn tick(rate: Rate, now: u64) -> u64 {
 
 fn token_ticks(rate: Rate) -> u64 {
     u64::from(rate.seconds()) * 1_000
+}
+
+fn burst_ticks(rate: Rate) -> u64 {
+    u64::from(rate.burst()) * token_ticks(rate)
 }
 
 fields! { TokenBucket { full_at_tick } }

@@ -137,6 +137,22 @@ fn a_rate_outlasts_a_purge_an_idle_slice_and_a_checkpoint() {
 }
 
 #[test]
+fn a_changed_rate_neither_gains_nor_loses_tokens() {
+    for (kind, rate) in RATES {
+        let mut queue = with_two(kind, rate);
+        let first = queue.receive(0, 10);
+        queue.delete(0, first[0].receipt).unwrap();
+        queue.set_option(HOUR / 2, rate.0, Some("3/60:5"));
+        queue.reopen();
+        // Half a token is missing, and one now takes 20 s.
+        let due = HOUR / 2 + 10 * SECOND;
+        assert_eq!(queue.partition.next_deadline(QUEUE, HOUR / 2), Some(due));
+        assert_eq!(queue.receive(due - 1, 10), []);
+        assert_eq!(queue.receive_texts(due, 10), ["m2"]);
+    }
+}
+
+#[test]
 fn a_rate_whose_tokens_fall_between_milliseconds_does_not_drift() {
     for (kind, (tag, _)) in RATES {
         let mut queue = Queue::with_limits(kind, &[(tag, "300/1:2")]);

@@ -7,7 +7,7 @@ use hikyaku_queue::{Delivery, DeliveryLimits, GroupBacklog, Limit, Rate};
 
 use super::{DEFAULT_PRIORITY, Message, Queue, SECOND, WINDOW};
 
-/// The deliveries that count against a rate, since its bucket was last full.
+/// The deliveries that count against a rate, since its bucket was last full or the rate changed.
 #[derive(Debug, Clone)]
 pub(super) struct Bucket {
     /// `None` for the queue's own.
@@ -15,6 +15,8 @@ pub(super) struct Bucket {
     rate: Rate,
     since: u64,
     spent: u64,
+    /// The part of a token that it had at `since`, of [`Self::period_ms`] parts.
+    parts: u64,
 }
 
 impl Bucket {
@@ -22,8 +24,23 @@ impl Bucket {
         u64::from(self.rate.seconds()) * SECOND
     }
 
+    fn refilled_parts(&self, now: u64) -> u64 {
+        self.parts + (now - self.since) * u64::from(self.rate.count())
+    }
+
+    fn with_rate(self, rate: Rate, now: u64) -> Self {
+        let parts = self.refilled_parts(now) % self.period_ms();
+        Self {
+            rate,
+            since: now,
+            spent: u64::from(rate.burst()).saturating_sub(self.tokens(now)),
+            parts: parts * u64::from(rate.seconds()) / u64::from(self.rate.seconds()),
+            group: self.group,
+        }
+    }
+
     fn tokens(&self, now: u64) -> u64 {
-        let refilled = (now - self.since) * u64::from(self.rate.count()) / self.period_ms();
+        let refilled = self.refilled_parts(now) / self.period_ms();
         u64::from(self.rate.burst()) - self.spent.saturating_sub(refilled)
     }
 
@@ -34,7 +51,8 @@ impl Bucket {
     /// From when it has a token.
     fn token_at(&self) -> u64 {
         let missing = (self.spent + 1).saturating_sub(self.rate.burst().into());
-        self.since + (missing * self.period_ms()).div_ceil(self.rate.count().into())
+        let missing_parts = (missing * self.period_ms()).saturating_sub(self.parts);
+        self.since + missing_parts.div_ceil(self.rate.count().into())
     }
 }
 
@@ -118,15 +136,20 @@ impl Queue {
                 rate,
                 since: now,
                 spent: 1,
+                parts: 0,
             }),
         }
     }
 
-    /// Applies the limits of a new descriptor: a changed rate starts with a full bucket.
+    /// Applies the limits of a new descriptor: a changed rate keeps the tokens.
     pub(super) fn follow_limits(&mut self, now: u64) {
         let options = self.options();
-        self.buckets
-            .retain(|bucket| rate_of(options.limits, bucket.group.as_deref()) == Some(bucket.rate));
+        for bucket in std::mem::take(&mut self.buckets) {
+            if let Some(rate) = rate_of(options.limits, bucket.group.as_deref()) {
+                self.buckets.push(bucket.with_rate(rate, now));
+            }
+        }
+        self.buckets.retain(|bucket| !bucket.is_full(now));
         if !self.is_fifo() && options.deduplication_seconds.is_none() {
             self.remembered.clear();
         }
