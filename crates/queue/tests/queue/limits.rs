@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use hikyaku_queue::{
-    ChangeVisibilityError, ExtensionTag, LIMITED_GROUPS_MAX, MessageState, Operation, Partition,
-    QueueKind, QueueOptions, Reply, Restore, RestoredAs, RestoredMessage, SendError, SendMessage,
-    Sent,
+    ChangeVisibilityError, Deliver, ExtensionTag, LIMITED_GROUPS_MAX, MessageState, Operation,
+    Partition, PartitionId, QueueKind, QueueOptions, Reply, Restore, RestoredAs, RestoredMessage,
+    SendError, SendMessage, Sent,
 };
 
 use crate::encodings::{hex, unhex};
@@ -309,7 +309,7 @@ fn a_limited_dead_letter_keeps_its_group_among_10_000_others() {
 }
 
 #[test]
-fn a_send_is_rejected_rather_than_losing_its_group() {
+fn a_send_or_delivery_is_rejected_rather_than_losing_its_group() {
     let mut queue = Queue::with_limits(STANDARD, &[GROUP_CAP]);
     send_to_groups(&mut queue, 0..LIMITED_GROUPS_MAX);
     let reply = queue.send_messages(0, vec![grouped("new", "m"), grouped("7", "m")]);
@@ -317,7 +317,27 @@ fn a_send_is_rejected_rather_than_losing_its_group() {
         matches!(&reply, Reply::Sent(sent) if matches!(sent[..], [Err(SendError::TooManyGroups), Ok(_)])),
         "{reply:?}"
     );
-    let only_of_its_group = queue.receive(0, 1);
-    queue.delete(0, only_of_its_group[0].receipt).unwrap();
+    let deliver = |groups: &[&str]| {
+        let messages = groups.iter().map(|group| grouped(group, "m"));
+        Operation::Deliver(Deliver {
+            source: PartitionId(4),
+            messages: (1..).zip(messages).collect(),
+            capacity: None,
+        })
+    };
+    assert_eq!(
+        queue.apply(0, deliver(&["7"])),
+        Reply::Delivered { inserted: 1 }
+    );
+    let with_new_group = ["7", "8", "published"];
+    assert_eq!(queue.apply(0, deliver(&with_new_group)), Reply::AtCapacity);
+
+    for only_of_its_group in queue.receive(0, 2) {
+        queue.delete(0, only_of_its_group.receipt).unwrap();
+    }
     assert!(!queue.send_to(0, "new", "m").duplicate);
+    assert_eq!(
+        queue.apply(0, deliver(&with_new_group)),
+        Reply::Delivered { inserted: 2 }
+    );
 }
