@@ -5,7 +5,10 @@
 
 use std::time::Duration;
 
-use hikyaku_metadata::{self as metadata, Envelope, FormatLevel, JoinNodeError, Reply};
+use hikyaku_metadata::{
+    self as metadata, CreateQueueWithin, Envelope, FormatLevel, JoinNodeError, Metadata, Reply,
+    SetAttributes,
+};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Command, Descriptor, Feature};
 
@@ -17,6 +20,9 @@ use crate::partition::{Delivered, PartitionHandle};
 
 /// Delays the rejection of a 0.1.0 node, which retries at once. Shorter than its timeout.
 const REJECTION_DELAY: Duration = Duration::from_secs(3);
+
+/// Begins the name of every queue option.
+const OPTION_PREFIX: &str = "Hikyaku.";
 
 /// The level in a request. Version 0.1.0 sends none.
 fn sender_level(known_formats: u32) -> FormatLevel {
@@ -110,4 +116,53 @@ pub async fn reject_join(
         reply: reply.into(),
         index: 0,
     })
+}
+
+/// The response to a router that would let an option differ from its tag; `None` for every other command.
+pub fn reject_option_tags(
+    view: &ClusterView,
+    envelope: &Envelope,
+    known_formats: u32,
+) -> Option<wire::ControlAnswer> {
+    if sender_level(known_formats).supports(Feature::OptionTags) {
+        return None;
+    }
+    let is_rejected = view.control.with_metadata(|state| {
+        state.formats().supports(Feature::OptionTags)
+            && concerns_option_tag(state, &envelope.command)
+    })?;
+    if !is_rejected {
+        return None;
+    }
+    tracing::warn!(
+        required_version = Feature::OptionTags.level().first_version(),
+        "rejected a request from a router that does not support options as tags; upgrade it"
+    );
+    // The router has no error for this. It reports this reply as unavailable, so a retry can reach a newer router.
+    Some(wire::ControlAnswer {
+        reply: Reply::Late.encode().into(),
+        index: 0,
+    })
+}
+
+fn concerns_option_tag(state: &Metadata, command: &metadata::Command) -> bool {
+    let is_option = |key: &String| key.starts_with(OPTION_PREFIX);
+    let sqs_queue = |id| state.queue(id).filter(|record| !record.role().is_hidden());
+    match command {
+        metadata::Command::CreateQueue(create)
+        | metadata::Command::CreateQueueWithin(CreateQueueWithin { create, .. }) => {
+            create.tags.keys().any(is_option)
+        }
+        metadata::Command::TagQueue(tag) => {
+            sqs_queue(tag.queue).is_some() && tag.tags.keys().any(is_option)
+        }
+        metadata::Command::UntagQueue(untag) => {
+            sqs_queue(untag.queue).is_some() && untag.keys.iter().any(is_option)
+        }
+        metadata::Command::SetAttributes(SetAttributes { queue, attributes }) => {
+            (attributes.spread_width.is_some() || !attributes.tagged.is_empty())
+                && sqs_queue(*queue).is_some_and(|record| record.tags.keys().any(is_option))
+        }
+        _ => false,
+    }
 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::consumer::Consumer;
 use crate::formats::older_peers::{
-    can_read, downgrade_delivery, reject_join, router_supports_queue,
+    can_read, downgrade_delivery, reject_join, reject_option_tags, router_supports_queue,
 };
 use crate::limits::body_memory::BodyPermit;
 use crate::limits::tenants::reports::DemandReports;
@@ -348,8 +348,9 @@ impl NodeCalls for PeerRequestHandler {
         Box::pin(async move {
             let envelope = Envelope::decode(&request.command);
             if let Ok(envelope) = &envelope
-                && let Some(rejection) =
-                    reject_join(&self.view, envelope, request.known_formats).await
+                && let Some(rejection) = reject_join(&self.view, envelope, request.known_formats)
+                    .await
+                    .or_else(|| reject_option_tags(&self.view, envelope, request.known_formats))
             {
                 let result = Some(Answer::Answer(rejection));
                 return wire::ControlResponse { result };

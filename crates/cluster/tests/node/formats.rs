@@ -1,5 +1,6 @@
 //! When the format level rises, and how a cluster treats peers of older releases.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -200,6 +201,70 @@ async fn an_older_node_cannot_join_a_finalized_cluster() {
             Reply::decode(&answer.reply),
             expected.map(Reply::NodeJoined)
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_router_cannot_separate_an_option_from_its_tag() {
+    const OPTION: &str = "Hikyaku.Spread";
+    let (nodes, outsider) = cluster_and_outsider().await;
+    let leader = nodes.iter().find(|node| node.control().leads().is_some());
+    let leader = leader.expect("elected");
+    let queue = queue(leader, "orders", false).await.descriptor.id;
+    let tags = |key: &str| BTreeMap::from([(key.to_owned(), "1".to_owned())]);
+    let tag = |key: &str| {
+        metadata::Command::TagQueue(metadata::TagQueue {
+            queue,
+            tags: tags(key),
+        })
+    };
+    let keys = [OPTION.to_owned()].into();
+    let untag = metadata::Command::UntagQueue(metadata::UntagQueue { queue, keys });
+    let set = |spread_width: Option<u32>| {
+        let attributes = metadata::Attributes {
+            spread_width,
+            ..Default::default()
+        };
+        metadata::Command::SetAttributes(metadata::SetAttributes { queue, attributes })
+    };
+    let create = |key: &str| {
+        metadata::Command::CreateQueue(metadata::CreateQueue {
+            tenant: metadata::TenantId::DEFAULT,
+            name: "jobs".to_owned(),
+            fifo: false,
+            attributes: metadata::Attributes::default(),
+            tags: tags(key),
+        })
+    };
+    let steps = [
+        (create(OPTION), 12, true),
+        (create("team"), 12, false),
+        (tag(OPTION), 12, true),
+        (tag("team"), 12, false),
+        (set(Some(1)), 12, false),
+        (tag(OPTION), 13, false),
+        (untag, 12, true),
+        (set(Some(2)), 12, true),
+        (set(None), 12, false),
+    ];
+    for (id, (command, known_formats, is_rejected)) in (1..).zip(steps) {
+        let envelope = Envelope {
+            request_id: RequestId(id),
+            not_after: u64::MAX,
+            command,
+        };
+        let request = wire::ControlRequest {
+            command: envelope.encode().into(),
+            known_formats,
+            ..Default::default()
+        };
+        let response = outsider.control(leader.id(), request, SETTLE).await;
+        let result = response.expect("responds").result;
+        let Some(wire::control_response::Result::Answer(answer)) = result else {
+            panic!("{result:?}");
+        };
+        let reply = Reply::decode(&answer.reply).expect("is valid");
+        assert_eq!(reply == Reply::Late, is_rejected, "step {id}: {reply:?}");
     }
 }
 
