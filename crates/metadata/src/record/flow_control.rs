@@ -7,6 +7,7 @@
 use hikyaku_queue::{ExtensionTag, QueueOptions};
 
 use crate::record::attributes::AttributeError;
+use crate::record::queue::QueueRecord;
 
 /// The descriptor fields of flow control.
 pub(crate) const TAGS: [ExtensionTag; 6] = [
@@ -17,6 +18,17 @@ pub(crate) const TAGS: [ExtensionTag; 6] = [
     QueueOptions::DEDUPLICATION,
     QueueOptions::DEBOUNCE,
 ];
+
+impl QueueRecord {
+    /// Whether the cluster may give it more partitions. Priorities and flow control apply within one.
+    pub fn spreads_automatically(&self) -> bool {
+        let options = self.options();
+        !self.is_fifo()
+            && self.settings.spread_width == 0
+            && !options.priorities
+            && !needs_one_partition(&options, false)
+    }
+}
 
 /// Whether the options keep a queue on one partition. A FIFO queue has each message group on one anyway.
 pub(crate) fn needs_one_partition(options: &QueueOptions, fifo: bool) -> bool {

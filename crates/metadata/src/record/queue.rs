@@ -6,7 +6,6 @@ use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::record::fingerprint::{Fingerprint, Fnv};
-use crate::record::flow_control;
 use crate::record::hidden::QueueRole;
 use crate::record::move_task::{MoveStatus, MoveTask};
 use crate::record::tenant_id::TenantId;
@@ -143,15 +142,6 @@ impl QueueRecord {
     /// Its options beyond those of SQS.
     pub fn options(&self) -> QueueOptions {
         QueueOptions::of(&self.descriptor.extensions)
-    }
-
-    /// Whether the cluster may give it more partitions. Priorities and flow control apply within one.
-    pub fn spreads_automatically(&self) -> bool {
-        let options = self.options();
-        !self.is_fifo()
-            && self.settings.spread_width == 0
-            && !options.priorities
-            && !flow_control::needs_one_partition(&options, false)
     }
 
     /// The time of day since which its history has every message, at the time of day `now_ms`. It is before the queue's

@@ -5,19 +5,7 @@ use std::collections::BTreeSet;
 
 use hikyaku_queue::{Delivery, DeliveryLimits, GroupBacklog, Limit, Rate};
 
-use super::{DEFAULT_PRIORITY, Message, Queue, SECOND, WINDOW};
-
-/// The deliveries that count against a rate, since its bucket was last full or the rate changed.
-#[derive(Debug, Clone)]
-pub(super) struct Bucket {
-    /// `None` for the queue's own.
-    group: Option<String>,
-    rate: Rate,
-    since: u64,
-    spent: u64,
-    /// The part of a token that it had at `since`, of [`Self::period_ms`] parts.
-    parts: u64,
-}
+use super::{Bucket, DEFAULT_PRIORITY, Message, Queue, SECOND, WINDOW};
 
 impl Bucket {
     fn period_ms(&self) -> u64 {

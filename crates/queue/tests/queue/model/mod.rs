@@ -14,11 +14,10 @@ mod topics;
 
 use hikyaku_queue::{
     Command, Delivery, Descriptor, MessageId, MoveTaskId, Name, Operation, PartitionId, QueueId,
-    QueueState, ReplayOrder, Reply, RequestId,
+    QueueState, Rate, ReplayOrder, Reply, RequestId,
 };
 
 use flights::{Fair, MINUTE};
-use limits::Bucket;
 
 const SECOND: u64 = 1_000;
 const HOUR: u64 = 60 * MINUTE;
@@ -119,6 +118,18 @@ struct Remembered {
     sent_at: u64,
     id: MessageId,
     sequence: Option<u64>,
+}
+
+/// The deliveries that count against a rate, since its bucket was last full or the rate changed.
+#[derive(Debug, Clone)]
+struct Bucket {
+    /// `None` for the queue's own.
+    group: Option<String>,
+    rate: Rate,
+    since: u64,
+    spent: u64,
+    /// The part of a token that it had at `since`, of [`Self::period_ms`] parts.
+    parts: u64,
 }
 
 #[derive(Debug, Clone)]
