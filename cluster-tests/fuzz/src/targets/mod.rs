@@ -22,6 +22,7 @@ mod queue_restore;
 mod queue_timers;
 mod queue_topics;
 mod requests;
+mod schedules;
 mod sigv4;
 mod snapshots;
 mod sns_corpus;
@@ -40,6 +41,8 @@ pub const TARGETS: &[Target] = &[
     events_requests::TRANSFORMERS,
     filters::POLICIES,
     event_patterns::PATTERNS,
+    schedules::EXPRESSIONS,
+    schedules::REQUESTS,
     sigv4::HEADER,
     sigv4::PRESIGNED,
     names::NAMES,

@@ -27,6 +27,7 @@ mod regions;
 mod replays;
 mod robustness;
 mod routing;
+mod schedules;
 mod serving;
 mod signers;
 mod slow_consumers;

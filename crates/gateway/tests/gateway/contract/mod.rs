@@ -18,6 +18,7 @@ pub mod outcome;
 pub mod query;
 mod rows;
 pub mod runner;
+pub mod scheduler;
 pub mod sns;
 mod table;
 mod text;

@@ -13,7 +13,7 @@ use crate::contract::outcome::Outcome;
 use crate::contract::runner::{PausedClock, is_so, room_for_large_messages};
 use crate::contract::table::{Expected, json, seconds};
 use crate::contract::text::{Known, shown};
-use crate::contract::{events, json as sqs_json, rows};
+use crate::contract::{events, json as sqs_json, rows, scheduler};
 use crate::harness::{Setup, TestServer};
 use crate::signers::{ALICE, BOB, FixedClock, HOST, Signer, form_request, json_request, now, send};
 
@@ -70,7 +70,9 @@ impl<'s> CaseRun<'s> {
         known.name("alice", ALICE.tenant);
         known.name("bob", BOB.tenant);
         known.name("host", endpoint.local_addr().unwrap().to_string());
-        for service in ["events", "sns", "sqs"] {
+        let groups = format!("/tags/{}:schedule-group%2F", arn("scheduler", ALICE));
+        known.name("tags", groups.replace(':', "%3A"));
+        for service in ["events", "scheduler", "sns", "sqs"] {
             known.name(service, arn(service, ALICE));
         }
         Self {
@@ -133,6 +135,9 @@ impl<'s> CaseRun<'s> {
 
     /// The action and the request of a step that is one request.
     fn request(&mut self, word: &str, rest: &str) -> Option<(String, http::Request<String>)> {
+        if let Some(request) = scheduler::steps::request(word, rest, &self.known) {
+            return Some((format!("scheduler:{word}"), request));
+        }
         let (action, members) = match (word, words(rest)) {
             (">", [action, members]) => (action.to_owned(), object(members)),
             ("publish", [topic, members]) => {
@@ -211,6 +216,7 @@ impl<'s> CaseRun<'s> {
         let answer = send(&mut self.server.client().await, request).await;
         let outcome = match service {
             "events" => events::wire::read(&answer),
+            "scheduler" => scheduler::wire::read(&answer),
             "sqs" => sqs_json::read(action, &answer),
             _ => wire::read(action, &answer),
         };
@@ -262,6 +268,10 @@ impl<'s> CaseRun<'s> {
             "as" => {
                 let callers = [("alice", Some(ALICE)), ("bob", Some(BOB)), ("nobody", None)];
                 self.caller = callers.iter().find(|it| it.0 == rest).unwrap().1;
+                Ok(())
+            }
+            "clock" => {
+                scheduler::steps::clock(self.server, rest, &mut self.known).await;
                 Ok(())
             }
             "wait" => {

@@ -3,7 +3,7 @@
 use hikyaku_metadata::TenantId;
 use serde_json::{Value, json};
 
-use crate::contract::events;
+use crate::contract::{events, scheduler};
 use crate::harness::TestServer;
 use crate::signers::{ALICE, BOB, Signer};
 
@@ -41,9 +41,12 @@ pub async fn drain(server: &TestServer, owner: Signer, url: &str) -> Vec<Value> 
     panic!("{url} is never empty");
 }
 
-/// All buses, all topics with their tags, subscriptions and numbers of publishes, and all queues with their attributes and counts.
+/// All buses and schedules, all topics with their tags, subscriptions and numbers of publishes, and all queues with their attributes and counts.
 pub async fn snapshot(server: &TestServer) -> Value {
-    let mut resources = vec![events::state::snapshot(server)];
+    let mut resources = vec![
+        events::state::snapshot(server),
+        scheduler::state::snapshot(server).await,
+    ];
     for owner in [ALICE, BOB] {
         for name in topics(server, owner).await {
             let mut topic = operate(server, owner, "DescribeTopic", json!({ "Name": name })).await;
@@ -61,8 +64,9 @@ pub async fn snapshot(server: &TestServer) -> Value {
     resources.into()
 }
 
-/// Deletes all buses, topics and queues.
+/// Deletes all schedules, buses, topics and queues.
 pub async fn clear(server: &TestServer) {
+    scheduler::state::clear(server).await;
     events::state::clear(server).await;
     for owner in [ALICE, BOB] {
         for name in topics(server, owner).await {

@@ -1,0 +1,185 @@
+//! Schedules among the other features of the gateway. The rules of the API are in `contract::scheduler`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hikyaku_cluster::AuditQuery;
+use hikyaku_metadata::Limit;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::contract::outcome::Outcome;
+use crate::contract::scheduler::{steps, wire};
+use crate::signers::{ALICE, BOB, Signer, now, send};
+use crate::tenant_isolation::arn_of;
+use crate::topics::access::{RESTRICTED, restrict};
+use crate::topics::fixture::Fixture;
+
+const OK: &str = "Ok";
+const DENIED: &str = "AccessDeniedException";
+const OVER_QUOTA: &str = "ServiceQuotaExceededException";
+
+/// Sends `METHOD PATH`, and returns [`OK`] or the error code. A schedule has the default definition with these changes.
+async fn call(fixture: &Fixture, caller: Signer, line: &str, changes: Value) -> String {
+    let (method, path) = line.split_once(' ').unwrap();
+    let body = match matches!(method, "POST" | "PUT") && path.starts_with("/schedules/") {
+        true => steps::definition(&arn_of(caller, "q"), changes).to_string(),
+        false => String::new(),
+    };
+    let mut request = wire::request(method, path, body);
+    caller.sign("scheduler", now(), &mut request);
+    match wire::read(&send(&mut fixture.0.client().await, request).await).unwrap() {
+        Outcome::Error { shape, .. } => shape,
+        Outcome::Output(_) | Outcome::NoOutput => OK.to_owned(),
+    }
+}
+
+async fn assert_outcomes(fixture: &Fixture, caller: Signer, rows: &[(&str, &Value, &str)]) {
+    for (line, changes, expected) in rows {
+        let outcome = call(fixture, caller, line, Value::clone(changes)).await;
+        assert_eq!(outcome, *expected, "{line} {changes}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signature_for_another_service_is_rejected() {
+    let fixture = Fixture::start().await;
+    let mut request = wire::request("GET", "/schedules", String::new());
+    ALICE.sign("sqs", now(), &mut request);
+    let answer = send(&mut fixture.0.client().await, request).await;
+    assert_eq!(answer.headers["x-amzn-errortype"], "SignatureDoesNotMatch");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restricted_key_needs_each_action_and_its_targets() {
+    let fixture = Fixture::start().await;
+    let statement = json!({
+        "Effect": "Allow",
+        "Action": ["scheduler:Create*", "scheduler:Delete*", "sqs:SendMessage"],
+        "Resource": ["arn:aws:scheduler:*:*:schedule/default/own*", "arn:aws:scheduler:*:*:schedule-group/g", arn_of(BOB, "q")],
+    });
+    restrict(&fixture, statement).await;
+    let plain = json!({});
+    let direct = json!({ "Target": { "Arn": arn_of(BOB, "other") } });
+    let dead = json!({ "Target": { "DeadLetterConfig": direct["Target"] } });
+    let universal = json!({ "Target": {
+        "Arn": "arn:aws:scheduler:::aws-sdk:sqs:sendMessage", "Input": r#"{"QueueUrl":"other","MessageBody":"m"}"#,
+    } });
+    let rows = [
+        ("POST /schedules/own", &direct, DENIED),
+        ("POST /schedules/own", &dead, DENIED),
+        ("POST /schedules/own", &universal, DENIED),
+        ("POST /schedules/other", &plain, DENIED),
+        ("POST /schedules/own", &plain, OK),
+        ("PUT /schedules/own", &plain, DENIED),
+        ("GET /schedules/own", &plain, DENIED),
+        ("GET /schedules", &plain, DENIED),
+        ("DELETE /schedules/own", &plain, OK),
+        ("POST /schedule-groups/g", &plain, OK),
+        ("DELETE /schedule-groups/g", &plain, DENIED),
+    ];
+    assert_outcomes(&fixture, RESTRICTED, &rows).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn limits_reject_only_what_adds_to_them() {
+    let fixture = Fixture::start().await;
+    for limit in [Limit::Schedules, Limit::ScheduleGroups] {
+        fixture.set_limit(BOB, limit, Some(1)).await;
+    }
+    let plain = json!({});
+    let rows = [
+        ("POST /schedule-groups/a", &plain, OK),
+        ("POST /schedule-groups/b", &plain, OVER_QUOTA),
+        ("POST /schedules/a", &plain, OK),
+        ("POST /schedules/a", &plain, "ConflictException"),
+        ("POST /schedules/b", &plain, OVER_QUOTA),
+        ("PUT /schedules/a", &plain, OK),
+        ("DELETE /schedules/a", &plain, OK),
+        ("POST /schedules/b", &plain, OK),
+    ];
+    assert_outcomes(&fixture, BOB, &rows).await;
+
+    fixture.set_limit(BOB, Limit::Schedules, None).await;
+    fixture.set_limit(BOB, Limit::StoredBytes, Some(100)).await;
+    sleep(Duration::from_secs(5)).await;
+    let (larger, disabled) = (
+        json!({ "Description": "d" }),
+        json!({ "State": "DISABLED" }),
+    );
+    let rows = [
+        ("POST /schedules/a", &plain, OVER_QUOTA),
+        ("PUT /schedules/b", &larger, OVER_QUOTA),
+        ("PUT /schedules/b", &disabled, OK),
+    ];
+    assert_outcomes(&fixture, BOB, &rows).await;
+
+    for limit in [Limit::RequestsPerSecond, Limit::RequestBurst] {
+        fixture.set_limit(BOB, limit, Some(1)).await;
+    }
+    sleep(Duration::from_secs(10)).await;
+    let rows = [OK, "ThrottlingException"].map(|code| ("PUT /schedules/b", &plain, code));
+    assert_outcomes(&fixture, BOB, &rows).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_concurrent_create_or_delete_succeeds_and_every_update() {
+    let fixture = Fixture::start().await;
+    for (method, successes) in [("POST", 1), ("PUT", 4), ("DELETE", 1)] {
+        let line = format!("{method} /schedules/s");
+        let outcomes = join_all((0..4).map(|_| call(&fixture, ALICE, &line, json!({})))).await;
+        assert_eq!(
+            outcomes.iter().filter(|code| *code == OK).count(),
+            successes,
+            "{outcomes:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_and_recurring_schedules_are_audited_without_their_input() {
+    let fixture = Fixture::start().await;
+    let once = json!({});
+    let daily = json!({ "ScheduleExpression": "rate(1 day)", "Target": { "Input": "private" } });
+    let rows = [
+        ("POST /schedule-groups/g", &once, OK),
+        ("POST /schedules/once", &once, OK),
+        ("PUT /schedules/once", &once, OK),
+        ("DELETE /schedules/once", &once, OK),
+        ("POST /schedules/a", &daily, OK),
+        ("GET /schedules/a", &once, OK),
+        ("PUT /schedules/a", &once, OK),
+        ("POST /schedules/b", &daily, OK),
+        ("DELETE /schedules/b", &once, OK),
+    ];
+    assert_outcomes(&fixture, ALICE, &rows).await;
+    sleep(Duration::from_secs(5)).await;
+
+    let query = AuditQuery {
+        range_ms: 0..u64::MAX,
+        cursor: None,
+        limit: 100,
+    };
+    let page = fixture
+        .0
+        .node
+        .read_audit_log(&query, |record| record.action.starts_with("scheduler:"));
+    let records = page.await.unwrap().records;
+    assert!(!format!("{records:?}").contains("private"));
+    let found = records.iter().map(|record| {
+        let name = record
+            .details
+            .get("schedule")
+            .unwrap_or(&record.details["schedule_group"]);
+        (&*record.action, &**name)
+    });
+    let expected = [
+        ("scheduler:CreateScheduleGroup", "g"),
+        ("scheduler:CreateSchedule", "a"),
+        ("scheduler:UpdateSchedule", "a"),
+        ("scheduler:CreateSchedule", "b"),
+        ("scheduler:DeleteSchedule", "b"),
+    ];
+    assert_eq!(found.collect::<BTreeSet<_>>(), BTreeSet::from(expected));
+}
