@@ -34,6 +34,7 @@ mod bit_rot;
 mod clients;
 mod cluster;
 mod endpoints;
+mod events;
 mod fake_server;
 mod faults;
 mod links;
@@ -143,6 +144,11 @@ const CASES: &[Case] = &[
     Case {
         name: "backups_of_encrypted_messages_are_taken_and_restored_under_faults",
         run: backups::run,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "ticks_events_and_debounced_messages_arrive_once_under_faults",
+        run: events::random::run,
         expected: Expected::Kept,
     },
     Case {

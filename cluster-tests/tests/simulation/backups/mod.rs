@@ -20,16 +20,18 @@ use crate::cluster::{CLOCK_BOUND_MS, under_faults};
 use crate::options::client::Client;
 use crate::runner::Outcome;
 use crate::site::{Site, Topology};
-use admin::Admin;
+pub use admin::Admin;
+pub use source::back_up;
+pub use target::restore_fully;
 
-const SOURCE: Topology = Topology {
+pub const SOURCE: Topology = Topology {
     encrypts: true,
     entry_bytes: 32 << 10,
     ..Topology::THREE_REPLICAS.with_small_messages()
 };
 
 /// A restore writes larger log entries than clients do.
-const TARGET: Topology = Topology {
+pub const TARGET: Topology = Topology {
     encrypts: true,
     entry_bytes: 128 << 10,
     cluster_id: SOURCE.cluster_id + 1,
@@ -50,7 +52,7 @@ pub fn run(seed: u64) -> Outcome {
 }
 
 /// Runs `work` on the clients' host of a new cluster, whose clocks begin at `start`.
-fn simulate<T: 'static>(
+pub fn simulate<T: 'static>(
     seed: u64,
     topology: Topology,
     start: Duration,

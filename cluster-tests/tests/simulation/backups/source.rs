@@ -91,7 +91,7 @@ async fn change_tenant(mut admin: Admin, taken: &Cell<usize>) {
     }
 }
 
-async fn back_up(repository: &Repository, admin: &mut Admin) -> Backup {
+pub async fn back_up(repository: &Repository, admin: &mut Admin) -> Backup {
     let mut report = |_| ();
     let mut pace = Pace::new(None, &mut report);
     let created = Box::pin(create(

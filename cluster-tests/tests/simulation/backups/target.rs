@@ -115,26 +115,8 @@ impl Restore<'_> {
         self.attempt(&options).await;
     }
 
-    /// Only a full disk may stop a restore. The operator then runs it again.
     async fn attempt(&mut self, options: &RestoreOptions) {
-        let mut report = |_| ();
-        let (mut pace, mut retry) = (Pace::new(None, &mut report), Retry::new("restore"));
-        loop {
-            let restored = restore(
-                self.repository,
-                self.backup,
-                &mut self.admin,
-                options,
-                &mut pace,
-            );
-            match Box::pin(restored).await {
-                Ok(_) => return,
-                Err(error) if error.to_string().contains("the disk is full") => {
-                    retry.after(error).await
-                }
-                Err(error) => panic!("restore of {:?}: {error}", options.selection),
-            }
-        }
+        restore_fully(self.repository, self.backup, &mut self.admin, options).await;
     }
 
     /// Otherwise receives without a response would move messages to the dead-letter queue of another backup.
@@ -171,5 +153,26 @@ impl Restore<'_> {
             }
         }
         delivered
+    }
+}
+
+/// Only a full disk may stop a restore. The operator then runs it again.
+pub async fn restore_fully(
+    repository: &Repository,
+    backup: &Backup,
+    admin: &mut Admin,
+    options: &RestoreOptions,
+) {
+    let mut report = |_| ();
+    let (mut pace, mut retry) = (Pace::new(None, &mut report), Retry::new("restore"));
+    loop {
+        let restored = restore(repository, backup, admin, options, &mut pace);
+        match Box::pin(restored).await {
+            Ok(_) => return,
+            Err(error) if error.to_string().contains("the disk is full") => {
+                retry.after(error).await
+            }
+            Err(error) => panic!("restore of {:?}: {error}", options.selection),
+        }
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::driver::Driver;
+use crate::events::outage::PendingTicks;
 use crate::options::client::{Client, Message, Retry};
 use crate::options::timed::TimedQueue;
 use crate::runner::Outcome;
@@ -35,6 +36,10 @@ pub fn three_days(seed: u64) -> Outcome {
     let mut cluster = Driver::new(seed, topology);
     // Simulated clocks start at zero, and no real log time is shorter than the outage.
     cluster.sleep(OUTAGE);
+    let client = cluster.client(router);
+    let mut ticks = cluster.call(router, async move |_, _| {
+        Some(PendingTicks::create(client).await)
+    });
     let mut client = cluster.client(router);
     let queues = cluster.call(router, async move |_, _| {
         let mut queues = Vec::new();
@@ -70,10 +75,12 @@ pub fn three_days(seed: u64) -> Outcome {
         let overdue =
             |(queue, _)| expect(client.clone(), queue, "overdue", restart + AFTER_RESTART);
         join_all(queues.iter().cloned().map(overdue)).await;
+        ticks.expect_due(&client).await;
 
         client.sleep_machines_until(queues[0].1 - BEFORE_DUE);
         let later = |(queue, due)| expect(client.clone(), queue, "later", due + AFTER_DUE);
         join_all(queues.iter().cloned().map(later)).await;
+        ticks.expect_due(&client).await;
 
         let (mut client, mut retry) = (client.clone(), Retry::new("the end"));
         for (queue, _) in &queues {
