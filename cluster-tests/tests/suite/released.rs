@@ -18,6 +18,7 @@ use sha2::{Digest, Sha256};
 use queue_url::url;
 
 mod dead_letter_order;
+mod events;
 mod flow_control;
 mod large_batches;
 mod options;
@@ -310,9 +311,11 @@ async fn a_cluster_of_format_level_12_opens_whole() -> anyhow::Result<()> {
 async fn a_cluster_of_format_level_13_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-13-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 13).await?;
-    flow_control::check(&servers[0]).await?;
     large_batches::check(&servers[0]).await?;
-    check_features_up_to_level_11(&servers).await
+    check_features_up_to_level_11(&servers).await?;
+    // These send, so they follow the check of topics, which lifts the storage limit.
+    flow_control::check(&servers[0]).await?;
+    events::check(&servers[1]).await
 }
 
 async fn check_features_up_to_level_11(servers: &[Server]) -> anyhow::Result<()> {
