@@ -50,6 +50,7 @@ pub struct RuleSchedule {
     /// A `rate` or `cron` expression.
     pub expression: String,
     /// The time of day at which the rule was last put or enabled, in ms. All ticks are later, and a rate counts from it.
+    /// A put that repeats the `cron` expression of an enabled rule keeps it.
     pub since_ms: u64,
 }
 

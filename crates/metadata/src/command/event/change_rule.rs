@@ -68,10 +68,18 @@ impl ChangeRule {
                 ..
             } => {
                 rule.definition = definition;
-                rule.schedule = schedule.map(|expression| RuleSchedule {
-                    expression,
-                    since_ms,
-                });
+                // A restart would drop a tick that is due and has not fired yet. Only a rate counts from each put.
+                let continues = rule.is_enabled
+                    && rule.schedule.as_ref().is_some_and(|old| {
+                        old.expression.starts_with("cron(")
+                            && schedule.as_ref() == Some(&old.expression)
+                    });
+                if !continues {
+                    rule.schedule = schedule.map(|expression| RuleSchedule {
+                        expression,
+                        since_ms,
+                    });
+                }
                 rule.is_enabled = is_enabled;
             }
             RuleChange::SetEnabled(is_enabled) => {
