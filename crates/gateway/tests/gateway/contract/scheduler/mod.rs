@@ -4,37 +4,5 @@
 
 pub mod state;
 pub mod steps;
+mod tables;
 pub mod wire;
-
-use hikyaku_gateway::GatewayConfig;
-
-use super::sns::runner;
-
-async fn hold(rows: usize, file: &str) {
-    runner::hold(
-        rows,
-        &format!("../scheduler/{file}"),
-        GatewayConfig::default(),
-    )
-    .await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn protocol() {
-    hold(13, "protocol.txt").await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn schedules() {
-    hold(8, "schedules.txt").await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn ticks() {
-    hold(14, "ticks.txt").await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn payloads() {
-    hold(7, "payloads.txt").await;
-}
