@@ -5,6 +5,8 @@
 //!
 //! All progress is in the cluster. This crate has no state but caches, connections and its signing key.
 
+pub mod address;
+mod bus_plan;
 pub mod costs;
 pub mod cpu_bound;
 mod firing;

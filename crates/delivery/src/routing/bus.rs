@@ -10,9 +10,9 @@ use hikyaku_metadata::QueueRecord;
 
 use super::access::Sender;
 use super::fault::Fault;
-use super::plans::{BusPlan, PlannedRule, PlannedTarget};
 use super::resolution::{BYTES_PER_TEST, Delivery, Resolution, TESTS_PER_ROUTE};
 use super::{Origin, Routed, Routing, RoutingError};
+use crate::bus_plan::{BusPlan, PlannedRule, PlannedTarget};
 
 /// What a rule would do with an event.
 #[derive(Clone, Debug)]

@@ -8,10 +8,10 @@ mod bodies;
 mod bus;
 mod fault;
 pub(crate) mod message;
-mod plans;
 mod resolution;
 mod routed;
 mod schedule;
+mod schedule_call;
 pub mod statistics;
 mod topic;
 
@@ -20,9 +20,7 @@ use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::message::stored::MessageId;
 
 use crate::Topics;
-pub use access::Address;
 pub use bus::{RulePreview, TargetPreview};
-pub(crate) use plans::BusPlan;
 pub use routed::{Routed, commands};
 
 /// Routes the events or ticks of one bus or schedule group.

@@ -11,12 +11,13 @@ use hikyaku_sqs::message::attributes::MessageAttributes;
 use hikyaku_sqs::message::body::first_forbidden;
 use hikyaku_sqs::message::stored::StoredMessage;
 
-use super::access::{Address, Sender};
+use super::access::Sender;
 use super::bodies::Bodies;
 use super::fault::Fault;
 use super::message::{ERROR_CODE, ERROR_MESSAGE, OVERFLOW, ROUTED, Recipient};
-use super::schedule::ScheduleCall;
+use super::schedule_call::ScheduleCall;
 use super::{Origin, Routed, Routing, RoutingError};
+use crate::address::Address;
 use crate::costs::{QUICK_TESTS, SUBSCRIPTIONS_PER_COST, TESTS_MAX, TESTS_PER_COST};
 
 /// What a target or a subscription costs besides its payload, in condition tests.

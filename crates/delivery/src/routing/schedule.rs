@@ -5,22 +5,14 @@ use hikyaku_events::event::Event;
 use hikyaku_queue::SubscriptionId;
 use hikyaku_scheduler::invocation::Invocation;
 use hikyaku_scheduler::schedule::Schedule;
-use hikyaku_sns::request::{WireAttribute, WireMessage};
-use hikyaku_sqs::message::attributes::{MAX_ATTRIBUTES, MessageAttribute, MessageAttributes};
 use sha2::{Digest as _, Sha256};
 
-use super::access::{Address, Sender};
+use super::access::Sender;
 use super::fault::Fault;
-use super::message::{ERROR_CODE, Recipient};
 use super::resolution::{Delivery, Resolution};
+use super::schedule_call::ScheduleCall;
 use super::{Routed, Routing, RoutingError};
-
-/// The request that a tick stands for.
-#[derive(Clone, Copy)]
-pub(super) struct ScheduleCall<'a> {
-    pub invocation: &'a Invocation,
-    schedule: &'a Schedule,
-}
+use crate::address::Address;
 
 /// The id of a schedule's backlog and statistics. It is stored. A million schedules have few targets, and so few ids.
 pub(super) fn target_id(schedule: &Schedule, invocation: &Invocation) -> SubscriptionId {
@@ -128,84 +120,5 @@ impl Resolution<'_> {
             tick_ms,
         );
         self.put_event(&bus, &json).await
-    }
-}
-
-impl<'a> ScheduleCall<'a> {
-    /// The `ERROR_CODE` of its dead letter, which is the target's own.
-    pub fn error_code(self, fault: &Fault) -> &'static str {
-        match fault {
-            Fault::Missing => self.invocation.kind.missing_code(),
-            Fault::Denied => self.invocation.kind.denied_code(),
-            Fault::InvalidJson | Fault::ThirdHop | Fault::Rejected(_) => "InvalidParameterValue",
-        }
-    }
-
-    /// What its dead letter needs if its queue is deleted.
-    pub fn dead_letter_recipient(self) -> Recipient<'a> {
-        let attributes = self
-            .invocation
-            .dead_letter_attributes
-            .iter()
-            .map(|(name, text)| (*name, text.as_str()));
-        let attributes = attributes.chain([(ERROR_CODE, self.error_code(&Fault::Missing))]);
-        Recipient {
-            dead_letter_attributes: attributes
-                .map(|(name, text)| (name.into(), text.into()))
-                .collect(),
-            dead_letter_body: Some(self.invocation.dead_letter_body(&self.schedule.base_url)),
-            ..Recipient::default()
-        }
-    }
-
-    /// Its own delay, if a queue accepts it.
-    pub fn delay_seconds(self, is_fifo: bool) -> Result<Option<u32>, Fault> {
-        match (self.invocation.delay_seconds, is_fifo) {
-            (Some(1..), true) | (Some(901..), false) => Err(Fault::rejected(
-                "DelaySeconds is over 900, or is set for a FIFO queue",
-            )),
-            (seconds, _) => Ok(seconds.filter(|_| !is_fifo)),
-        }
-    }
-
-    /// Its attributes, if a queue accepts them.
-    pub fn queue_attributes(self) -> Result<MessageAttributes<'a>, Fault> {
-        let parsed = self.invocation.attributes.iter().map(|given| {
-            MessageAttribute::parse(
-                &given.name,
-                &given.data_type,
-                given.string_value.as_deref(),
-                given.binary_value.as_deref(),
-            )
-        });
-        let parsed = parsed
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|error| Fault::rejected(&error.message))?;
-        let attributes =
-            MessageAttributes::try_new(parsed).filter(|all| all.len() <= MAX_ATTRIBUTES);
-        Ok(attributes
-            .ok_or_else(|| Fault::rejected("the message has more than 10 attributes"))?
-            .kept())
-    }
-
-    /// Its parameters for a topic, except for the text.
-    pub fn publish_parameters(self) -> WireMessage<'a> {
-        let attributes = self
-            .invocation
-            .attributes
-            .iter()
-            .map(|given| WireAttribute {
-                name: &given.name,
-                data_type: Some(&given.data_type),
-                string_value: given.string_value.as_deref(),
-                binary_value: given.binary_value.as_deref(),
-            });
-        WireMessage {
-            subject: self.invocation.subject.as_deref(),
-            message_structure: self.invocation.message_structure.as_deref(),
-            message_group_id: self.invocation.message_group.as_deref(),
-            attributes: attributes.collect(),
-            ..WireMessage::default()
-        }
     }
 }

@@ -10,7 +10,7 @@ use hikyaku_sns::request::WireMessage;
 use super::RoutingError;
 use super::fault::Fault;
 use super::resolution::{Delivery, DeliveryError, Resolution, TESTS_PER_ROUTE};
-use super::schedule::ScheduleCall;
+use super::schedule_call::ScheduleCall;
 use crate::costs::SIGNED_COST;
 use crate::records::facts_of;
 use crate::{FanOut, Plan};

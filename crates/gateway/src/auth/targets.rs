@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use hikyaku_aws::arn::Arn;
 use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_aws::policy::{Decision, PolicyLimits, ResourcePolicy};
-use hikyaku_delivery::routing::Address;
+use hikyaku_delivery::address::Address;
 use hikyaku_events::arn::TargetKind;
 
 use super::authorise::{Resource, evaluate};

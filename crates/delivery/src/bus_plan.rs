@@ -12,7 +12,7 @@ use hikyaku_metadata::{QueueRecord, RuleRecord};
 use hikyaku_pattern::{Pattern, PatternSet};
 use hikyaku_queue::{QueueId, SubscriptionId};
 
-use super::access::Address;
+use crate::address::Address;
 use crate::plan_cache::Cacheable;
 
 /// Estimated memory: of a bus or a rule, of a condition, and per byte of stored text.
@@ -24,15 +24,15 @@ const TEXT_EXPANSION: usize = 4;
 pub struct BusPlan {
     bus: Arc<QueueRecord>,
     /// By name, enabled or not.
-    pub(super) rules: Vec<PlannedRule>,
-    pub(super) patterns: PatternSet,
+    pub rules: Vec<PlannedRule>,
+    pub patterns: PatternSet,
     /// For each pattern, the position of its rule.
-    pub(super) rule_of_pattern: Vec<usize>,
+    pub rule_of_pattern: Vec<usize>,
     /// Whether all rules could be read. If not, events are rejected rather than lost.
-    pub(super) is_complete: bool,
+    pub is_complete: bool,
 }
 
-pub(super) struct PlannedRule {
+pub struct PlannedRule {
     pub record: Arc<RuleRecord>,
     pub arn: String,
     pub region: String,
@@ -40,7 +40,7 @@ pub(super) struct PlannedRule {
     pub targets: Vec<PlannedTarget>,
 }
 
-pub(super) struct PlannedTarget {
+pub struct PlannedTarget {
     pub id: SubscriptionId,
     pub address: Address,
     pub dead_letter: Option<Address>,
