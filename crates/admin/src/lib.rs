@@ -19,6 +19,7 @@ mod audit;
 mod authentication;
 mod authorisation;
 mod caller;
+mod client_level;
 mod connection_slots;
 mod console;
 mod http_api;
@@ -41,6 +42,7 @@ mod token;
 mod usage_metrics;
 
 pub use authentication::Authenticator;
+pub use client_level::with_client_level;
 pub use operation::Operation;
 pub use operations::v1::key_policy::check_key_policy;
 pub use port::{AdminPort, serve};

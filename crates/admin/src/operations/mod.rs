@@ -24,6 +24,7 @@ use tonic::{Request, Response, Status};
 
 use crate::audit::AuditTarget;
 use crate::caller::Caller;
+use crate::client_level::{unknown_limits, without_limits};
 use crate::operation::{Handler, Operation};
 use crate::service::{AdminService, Call};
 
@@ -84,6 +85,7 @@ macro_rules! service {
                 &self,
                 request: Request<wire::CallRequest>,
             ) -> Result<Response<wire::CallResponse>, Status> {
+                let hidden = unknown_limits(&request);
                 let (caller, request) = (caller(&request)?, request.into_inner());
                 let output = match request.operation.as_str() {
                     $(stringify!($api) => {
@@ -93,7 +95,7 @@ macro_rules! service {
                     name => return Err(Status::unimplemented(format!("unknown operation {name:?}"))),
                 };
                 let output = output.map_err(|error| Status::internal(error.to_string()))?;
-                Ok(Response::new(wire::CallResponse { output: output.into() }))
+                Ok(Response::new(wire::CallResponse { output: without_limits(output, &hidden).into() }))
             }
         }
     };

@@ -6,7 +6,7 @@ use super::failover::{Failover, Failure};
 use super::{ConnectionArgs, DEFAULT_ADDRESS};
 use crate::output::{escape, names};
 use anyhow::{Context, Error, anyhow, bail, ensure};
-use hikyaku_admin::Operation;
+use hikyaku_admin::{Operation, with_client_level};
 use hikyaku_admin_api::Declaration;
 use hikyaku_admin_api::RequestKind::{self, Once, Repeatable};
 use hikyaku_admin_api::operations::QueueOperation;
@@ -133,7 +133,8 @@ impl Connection {
             operation: name.to_owned(),
             input: serde_json::to_vec(request)?.into(),
         };
-        let send = async |mut client| Client::call(&mut client, request.clone()).await;
+        let send =
+            async |mut client| Client::call(&mut client, with_client_level(request.clone())).await;
         let result = self.nodes.call(kind, send, |_| None).await;
         let output = self.explain(kind, result).await?.output;
         serde_json::from_slice(&output).with_context(|| format!("invalid response to {name}"))
