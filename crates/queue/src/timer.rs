@@ -149,6 +149,8 @@ pub struct TimerPage {
     pub has_more: bool,
     /// How many timers the slice has, whatever the query.
     pub total: u64,
+    /// The time of day of the read, which the leader fills in; 0 from the state machine.
+    pub day_ms: u64,
 }
 
 impl Tick {
@@ -178,7 +180,7 @@ fields! { Tick { at_ms, due_ms } }
 fields! { PutTimers { timers, timers_max } }
 fields! { PutTimer { key, condition, size_bytes, is_enabled, next, last_tick_ms } }
 fields! { TickGuard { key, version, tick_ms, then } }
-fields! { TimerPage { timers, has_more, total } }
+fields! { TimerPage { timers, has_more, total, day_ms } }
 
 variants!(TimerCondition { 1 => Any, 2 => Absent, 3 => Present, 4 => Version(version), });
 variants!(TimerError { 1 => Exists, 2 => NotFound, 3 => Changed, 4 => TooMany, });

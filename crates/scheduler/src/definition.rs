@@ -66,11 +66,18 @@ impl Schedule {
         arn: &ScheduleArn,
         regions: Option<Regions<'_>>,
     ) -> Result<Invocation, SchedulerError> {
+        self.check_dates()?;
+        self.check_target(arn, regions)
+    }
+
+    /// The part of [`Self::check`] that does not depend on the time.
+    pub fn check_target(
+        &self,
+        arn: &ScheduleArn,
+        regions: Option<Regions<'_>>,
+    ) -> Result<Invocation, SchedulerError> {
         if !is_region(&arn.region) || arn.region.len() > REGION_BYTES_MAX {
             return Err(SchedulerError::validation("Invalid region."));
-        }
-        if !self.is_one_time() {
-            self.check_dates()?;
         }
         let sample = Invocation::new(self, arn, self.modified_ms)
             .map_err(|error| invalid_input(&error.0))?;
@@ -110,7 +117,11 @@ impl Schedule {
         }
     }
 
-    fn check_dates(&self) -> Result<(), SchedulerError> {
+    /// The part of [`Self::check`] that depends on `modified_ms`.
+    pub fn check_dates(&self) -> Result<(), SchedulerError> {
+        if self.is_one_time() {
+            return Ok(());
+        }
         let now_ms = self.modified_ms;
         let start_ms = self.start_ms.unwrap_or(now_ms);
         if self.end_ms.is_some_and(|end_ms| end_ms <= start_ms) {

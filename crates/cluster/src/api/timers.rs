@@ -40,6 +40,8 @@ pub struct TimerList {
     pub timers: Vec<StoredTimer>,
     /// Whether more may follow the last one.
     pub has_more: bool,
+    /// The time of day in the first partition.
+    pub day_ms: u64,
 }
 
 impl Node {
@@ -84,15 +86,19 @@ impl Node {
         source: &QueueRecord,
         key: &str,
     ) -> Result<Option<StoredTimer>, CallError> {
-        let (partitions, query) = (
-            [source.timer_partition(key)],
-            TimerQuery::Key(key.to_owned()),
-        );
-        Ok(self
-            .read_timers(source, &partitions, &query, 1)
-            .await?
-            .timers
-            .pop())
+        Ok(self.timer_with_time(source, key).await?.0)
+    }
+
+    /// The same with the time of day by which it fires, in ms. One wrong clock, such as this node's, does not affect that.
+    pub async fn timer_with_time(
+        &self,
+        source: &QueueRecord,
+        key: &str,
+    ) -> Result<(Option<StoredTimer>, u64), CallError> {
+        let partitions = [source.timer_partition(key)];
+        let query = TimerQuery::Key(key.to_owned());
+        let mut list = self.read_timers(source, &partitions, &query, 1).await?;
+        Ok((list.timers.pop(), list.day_ms))
     }
 
     /// Up to `max` timers whose keys start with `prefix` and follow `after`; fewer if their definitions are large.
@@ -138,12 +144,14 @@ impl Node {
         let read_page = |partition| async move {
             let request = self.request(source, partition, Operation::ReadTimers(query.clone()));
             match self.router().call(&request).await?.reply {
+                Reply::Timers(page) if page.day_ms == 0 => Err(UNAVAILABLE),
                 Reply::Timers(page) => Ok(page),
                 reply => Err(unexpected(&reply)),
             }
         };
         for _ in 0..READ_ATTEMPTS {
             let pages = try_join_all(partitions.iter().copied().map(read_page)).await?;
+            let day_ms = pages.first().map_or(0, |page| page.day_ms);
             let (timers, has_more) = merge(pages, max);
             let count = timers.len();
             let mut parts = BTreeMap::<PartitionId, Vec<Timer>>::new();
@@ -159,7 +167,11 @@ impl Node {
             let mut timers: Vec<_> = try_join_all(reads).await?.into_iter().flatten().collect();
             if timers.len() == count {
                 timers.sort_by(|one, other| one.timer.key.cmp(&other.timer.key));
-                return Ok(TimerList { timers, has_more });
+                return Ok(TimerList {
+                    timers,
+                    has_more,
+                    day_ms,
+                });
             }
         }
         Err(UNAVAILABLE)
@@ -255,7 +267,7 @@ mod tests {
         TimerPage {
             timers: keys.chars().map(timer).collect(),
             has_more,
-            total: 0,
+            ..TimerPage::default()
         }
     }
 

@@ -22,9 +22,10 @@ impl PartitionHandle {
                 no_effect: true,
             }
         })?;
-        let page = self
+        let mut page = self
             .group
             .with_machine(|machine| machine.0.timers(queue, query));
+        page.day_ms = self.clock.dated_time().day_ms;
         Ok(Answered {
             reply: Reply::Timers(page),
             unconfirmed: None,

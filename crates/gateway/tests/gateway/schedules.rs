@@ -1,16 +1,20 @@
 //! Schedules among the other features of the gateway. The rules of the API are in `contract::scheduler`.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_cluster::AuditQuery;
+use hikyaku_cluster::{AuditQuery, Clock};
 use hikyaku_metadata::Limit;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::contract::outcome::Outcome;
+use crate::contract::runner::PausedClock;
 use crate::contract::scheduler::{steps, wire};
+use crate::harness::{Setup, TestServer};
 use crate::signers::{ALICE, BOB, Signer, now, send};
 use crate::tenant_isolation::arn_of;
 use crate::topics::access::{RESTRICTED, restrict};
@@ -182,4 +186,40 @@ async fn groups_and_recurring_schedules_are_audited_without_their_input() {
         ("scheduler:DeleteSchedule", "b"),
     ];
     assert_eq!(found.collect::<BTreeSet<_>>(), BTreeSet::from(expected));
+}
+
+/// A paused clock whose wall-clock time is so many ms ahead.
+struct FastClock(Arc<PausedClock>, AtomicU64);
+
+impl Clock for FastClock {
+    fn elapsed(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.0.wall_ms() + self.1.load(Ordering::Relaxed)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_whose_clock_is_ahead_skips_no_tick() {
+    let clock = Arc::new(FastClock(PausedClock::start(), AtomicU64::new(0)));
+    let setup = Setup {
+        clock: Arc::clone(&clock) as Arc<dyn Clock>,
+        ..Setup::default()
+    };
+    let fixture = Fixture(TestServer::start_as(setup).await);
+    fixture.0.node.finalize(false).await.unwrap();
+    fixture
+        .operate(ALICE, "CreateQueue", json!({ "QueueName": "q" }))
+        .await;
+    assert_outcomes(&fixture, ALICE, &[("POST /schedules/s", &json!({}), OK)]).await;
+
+    // A single node's partitions ignore a step this small, so only the gateway is in the next minute.
+    sleep(Duration::from_millis(59_900 - clock.wall_ms() % 60_000)).await;
+    clock.1.store(200, Ordering::Relaxed);
+    let every_minute = json!({ "ScheduleExpression": "cron(* * * * ? *)" });
+    assert_outcomes(&fixture, ALICE, &[("PUT /schedules/s", &every_minute, OK)]).await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(fixture.drain(ALICE, "q").await, ["m"]);
 }

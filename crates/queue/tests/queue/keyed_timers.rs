@@ -438,8 +438,9 @@ fn replies_and_the_timers_of_a_checkpoint_are_pinned() {
                 timers: vec![timer],
                 has_more: true,
                 total: 2,
+                day_ms: 3,
             }),
-            "01 24 01 TIMER 01 02",
+            "01 24 01 TIMER 01 02 03",
         ),
         (
             Reply::Emitted(of_events.map(Err).into()),

@@ -247,6 +247,7 @@ impl Model {
                     timers,
                     has_more,
                     total: self.timers.len() as u64,
+                    day_ms: 0,
                 };
                 Some((
                     Operation::ReadTimers(TimerQuery::Page {

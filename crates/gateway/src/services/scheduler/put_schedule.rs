@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 
 use super::call::Call;
 use super::errors::{of_call, over_limit};
-use super::schedules::find;
 use crate::auth::targets::check_may_send;
 use crate::limits::quotas::{self, QuotaExceeded};
 
@@ -26,29 +25,38 @@ pub(super) async fn run(
     is_enabled: bool,
     expected: Option<Name>,
 ) -> Result<Value, SchedulerError> {
-    let now_ms = call.node.clock().wall_ms();
     let mut schedule = Schedule {
         region: call.region.to_owned(),
         base_url: call.base_url.to_owned(),
-        created_ms: now_ms,
-        modified_ms: now_ms,
         ..given
     };
     check(call, arn, &schedule)?;
-    let timetable = schedule.timetable(arn)?;
+    let is_new = call.action == Action::CreateSchedule;
+    if !is_new && call.granted.is_none() {
+        return Err(SchedulerError::no_schedule(&arn.name));
+    }
+    let group = call.group_for_write(&arn.group).await?;
     for _ in 0..ATTEMPTS {
-        let previous = if call.action == Action::CreateSchedule {
-            admit_new(call, &arn.name).await?;
-            None
-        } else {
-            let stored = find(call, &arn.name).await?;
-            let stored = stored.ok_or_else(|| SchedulerError::no_schedule(&arn.name))?;
-            if expected.is_some_and(|version| version != stored.timer.version) {
-                return Err(exists(&arn.name));
+        // By this node's own clock, if that is wrong, the schedule would skip ticks or fire past ones.
+        let found = call.node.timer_with_time(&group, &arn.name).await;
+        let (stored, now_ms) = found.map_err(of_call)?;
+        (schedule.created_ms, schedule.modified_ms) = (now_ms, now_ms);
+        schedule.check_dates()?;
+        let previous = match stored {
+            None if is_new => {
+                let admitted = call.node.admit_schedule(call.tenant.id).await;
+                admitted.map_err(|limit| over_limit(limit, "schedules"))?;
+                None
             }
-            schedule.created_ms =
-                Schedule::decode(&stored.definition).map_or(now_ms, |old| old.created_ms);
-            Some(stored.timer)
+            None => return Err(SchedulerError::no_schedule(&arn.name)),
+            Some(stored) => {
+                if is_new || expected.is_some_and(|version| version != stored.timer.version) {
+                    return Err(exists(&arn.name));
+                }
+                schedule.created_ms =
+                    Schedule::decode(&stored.definition).map_or(now_ms, |old| old.created_ms);
+                Some(stored.timer)
+            }
         };
         let (previous, definition) = (previous.as_ref(), schedule.encode());
         let put = PutTimer {
@@ -58,12 +66,11 @@ pub(super) async fn run(
             }),
             size_bytes: (arn.name.len() + definition.len()) as u32,
             is_enabled,
-            next: first_tick(&timetable, previous, now_ms),
+            next: first_tick(&schedule.timetable(arn)?, previous, now_ms),
             last_tick_ms: None,
         };
         let previous_bytes = previous.map_or(0, |timer| timer.size_bytes);
         admit_growth(call, put.size_bytes.saturating_sub(previous_bytes)).await?;
-        let group = call.group_for_write(&arn.group).await?;
         let stored = call.node.put_timer(&group, put, definition.into()).await;
         match stored.map_err(of_call)? {
             Ok(()) => return Ok(json!({"ScheduleArn": arn.to_string()})),
@@ -76,7 +83,7 @@ pub(super) async fn run(
 
 /// Rejects a schedule whose ticks the caller could not send itself.
 fn check(call: &Call<'_>, arn: &ScheduleArn, schedule: &Schedule) -> Result<(), SchedulerError> {
-    let sample = schedule.check(arn, call.accepted_regions)?;
+    let sample = schedule.check_target(arn, call.accepted_regions)?;
     check_may_send(call, &sample.destination_arn)?;
     if let Some(queue) = &schedule.target.dead_letter_arn {
         check_may_send(call, queue)?;
@@ -97,17 +104,6 @@ fn first_tick(timetable: &Timetable, previous: Option<&Timer>, now_ms: u64) -> O
     Some(Tick {
         at_ms: tick.tick_ms,
         due_ms: tick.due_ms,
-    })
-}
-
-/// A taken name is a conflict at the limit too, because clients respond to that with an update.
-async fn admit_new(call: &Call<'_>, name: &str) -> Result<(), SchedulerError> {
-    let Err(limit) = call.node.admit_schedule(call.tenant.id).await else {
-        return Ok(());
-    };
-    Err(match find(call, name).await? {
-        Some(_) => exists(name),
-        None => over_limit(limit, "schedules"),
     })
 }
 
