@@ -183,9 +183,12 @@ async fn the_age_and_the_rates_are_returned_only_by_name() {
         let found = read(&mut client, &url, name).await;
         found[name].as_str().unwrap().parse::<f64>().unwrap()
     };
-    let age = number("Hikyaku.OldestMessageAgeSeconds").await;
-    assert!((3.0..5.0).contains(&age), "{age}");
     let deleted = number("Hikyaku.DeletedPerSecond").await;
     let sent = number("Hikyaku.SentPerSecond").await;
     assert!(0.0 < deleted && deleted < sent, "{deleted}, {sent}");
+
+    // On a standard queue the age can be four seconds too low.
+    sleep(Duration::from_secs(10)).await;
+    let age = number("Hikyaku.OldestMessageAgeSeconds").await;
+    assert!((9.0..14.0).contains(&age), "{age}");
 }
