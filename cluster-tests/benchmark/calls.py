@@ -1,4 +1,4 @@
-"""SQS calls, for the loads that `hikyaku bench` cannot generate."""
+"""SQS calls, for the loads that `hikyaku bench` cannot generate, and metrics."""
 
 import http.client
 import json
@@ -56,3 +56,20 @@ def create(cluster: Hikyaku, name: str, attributes: dict[str, str]) -> str:
 def count(cluster: Hikyaku, url: str, attribute: str) -> int:
     response = once(cluster, "GetQueueAttributes", {"QueueUrl": url, "AttributeNames": [attribute]})
     return int(response["Attributes"][attribute])
+
+
+def get(port: int, path: str) -> str | None:
+    """The body of a successful response."""
+    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+        try:
+            connection.request("GET", path)
+        except ConnectionRefusedError:
+            return None
+        response = connection.getresponse()
+        return response.read().decode() if response.status == 200 else None
+
+
+def gauge_mb(cluster: Hikyaku, name: str) -> float:
+    """The largest value on any node."""
+    lines = [line for port in cluster.node_ports for line in (get(port, "/metrics") or "").splitlines()]
+    return max(float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{"))) / 1e6

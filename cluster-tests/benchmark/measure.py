@@ -9,6 +9,7 @@ import time
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 from clusters import NODES, Cluster
@@ -162,3 +163,8 @@ def measure_load(cluster: Cluster, load: Load, seconds: int, rounds: int) -> Fig
         end_to_end_p50_ms=end_to_end["p50"],
         end_to_end_p99_ms=end_to_end["p99"],
     )
+
+
+def describe_ratios(ratios: list[float]) -> str:
+    spread = f" ({min(ratios):.2f} to {max(ratios):.2f})" if min(ratios) < max(ratios) else ""
+    return f"{median(ratios):.2f}{spread}"
