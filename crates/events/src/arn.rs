@@ -2,8 +2,9 @@
 
 use std::fmt::Display;
 
-use hikyaku_aws::arn::{AccountId, Arn, Regions, is_region};
+use hikyaku_aws::arn::{AccountId, Arn, Regions};
 use hikyaku_aws::constraint::{Member, is_name};
+pub use hikyaku_scheduler::target::{TargetArn, TargetKind};
 
 use crate::error::EventsError;
 
@@ -15,8 +16,6 @@ pub(crate) const BUS_NAME_MAX: usize = 256;
 pub(crate) const NAME_MAX: usize = 64;
 pub(crate) const ARN_MAX: usize = 1600;
 
-const BUS_PREFIX: &str = "event-bus/";
-
 /// A bus as a request names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BusRef {
@@ -26,33 +25,9 @@ pub struct BusRef {
     pub name: String,
 }
 
-/// The ARN of a queue, a topic or a bus.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TargetArn<'a> {
-    /// What it names.
-    pub kind: TargetKind,
-    /// The region.
-    pub region: &'a str,
-    /// The owner's twelve digits.
-    pub account: &'a str,
-    /// The name, without `event-bus/`.
-    pub name: &'a str,
-}
-
-/// What a rule can deliver to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TargetKind {
-    /// An SQS queue.
-    Queue,
-    /// An SNS topic.
-    Topic,
-    /// An event bus.
-    Bus,
-}
-
 /// The ARN of a bus.
 pub fn bus_arn(region: &str, account: impl Display, bus: &str) -> String {
-    format!("arn:aws:events:{region}:{account}:{BUS_PREFIX}{bus}")
+    format!("arn:aws:events:{region}:{account}:event-bus/{bus}")
 }
 
 /// The ARN of a rule, which omits the default bus.
@@ -113,49 +88,17 @@ pub(crate) fn parse_resource(
     Ok((BusRef { account, name }, rule.map(str::to_owned)))
 }
 
-impl<'a> TargetArn<'a> {
-    /// Parses an ARN; `None` if it is malformed or names anything else.
-    #[must_use]
-    pub fn parse(text: &'a str) -> Option<Self> {
-        let Arn {
-            service,
-            region,
-            account,
-            resource,
-        } = Arn::parse(text)?;
-        let (kind, name) = match service {
-            "sqs" => (TargetKind::Queue, resource),
-            "sns" => (TargetKind::Topic, resource),
-            "events" => (TargetKind::Bus, resource.strip_prefix(BUS_PREFIX)?),
-            _ => return None,
-        };
-        AccountId::try_new(account)?;
-        (is_region(region) && is_name(name)).then_some(Self {
-            kind,
-            region,
-            account,
-            name,
-        })
-    }
-
-    /// Parses an ARN in a request.
-    pub(crate) fn submitted(
-        text: &'a str,
-        regions: Option<Regions<'_>>,
-    ) -> Result<Self, EventsError> {
-        let arn = Self::parse(text).ok_or_else(|| match Arn::parse(text) {
-            Some(_) => {
-                EventsError::invalid(text, "Only queues, topics and event buses are supported")
-            }
-            None => malformed(text),
-        })?;
-        check_region(text, arn.region, regions)?;
-        Ok(arn)
-    }
-
-    pub(crate) fn is_fifo(&self) -> bool {
-        self.kind != TargetKind::Bus && self.name.ends_with(".fifo")
-    }
+/// Parses the ARN of a target or of its dead-letter queue.
+pub(crate) fn parse_target<'a>(
+    text: &'a str,
+    regions: Option<Regions<'_>>,
+) -> Result<TargetArn<'a>, EventsError> {
+    let arn = TargetArn::parse(text).ok_or_else(|| match Arn::parse(text) {
+        Some(_) => EventsError::invalid(text, "Only queues, topics and event buses are supported"),
+        None => malformed(text),
+    })?;
+    check_region(text, arn.region, regions)?;
+    Ok(arn)
 }
 
 fn check_region(arn: &str, region: &str, regions: Option<Regions<'_>>) -> Result<(), EventsError> {

@@ -48,8 +48,7 @@ impl Event {
 }
 
 /// Seconds since the epoch as `2026-01-02T03:04:05Z`.
-#[must_use]
-pub fn time_text(seconds: i64) -> String {
+fn time_text(seconds: i64) -> String {
     let time = DateTime::from_timestamp(seconds, 0).unwrap_or_default();
     time.to_rfc3339_opts(SecondsFormat::Secs, true)
 }

@@ -8,7 +8,7 @@ use hikyaku_aws::error::AwsError;
 use hikyaku_aws::protocol::members::Members;
 use serde::{Deserialize, Deserializer};
 
-use crate::arn::{ARN_MAX, NAME_MAX, TargetArn, TargetKind};
+use crate::arn::{ARN_MAX, NAME_MAX, TargetKind, parse_target};
 use crate::error::EventsError;
 use crate::json::{self, is_json, shapes};
 use crate::transform::{Path, Template, TemplateError, Transform};
@@ -128,10 +128,10 @@ impl Target {
     ) -> Result<(), EventsError> {
         self.check_constraints(position)?;
         let (id, group) = (&self.id, self.message_group_id());
-        let arn = TargetArn::submitted(&self.arn, regions)?;
+        let arn = parse_target(&self.arn, regions)?;
         let is_transformed = self.transform()? != Transform::Event;
         if let Some(text) = self.dead_letter_arn() {
-            let queue = TargetArn::submitted(text, regions)?;
+            let queue = parse_target(text, regions)?;
             if queue.kind != TargetKind::Queue || queue.is_fifo() {
                 return Err(EventsError::invalid(
                     text,

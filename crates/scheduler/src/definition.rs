@@ -10,7 +10,7 @@ use crate::error::SchedulerError;
 use crate::expression::{Expression, InvalidExpression, Zone};
 use crate::invocation::Invocation;
 use crate::schedule::Schedule;
-use crate::target::{EventParameters, PUBLISH, SEND_MESSAGE, Target, TargetKind};
+use crate::target::{EventParameters, PUBLISH, SEND_MESSAGE, Target, TargetKind, is_message_group};
 use crate::wire::{self, Parameters};
 
 const INPUT_BYTES_MAX: usize = 256 << 10;
@@ -245,10 +245,6 @@ fn is_role(text: &str) -> bool {
             && AccountId::try_new(arn.account).is_some()
             && arn.resource.starts_with("role/")
     })
-}
-
-fn is_message_group(text: &str) -> bool {
-    (1..=128).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
 fn is_json_object(text: &str) -> bool {

@@ -43,7 +43,20 @@ pub struct EventParameters {
     pub detail_type: String,
 }
 
-/// The kinds of resources that ticks are sent to.
+/// The ARN of a queue, a topic or a bus.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TargetArn<'a> {
+    /// What it names.
+    pub kind: TargetKind,
+    /// The region.
+    pub region: &'a str,
+    /// The owner's twelve digits.
+    pub account: &'a str,
+    /// The name, without `event-bus/`.
+    pub name: &'a str,
+}
+
+/// The kinds of resources that schedules and rules send to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TargetKind {
     /// A standard or FIFO queue.
@@ -54,20 +67,40 @@ pub enum TargetKind {
     Bus,
 }
 
+impl<'a> TargetArn<'a> {
+    /// Parses an ARN; `None` if it is malformed or names anything else.
+    #[must_use]
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let arn = regional(text)?;
+        let (kind, name) = match arn.service {
+            "sqs" => (TargetKind::Queue, arn.resource),
+            "sns" => (TargetKind::Topic, arn.resource),
+            "events" => (TargetKind::Bus, arn.resource.strip_prefix("event-bus/")?),
+            _ => return None,
+        };
+        is_name(name).then_some(Self {
+            kind,
+            region: arn.region,
+            account: arn.account,
+            name,
+        })
+    }
+
+    /// Whether it names a FIFO queue or topic.
+    #[must_use]
+    pub fn is_fifo(&self) -> bool {
+        self.kind != TargetKind::Bus && self.name.ends_with(".fifo")
+    }
+}
+
 impl TargetKind {
     /// The kind of resource that an ARN names.
     pub(crate) fn of(arn: &str) -> Option<Self> {
-        let arn = regional(arn)?;
-        let (kind, name) = match arn.service {
-            "sqs" => (Self::Queue, arn.resource),
-            "sns" => (Self::Topic, arn.resource),
-            "events" => (Self::Bus, arn.resource.strip_prefix("event-bus/")?),
-            _ => return None,
-        };
-        (is_name(name) && name.len() <= 256).then_some(kind)
+        let arn = TargetArn::parse(arn)?;
+        (arn.name.len() <= 256).then_some(arn.kind)
     }
 
-    /// A dead letter's `ERROR_CODE` if the resource does not exist.
+    /// The `ERROR_CODE` of a schedule's dead letter if the resource does not exist.
     #[must_use]
     pub const fn missing_code(self) -> &'static str {
         match self {
@@ -77,7 +110,7 @@ impl TargetKind {
         }
     }
 
-    /// A dead letter's `ERROR_CODE` if the resource's policy does not allow the schedule.
+    /// The `ERROR_CODE` of a schedule's dead letter if the resource's policy does not allow the schedule.
     #[must_use]
     pub const fn denied_code(self) -> &'static str {
         match self {
@@ -86,4 +119,10 @@ impl TargetKind {
             Self::Bus => "AccessDeniedException",
         }
     }
+}
+
+/// Whether a text is a valid `MessageGroupId`.
+#[must_use]
+pub fn is_message_group(text: &str) -> bool {
+    (1..=128).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }

@@ -7,6 +7,7 @@ use hikyaku_cluster::EMIT_BYTES_MAX;
 use hikyaku_events::arn::{DEFAULT_BUS, TargetKind};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{Destination, EmitRoute, SubscriptionId, Target};
+use hikyaku_scheduler::target::is_message_group;
 use hikyaku_sqs::message::attributes::MessageAttributes;
 use hikyaku_sqs::message::body::first_forbidden;
 use hikyaku_sqs::message::stored::StoredMessage;
@@ -287,8 +288,4 @@ fn rejection(
     } else {
         None
     }
-}
-
-fn is_message_group(text: &str) -> bool {
-    (1..=128).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
