@@ -1,6 +1,7 @@
 //! Authorisation: evaluates the caller's and the resource's policies. Each service finds its own resources.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use hikyaku_aws::arn::{AccountId, Arn};
 use hikyaku_aws::error::{AwsError, CommonCode};
@@ -54,6 +55,36 @@ pub(crate) fn evaluate<A, G>(
         context: &conditions,
     };
     request.decide(resource.policy, tenant.policy.as_ref())
+}
+
+/// Authorises an action on a kind of resource that has no policies, so that only its own account can use it.
+pub(crate) fn check_own_resource<A, G>(
+    context: &RequestContext<'_, A, G>,
+    action: PolicyAction,
+    request_tags: &[(&str, Option<&str>)],
+    arn: Arn<'_>,
+    tags: Option<&BTreeMap<String, String>>,
+) -> Result<(), AwsError> {
+    let owner = &context.tenant.account;
+    let resource = Resource {
+        arn,
+        owner,
+        policy: None,
+        tags,
+        service_keys: &[],
+    };
+    match evaluate(context, action, request_tags, &resource) {
+        Decision::Allowed if arn.account == owner.as_str() => Ok(()),
+        _ => Err(denied(&context.tenant.principal, action, &arn)),
+    }
+}
+
+/// A denial in the words of EventBridge and its Scheduler.
+pub(super) fn denied(user: &impl Display, action: PolicyAction, arn: &Arn<'_>) -> AwsError {
+    let PolicyAction { service, name, .. } = action;
+    let message =
+        format!("User: {user} is not authorized to perform: {service}:{name} on resource: {arn}");
+    AwsError::new(CommonCode::AccessDenied, message)
 }
 
 /// Rejects a request for a resource of another tenant that is suspended. Call it after the policies have allowed the

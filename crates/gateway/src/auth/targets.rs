@@ -8,7 +8,7 @@ use hikyaku_aws::policy::{Decision, PolicyLimits, ResourcePolicy};
 use hikyaku_delivery::address::Address;
 use hikyaku_events::arn::TargetKind;
 
-use super::authorise::{Resource, evaluate};
+use super::authorise::{Resource, denied, evaluate};
 use crate::context::RequestContext;
 
 /// Takes the place of another tenant's policy.
@@ -54,9 +54,5 @@ pub(crate) fn check_may_send<A, G>(
     {
         return Ok(());
     }
-    let message = format!(
-        "User: {} is not authorized to perform: {}:{} on resource: {arn}",
-        caller.principal, action.service, action.name
-    );
-    Err(AwsError::new(CommonCode::AccessDenied, message))
+    Err(denied(&caller.principal, action, &parts))
 }

@@ -3,8 +3,7 @@
 //! Buses have no policies, so only the caller's own policy applies, and every bus of another account is denied.
 
 use hikyaku_aws::arn::Arn;
-use hikyaku_aws::error::{AwsError, CommonCode};
-use hikyaku_aws::policy::Decision;
+use hikyaku_aws::error::AwsError;
 use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_aws::tag_list::Tags;
 use hikyaku_events::arn::{BusRef, bus_arn, rule_arn};
@@ -14,7 +13,7 @@ use hikyaku_metadata::SourceKind;
 
 use super::call::{Call, Resources};
 use super::errors::unavailable;
-use crate::auth::authorise::{Resource, evaluate};
+use crate::auth::authorise::check_own_resource;
 use crate::auth::targets::check_may_send;
 
 /// Rejects a request that its caller may not make. All but `PutEvents` see every earlier change.
@@ -82,18 +81,6 @@ fn decide(
         Some(rule) => rule_arn(call.region, owner, &bus.name, rule),
         None => bus_arn(call.region, owner, &bus.name),
     };
-    let resource = Resource {
-        arn: Arn::parse(&arn).expect("the ARN was written with all its fields"),
-        owner,
-        policy: None,
-        tags,
-        service_keys: &[],
-    };
-    if evaluate(call, call.action.in_policies(), &request.tags(), &resource) == Decision::Allowed {
-        return Ok(());
-    }
-    let (principal, action) = (&call.tenant.principal, call.action.label());
-    let message =
-        format!("User: {principal} is not authorized to perform: {action} on resource: {arn}");
-    Err(AwsError::new(CommonCode::AccessDenied, message))
+    let arn = Arn::parse(&arn).expect("the ARN was written with all its fields");
+    check_own_resource(call, call.action.in_policies(), &request.tags(), arn, tags)
 }

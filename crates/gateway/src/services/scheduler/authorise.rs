@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::Arn;
-use hikyaku_aws::error::{AwsError, CommonCode};
-use hikyaku_aws::policy::Decision;
+use hikyaku_aws::error::AwsError;
 use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_metadata::{QueueRecord, SourceKind};
 use hikyaku_scheduler::action::Action;
@@ -14,7 +13,7 @@ use hikyaku_scheduler::request::Request;
 
 use super::call::Call;
 use super::errors::unavailable;
-use crate::auth::authorise::{Resource, evaluate};
+use crate::auth::authorise::check_own_resource;
 
 /// Rejects a request that its caller may not make. Like sends, those for one schedule do not wait for the metadata.
 pub(super) async fn authorise(
@@ -72,20 +71,6 @@ fn decide(
         account: request.account.as_deref().unwrap_or(owner.as_str()),
         resource: &path,
     };
-    let resource = Resource {
-        arn,
-        owner,
-        policy: None,
-        tags: group.map(|group| &group.tags),
-        service_keys: &[],
-    };
-    match evaluate(call, action.in_policies(), &request.tags(), &resource) {
-        Decision::Allowed if arn.account == owner.as_str() => Ok(()),
-        _ => {
-            let (user, action) = (&call.tenant.principal, action.label());
-            let message =
-                format!("User: {user} is not authorized to perform: {action} on resource: {arn}");
-            Err(AwsError::new(CommonCode::AccessDenied, message))
-        }
-    }
+    let tags = group.map(|group| &group.tags);
+    check_own_resource(call, action.in_policies(), &request.tags(), arn, tags)
 }
