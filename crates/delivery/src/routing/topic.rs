@@ -127,14 +127,8 @@ impl Resolution<'_> {
             self.routing.topics,
             self.routing.source.tenant,
         );
-        let base_url = topics
-            .config
-            .certificate_url
-            .as_deref()
-            .unwrap_or(self.origin.base_url);
         let signer = topics
-            .signing_keys
-            .signer(node, base_url, plan.signs_with_sha256)
+            .signer(node, self.origin.base_url, plan.signs_with_sha256)
             .await;
         let signer = signer.map_err(|_| RoutingError::Unavailable)?;
         let sign_all = || {

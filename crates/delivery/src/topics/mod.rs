@@ -15,13 +15,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use hikyaku_aws::error::AwsError;
 use hikyaku_aws::network::Network;
+use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
 
 use self::cpu_slots::CpuSlots;
 use self::plans::Plan;
 use self::queue_access::QueueAccess;
-use self::signer::SigningKeys;
+use self::signer::{EnvelopeSigner, SigningKeys};
 use crate::bus_plan::BusPlan;
 use crate::plan_cache::PlanCache;
 use crate::policies::PolicyCache;
@@ -42,7 +44,7 @@ pub struct Topics {
     /// Decides which queues accept a topic.
     pub queues: QueueAccess,
     /// Signs envelopes.
-    pub signing_keys: SigningKeys,
+    signing_keys: SigningKeys,
     /// For signatures.
     pub signing_slots: CpuSlots,
     /// For publishes whose filters take long.
@@ -109,6 +111,17 @@ impl Topics {
             webhook_budget: Budget::new(config.webhooks.requests(), config.webhooks.body_bytes),
             config: config.clone(),
         }
+    }
+
+    /// The signer of envelopes whose links start with `base_url`.
+    pub async fn signer(
+        &self,
+        node: &Node,
+        base_url: &str,
+        uses_sha256: bool,
+    ) -> Result<EnvelopeSigner, AwsError> {
+        let base_url = self.config.certificate_url.as_deref().unwrap_or(base_url);
+        self.signing_keys.signer(node, base_url, uses_sha256).await
     }
 
     /// The tenants whose HTTP subscriptions hold a part of the budget, or wait for one.

@@ -73,15 +73,8 @@ impl Call<'_> {
 
     /// The signer for the envelopes of this request.
     pub(super) async fn signer(&self, uses_sha256: bool) -> Result<EnvelopeSigner, AwsError> {
-        let base_url = self
-            .topics
-            .config
-            .certificate_url
-            .as_deref()
-            .unwrap_or(self.base_url);
         self.topics
-            .signing_keys
-            .signer(self.node, base_url, uses_sha256)
+            .signer(self.node, self.base_url, uses_sha256)
             .await
     }
 }
