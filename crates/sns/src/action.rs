@@ -67,6 +67,16 @@ impl ApiAction for Action {
 }
 
 impl Action {
+    /// The name in metrics, usage and the audit log, which must differ from those of SQS.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::AddPermission => "AddTopicPermission",
+            Self::RemovePermission => "RemoveTopicPermission",
+            other => other.name(),
+        }
+    }
+
     /// The name by which policies permit this action. `Publish` covers batches.
     #[must_use]
     pub const fn permission(self) -> &'static str {

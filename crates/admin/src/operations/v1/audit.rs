@@ -17,7 +17,7 @@ const DEFAULT_RANGE_MS: u64 = 24 * 60 * 60 * 1_000;
 fn is_action(name: &str) -> bool {
     let mut prefixed = hikyaku_events::action::known_actions().into_iter();
     OPERATION_NAMES.contains(&name)
-        || SnsAction::from_name(name).is_some()
+        || SnsAction::ALL.map(SnsAction::label).contains(&name)
         || prefixed.any(|action| name.split_once(':') == Some((action.service, action.name)))
 }
 
@@ -143,9 +143,21 @@ fn not_read(error: AuditReadError) -> Status {
 mod tests {
     use hikyaku_admin_api::Role;
 
-    use super::{AuditRecord, to_json};
+    use super::{AuditRecord, is_action, to_json};
     use crate::audit::actor;
     use crate::caller::Caller;
+
+    #[test]
+    fn the_filter_accepts_the_permission_actions_of_queues_and_topics() {
+        for name in [
+            "AddPermission",
+            "AddTopicPermission",
+            "RemovePermission",
+            "RemoveTopicPermission",
+        ] {
+            assert!(is_action(name), "{name}");
+        }
+    }
 
     #[test]
     fn a_url_that_an_older_release_stored_is_redacted() {

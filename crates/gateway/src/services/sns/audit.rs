@@ -8,7 +8,7 @@ use hikyaku_sns::redaction::redacted;
 use hikyaku_sns::request::{Request, Target};
 
 use super::actions;
-use super::call::{Call, label};
+use super::call::Call;
 use crate::audit::{audited, set_list, trail};
 
 /// The rule of an audited action.
@@ -39,7 +39,7 @@ pub(super) fn rule(action: Action) -> Option<AuditRule> {
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &SnsError) {
     if rule(call.action).is_some() {
-        trail(call, label(call.action)).finish_now(call.node, error.code.shape().name);
+        trail(call, call.action.label()).finish_now(call.node, error.code.shape().name);
     }
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn run(request: Request<'_>, call: &Call<'_>) -> Result<Vec<u8>
 }
 
 fn described(request: &Request<'_>, call: &Call<'_>) -> AuditTrail {
-    let mut trail = trail(call, label(call.action));
+    let mut trail = trail(call, call.action.label());
     let record = &mut trail.record;
     match request.target() {
         Target::Topic(topic) => record.set_detail("topic", &topic.name),

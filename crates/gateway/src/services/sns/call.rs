@@ -23,15 +23,6 @@ pub(crate) struct Resources {
 /// How often a change is tried while others change the same record.
 pub(super) const ATTEMPTS: usize = 32;
 
-/// The name of an action in metrics, usage and the audit log, which must differ from those of SQS.
-pub(super) const fn label(action: Action) -> &'static str {
-    match action {
-        Action::AddPermission => "AddTopicPermission",
-        Action::RemovePermission => "RemoveTopicPermission",
-        other => other.name(),
-    }
-}
-
 impl Call<'_> {
     /// The topic of the request.
     pub(crate) fn topic(&self) -> Result<&Arc<QueueRecord>, SnsError> {

@@ -45,7 +45,7 @@ impl Service for Sns {
     }
 
     fn label(action: Action) -> &'static str {
-        call::label(action)
+        action.label()
     }
 
     fn parse<'a>(input: Input<'a>, call: &Call<'a>) -> Result<Request<'a>, SnsError> {
