@@ -84,12 +84,13 @@ refused AWS.SimpleQueueService.NonExistentQueue get-queue-url --queue-name "$pre
 
 # The commands of the manual that need this client, with the address and the key of this server.
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-commands=$(sed -n '/^```sh run=awscli/,/^```$/{/^```/!p}' "$root/README.md" "$root/docs/sqs.md" "$root/docs/events.md" |
+commands=$(sed -n '/^```sh run=awscli/,/^```$/{/^```/!p}' "$root/README.md" "$root"/docs/{sqs,sns,events}.md |
     sed -e '/^export AWS_ACCESS_KEY_ID=/d' -e "s|http://127.0.0.1:9324|$HIKYAKU_ENDPOINT|")
 # Without an endpoint the client would turn to AWS itself.
 is "commands without an endpoint" "" "$(grep -w aws <<<"$commands" | grep -v -- "--endpoint-url $HIKYAKU_ENDPOINT " || true)"
 output=$(bash -euo pipefail -c "$commands")
 is "the message of README.md" 1 "$(grep -c '"Body": "order 1"' <<<"$output")"
+is "the message of sns.md" 1 "$(grep -c '"Body": "payment 1"' <<<"$output")"
 is "the message of events.md" 1 "$(grep -c '"Body": .*total.*250' <<<"$output")"
 
 echo "$passed checks"
