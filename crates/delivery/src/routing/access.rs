@@ -3,8 +3,10 @@
 //! Whoever wrote it was allowed to send there. For a schedule that takes the place of its role at AWS, so only a `Deny`
 //! stops it within its tenant. A rule is treated like a topic. Buses have no policies, and accept only their own tenant.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use hikyaku_aws::arn::Arn;
 use hikyaku_aws::policy::Decision;
 use hikyaku_events::arn::TargetKind;
 use hikyaku_metadata::{QueueRecord, TenantState};
@@ -31,6 +33,23 @@ impl Sender<'_> {
 }
 
 impl Routing<'_> {
+    /// The ARN by which policies know a target. Its writer may name any region that it signs for, which must not evade a
+    /// `Deny`. Where regions count, that of the sender is the configured one.
+    pub(super) fn canonical_arn<'t>(
+        &self,
+        sender: Sender<'_>,
+        target: &'t Address,
+    ) -> Cow<'t, str> {
+        match (Arn::parse(sender.arn), Arn::parse(&target.arn)) {
+            (Some(Arn { region, .. }), Some(written))
+                if written.region != region && !self.topics.queues.any_region =>
+            {
+                Arn { region, ..written }.to_string().into()
+            }
+            _ => Cow::Borrowed(&target.arn),
+        }
+    }
+
     /// The record of a target that accepts the sender.
     pub(super) fn reach(
         &self,
@@ -63,7 +82,7 @@ impl Routing<'_> {
             source_arn: sender.arn,
             action: target.action(),
             owner: &target.account,
-            resource: &target.arn,
+            resource: &self.canonical_arn(sender, target),
         };
         match access.decide(self.node, &record, &request) {
             Decision::Allowed => Ok(record),

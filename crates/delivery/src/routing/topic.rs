@@ -38,7 +38,8 @@ impl Resolution<'_> {
             .topic_plan(topic.descriptor.id)
             .await
             .ok_or(Fault::Missing)?;
-        let fan_out = self.fan_out(&plan, &delivery.target.arn, &message).await?;
+        let topic_arn = self.routing.canonical_arn(delivery.sender, delivery.target);
+        let fan_out = self.fan_out(&plan, &topic_arn, &message).await?;
         self.routed.has_unresolved_target |= fan_out.has_unresolved_queue;
         self.routed.emission.matched.push(delivery.id);
         if fan_out
@@ -49,7 +50,7 @@ impl Resolution<'_> {
             return Ok(());
         }
         let occasion = Occasion {
-            topic_arn: &delivery.target.arn,
+            topic_arn: &topic_arn,
             base_url: self.origin.base_url,
             timestamp_ms: self.now_ms,
             trace_header: self.origin.trace_header,

@@ -33,7 +33,7 @@ pub struct NamedQueue {
 pub struct QueueAccess {
     pub(super) policies: Arc<PolicyCache>,
     pub(crate) requires_policy: bool,
-    pub(super) any_region: bool,
+    pub(crate) any_region: bool,
 }
 
 /// A delivery as policies see it.

@@ -85,6 +85,32 @@ async fn with_full_queue() -> (Fixture, String) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_region_of_a_target_affects_no_policy() {
+    let fixture = Fixture::start().await;
+    let closed = arn_of(BOB, "closed");
+    let statement = |effect: &str, resource: &str| json!({ "Effect": effect, "Principal": "*", "Action": "sqs:*", "Resource": resource });
+    let mut deny = statement("Deny", &closed);
+    deny["Action"] = json!("sqs:SendMessage");
+    let policy = json!({ "Statement": [statement("Allow", "*"), deny] });
+    let members = json!({ "QueueName": "closed", "Attributes": { "Policy": policy.to_string() } });
+    fixture.operate(BOB, "CreateQueue", members).await;
+    let topic = fixture.topic(ALICE, "t").await;
+    let subscriber = fixture.queue(ALICE, "subscriber", &topic).await;
+    fixture.subscribe(ALICE, &topic, &subscriber).await;
+    let target = |id: &str, arn: &str| {
+        let in_signed_region = arn.replace("us-east-1", "eu-north-1");
+        assert_ne!(in_signed_region, arn);
+        json!({ "Id": id, "Arn": in_signed_region, "Input": "1" })
+    };
+    let targets = json!([target("queue", &closed), target("topic", &topic)]);
+    rule(&fixture, "default", "r", targets).await;
+
+    assert_eq!(put(&fixture, &["r"]).await, [""]);
+    assert!(fixture.drain(BOB, "closed").await.is_empty());
+    assert_eq!(fixture.drain(ALICE, "subscriber").await, ["1"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_backlog_throttles_only_the_entries_that_match() {
     let (fixture, full) = with_full_queue().await;
     let free = queue(&fixture, ALICE, "free").await;
