@@ -15,9 +15,10 @@ use hikyaku_queue::{QueueId, SubscriptionId};
 use crate::address::Address;
 use crate::plan_cache::Cacheable;
 
-/// Estimated memory: of a bus or a rule, of a condition, and per byte of stored text.
+/// Estimated memory: of a bus or a rule, of a condition, of a name in the path of a key, and per byte of stored text.
 const ENTRY_BYTES: usize = 256;
 const CONDITION_BYTES: usize = 128;
+const NAME_BYTES: usize = 64;
 const TEXT_EXPANSION: usize = 4;
 
 /// A bus with its rules.
@@ -84,14 +85,16 @@ impl Cacheable for BusPlan {
                 .values()
                 .chain([&rule.record.definition])
         });
-        let conditions: usize = self
+        let pattern_bytes: usize = self
             .patterns
             .patterns()
             .iter()
-            .map(Pattern::conditions)
+            .map(|pattern| {
+                pattern.conditions() * CONDITION_BYTES + pattern.total_depth() * NAME_BYTES
+            })
             .sum();
         (self.rules.len() + 1) * ENTRY_BYTES
-            + conditions * CONDITION_BYTES
+            + pattern_bytes
             + texts.map(String::len).sum::<usize>() * TEXT_EXPANSION
     }
 }

@@ -24,6 +24,9 @@ const RULES: Rules = Rules {
 /// The most conditions, with those that are tested in several branches of a `$or`. Without such, half as many fit.
 const CONDITIONS_MAX: usize = 4096;
 
+/// Hundreds of keys under one very deep parent would otherwise take a megabyte.
+const TOTAL_DEPTH_MAX: usize = 4096;
+
 /// The most condition tests of `TestEventPattern`, which take some tens of milliseconds.
 pub const TESTS_MAX: usize = 5_000_000;
 
@@ -38,7 +41,9 @@ impl EventPattern {
     /// Parses a pattern, or returns `InvalidEventPatternException`.
     pub fn parse(text: &str) -> Result<Self, EventsError> {
         let reason = match Pattern::parse(text, &RULES) {
-            Ok(pattern) if pattern.conditions() <= CONDITIONS_MAX => return Ok(Self(pattern)),
+            Ok(pattern) if pattern.conditions() <= CONDITIONS_MAX && pattern.total_depth() <= TOTAL_DEPTH_MAX => {
+                return Ok(Self(pattern));
+            }
             Ok(_) | Err(PatternError::TooComplex | PatternError::TooLarge(_)) => "Rule is too complex - try using fewer $or or fewer levels".to_owned(),
             Err(PatternError::TooManyStars(_)) => {
                 "Rule is too complex - try using fewer wildcard characters or fewer repeating character sequences after a \

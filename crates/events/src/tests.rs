@@ -136,3 +136,13 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_total_depth_of_a_pattern_is_limited() {
+    let is_valid = |count: usize| {
+        let keys: Vec<_> = (0..count).map(|key| format!(r#""{key}":[1]"#)).collect();
+        let text = format!(r#"{{"{}":{{{}}}}}"#, ["a"; 63].join("."), keys.join(","));
+        crate::pattern::EventPattern::parse(&text).is_ok()
+    };
+    assert_eq!([64, 65].map(is_valid), [true, false]);
+}

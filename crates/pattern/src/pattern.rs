@@ -48,6 +48,12 @@ impl Pattern {
         self.conditions
     }
 
+    /// The sum of the depths of its keys. Each key stores its whole path.
+    #[must_use]
+    pub fn total_depth(&self) -> usize {
+        self.leaves.iter().map(|leaf| leaf.parents.len() + 1).sum()
+    }
+
     /// Whether the event satisfies the pattern.
     #[must_use]
     pub fn matches(&self, event: &Event) -> bool {
