@@ -57,7 +57,7 @@ pub async fn check_urls(fixture: &Fixture) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Only the roles that can read messages see the input of a schedule.
+/// Only the roles that can read messages see the input of a schedule or of a rule's target.
 pub async fn check_inputs(fixture: &Fixture) -> anyhow::Result<()> {
     let own = fixture.tenant().await?;
     let attributes = json!({ "ScheduleExpression": "at(2190-01-01T00:00:00)", "Target": "orders", "Input": "private" });
@@ -69,6 +69,21 @@ pub async fn check_inputs(fixture: &Fixture) -> anyhow::Result<()> {
             .code,
         "Ok"
     );
+    let rule = json!({
+        "Bus": "default", "Name": "a", "Attributes": { "EventPattern": r#"{"source":["s"]}"# },
+        "Targets": {
+            "constant": { "Target": "orders", "Input": r#""private""# },
+            "template": { "Target": "orders", "InputTemplate": r#""private""# },
+        },
+    });
+    let queue = json!({ "QueueName": "orders" });
+    for (action, input) in [("CreateQueue", &queue), ("PutRule", &rule)] {
+        let response = fixture.sqs(ADMIN_TOKEN, &own.id, action, input).await;
+        assert_eq!(response.code, "Ok", "{action}");
+    }
+    let bus = json!({ "Name": "default" });
+    let event =
+        json!({ "Name": "default", "Event": { "Source": "s", "DetailType": "d", "Detail": "{}" } });
     for (role, shown) in [
         ("tenant", "private"),
         ("provisioning", "****"),
@@ -79,6 +94,11 @@ pub async fn check_inputs(fixture: &Fixture) -> anyhow::Result<()> {
             .sqs(&token, &own.id, "DescribeSchedule", &json!({ "Name": "a" }))
             .await;
         assert_eq!(schedule.json()?["Attributes"]["Input"], shown, "{role}");
+        for (action, input) in [("DescribeBus", &bus), ("TestEvent", &event)] {
+            let response = fixture.sqs(&token, &own.id, action, input).await;
+            let text = response.json()?.to_string();
+            assert_eq!(text.matches(shown).count(), 2, "{role}: {text}");
+        }
     }
     Ok(())
 }

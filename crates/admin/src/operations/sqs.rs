@@ -1,6 +1,7 @@
 //! The `Sqs` RPC, which carries any action that runs for a tenant.
 
 use futures_util::future::BoxFuture;
+use hikyaku_admin_api::buses::{BusDescription, DescribeBus, TestEvent, TestedEvent};
 use hikyaku_admin_api::operations::QueueOperation;
 use hikyaku_admin_api::schedules::{DescribeSchedule, ScheduleDescription};
 use hikyaku_admin_api::topics::{DescribeTopic, TopicDescription};
@@ -69,23 +70,23 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
     let source = call.caller.scope.and(call.caller.source);
     let hides_secrets = request.action == DescribeTopic::DECLARATION.name
         && !call.caller.role.grants(Permission::ManageQueues);
-    let hides_input = request.action == DescribeSchedule::DECLARATION.name
-        && !call.caller.role.grants(Permission::ReadMessages);
+    let hides_inputs = !call.caller.role.grants(Permission::ReadMessages);
+    let redact: Option<Redaction> = match request.action.as_str() {
+        _ if hides_secrets => Some(redact_topic),
+        _ if !hides_inputs => None,
+        name if name == DescribeSchedule::DECLARATION.name => Some(redact_schedule),
+        name if name == DescribeBus::DECLARATION.name => Some(redact_bus),
+        name if name == TestEvent::DECLARATION.name => Some(redact_payloads),
+        _ => None,
+    };
     let result = match actions
         .run(tenant, source, &request.action, &request.input)
         .await
     {
-        Ok(output) if hides_secrets => {
-            let redacted =
-                redact_topic(&output).map_err(|error| Status::internal(error.to_string()));
-            SqsResult::Output(redacted?.into())
-        }
-        Ok(output) if hides_input => {
-            let redacted =
-                redact_schedule(&output).map_err(|error| Status::internal(error.to_string()));
-            SqsResult::Output(redacted?.into())
-        }
-        Ok(output) => {
+        Ok(mut output) => {
+            if let Some(redact) = redact {
+                output = redact(&output).map_err(|error| Status::internal(error.to_string()))?;
+            }
             let listed = is_audited.then(|| serde_json::from_slice::<Listed>(&output).ok());
             if let Some(messages) = listed.flatten().and_then(|it| it.messages) {
                 call.audit.record("affected", messages.len());
@@ -101,6 +102,9 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
         result: Some(result),
     })
 }
+
+/// Removes from a response what a role may not see.
+type Redaction = fn(&[u8]) -> serde_json::Result<Vec<u8>>;
 
 /// Reduces the URLs of a topic to `SCHEME://HOST/****NUMBER`. The number keeps them distinct in an export.
 /// Shortens the ARNs that an unsigned link may accept: all but those of a subscriber's own queues.
@@ -132,6 +136,29 @@ fn redact_schedule(description: &[u8]) -> serde_json::Result<Vec<u8>> {
         MASK.clone_into(input);
     }
     serde_json::to_vec(&schedule)
+}
+
+/// Masks the inputs and templates of targets likewise.
+fn redact_bus(description: &[u8]) -> serde_json::Result<Vec<u8>> {
+    let mut bus: BusDescription = serde_json::from_slice(description)?;
+    for target in bus.rules.iter_mut().flat_map(|rule| &mut rule.targets) {
+        for name in ["Input", "InputTemplate"] {
+            if let Some(text) = target.attributes.get_mut(name) {
+                MASK.clone_into(text);
+            }
+        }
+    }
+    serde_json::to_vec(&bus)
+}
+
+/// Masks the payloads of a tested event, which would reveal those.
+fn redact_payloads(result: &[u8]) -> serde_json::Result<Vec<u8>> {
+    let mut event: TestedEvent = serde_json::from_slice(result)?;
+    let targets = event.rules.iter_mut().flat_map(|rule| &mut rule.targets);
+    for target in targets.filter(|target| target.error.is_none()) {
+        MASK.clone_into(&mut target.payload);
+    }
+    serde_json::to_vec(&event)
 }
 
 /// The lists of messages in a response, without their contents.

@@ -44,6 +44,11 @@ impl Resource<'_> {
                 Action::PutRule
             }
             Self::Target(id) => {
+                ensure!(
+                    members["Input"] != MASK
+                        && members["InputTransformer"]["InputTemplate"] != MASK,
+                    "the export's token could not read messages: replace {MASK} by the Input or InputTemplate"
+                );
                 members["Id"] = id.into();
                 members = json!({ "Rule": "any", "Targets": [members] });
                 Action::PutTargets

@@ -153,6 +153,7 @@ fn an_invalid_bus_or_schedule_is_located_and_nothing_is_changed() {
         ),
         ("1 day", "1 week", "Invalid Schedule Expression"),
         ("{\"days\":1}", "****", "replace ****"),
+        ("{\"event\": <id>}", "****", "replace ****"),
         (
             "\"rate(1 day)\"",
             "'at(2020-01-01T00:00:00)'\nActionAfterCompletion = 'DELETE'",
