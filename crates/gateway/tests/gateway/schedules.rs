@@ -146,6 +146,10 @@ async fn groups_and_recurring_schedules_are_audited_without_their_input() {
     let fixture = Fixture::start().await;
     let once = json!({});
     let daily = json!({ "ScheduleExpression": "rate(1 day)", "Target": { "Input": "private" } });
+    let universal = json!({ "ScheduleExpression": "rate(1 day)", "Target": {
+        "Arn": "arn:aws:scheduler:::aws-sdk:sqs:sendMessage", "Input": r#"{"QueueUrl":"inner","MessageBody":"private"}"#,
+        "DeadLetterConfig": { "Arn": arn_of(ALICE, "dead") },
+    } });
     let rows = [
         ("POST /schedule-groups/g", &once, OK),
         ("POST /schedules/once", &once, OK),
@@ -154,7 +158,7 @@ async fn groups_and_recurring_schedules_are_audited_without_their_input() {
         ("POST /schedules/a", &daily, OK),
         ("GET /schedules/a", &once, OK),
         ("PUT /schedules/a", &once, OK),
-        ("POST /schedules/b", &daily, OK),
+        ("POST /schedules/b", &universal, OK),
         ("DELETE /schedules/b", &once, OK),
     ];
     assert_outcomes(&fixture, ALICE, &rows).await;
@@ -171,6 +175,9 @@ async fn groups_and_recurring_schedules_are_audited_without_their_input() {
         .read_audit_log(&query, |record| record.action.starts_with("scheduler:"));
     let records = page.await.unwrap().records;
     assert!(!format!("{records:?}").contains("private"));
+    for queue in ["inner", "dead"] {
+        assert!(format!("{records:?}").contains(&arn_of(ALICE, queue)));
+    }
     let found = records.iter().map(|record| {
         let name = record
             .details

@@ -4,6 +4,7 @@
 use hikyaku_cluster::{AuditRule, AuditTrail};
 use hikyaku_scheduler::action::Action;
 use hikyaku_scheduler::error::SchedulerError;
+use hikyaku_scheduler::invocation::Invocation;
 use hikyaku_scheduler::request::{Operation, Request};
 use hikyaku_scheduler::schedule::Schedule;
 
@@ -77,13 +78,20 @@ fn described(request: &Request, call: &Call<'_>) -> AuditTrail {
         request.tags().into_iter().map(|(key, _)| key),
     );
     if let Operation::PutSchedule {
+        name,
         schedule,
         is_enabled,
-        ..
     } = &request.operation
     {
         record.set_detail("expression", &schedule.expression);
-        record.set_detail("target", &schedule.target.arn);
+        // A universal target names its queue or topic in the input.
+        let arn = call.schedule_arn(request.group.as_deref().unwrap_or_default(), name);
+        let sample = Invocation::new(schedule, &arn, 0);
+        let target = sample.as_ref().map(|sample| &sample.destination_arn);
+        record.set_detail("target", target.unwrap_or(&schedule.target.arn));
+        if let Some(queue) = &schedule.target.dead_letter_arn {
+            record.set_detail("dead_letter_queue", queue);
+        }
         record.set_detail("state", if *is_enabled { "ENABLED" } else { "DISABLED" });
     }
     trail
