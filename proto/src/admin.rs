@@ -171,6 +171,9 @@ pub struct SnapshotPage {
     /// the time of day on the node; 0 before 0.10.0
     #[prost(uint64, tag = "7")]
     pub now_ms: u64,
+    /// the highest that the responding process knows; 0 before 0.12.0
+    #[prost(uint32, tag = "8")]
+    pub supported_format_level: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadBodiesRequest {

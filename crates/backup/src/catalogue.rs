@@ -15,6 +15,9 @@ use crate::repository::Repository;
 /// For how many seconds a restore waits for a new cluster, which finalizes itself once all its nodes have joined.
 const FINALIZE_SECONDS: u32 = 10;
 
+/// The format level of 0.11.0, the last release that does not report which one it supports.
+const UNREPORTED_LEVEL: u32 = 12;
+
 /// The most records, and about the most bytes, in one request.
 pub(crate) const REQUEST_RECORDS: usize = 256;
 const REQUEST_BYTES: usize = 2 << 20;
@@ -35,6 +38,13 @@ pub(crate) async fn of_cluster(
     pace: &mut Pace<'_>,
 ) -> Result<Catalogue> {
     let whole = snapshot(cluster, wire::ReadSnapshotRequest::default(), pace).await?;
+    // An older router's catalogue lacks the records and fields that it does not know.
+    if whole.format_level > whole.supported_format_level.max(UNREPORTED_LEVEL) {
+        return Err(BackupError::Cluster(format!(
+            "the admin address belongs to a router that does not support format level {}; upgrade it, or use a node's address",
+            whole.format_level
+        )));
+    }
     let mut records = Records::default();
     add(
         &mut records,

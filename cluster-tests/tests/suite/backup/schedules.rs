@@ -59,6 +59,32 @@ impl Cluster for Racing<'_> {
     }
 }
 
+/// An admin port that does not report the format level that it supports, like that of 0.11.0.
+struct OlderRouter {
+    client: AdminClient<Channel>,
+}
+
+impl Cluster for OlderRouter {
+    forward! {
+        read_bodies(ReadBodiesRequest) -> StoredBodies;
+        record_backup(RecordBackupRequest) -> RecordBackupResponse;
+        restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse;
+        restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse;
+        finish_restore(FinishRestoreRequest) -> FinishRestoreResponse;
+    }
+
+    async fn read_snapshot(
+        &mut self,
+        request: wire::ReadSnapshotRequest,
+    ) -> Result<wire::SnapshotPage, BackupError> {
+        let page = self.client.read_snapshot(request).await.map_err(failed)?;
+        Ok(wire::SnapshotPage {
+            supported_format_level: 0,
+            ..page.into_inner()
+        })
+    }
+}
+
 fn failed(error: impl std::fmt::Display) -> BackupError {
     BackupError::Cluster(error.to_string())
 }
@@ -197,5 +223,24 @@ async fn a_schedule_that_is_replaced_during_a_backup_can_be_restored_into_anothe
         node.run("schedule show copy/replaced").await?["Attributes"]["Input"],
         "new"
     );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_backup_is_created_through_an_older_router() -> anyhow::Result<()> {
+    let node = Node::start(1).await?;
+    node.run(&format!("schedule create unseen {FUTURE} ticks"))
+        .await?;
+    let parsed = node.location().display().to_string().parse();
+    let repository = Repository::open(parsed.map_err(|error| anyhow!("{error}"))?, true, |_| ())?;
+    let endpoint = Channel::from_shared(format!("http://{}", node.server.admin()))?;
+    let mut router = OlderRouter {
+        client: AdminClient::new(endpoint.connect().await?),
+    };
+    let mut report = |_| ();
+    let pace = &mut Pace::new(None, &mut report);
+    let created =
+        hikyaku_backup::create(&repository, &mut router, CreateOptions::default(), pace).await;
+    ensure!(created.is_err_and(|error| error.to_string().contains("use a node's address")));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The RPCs that `hikyaku backup create` reads the cluster with.
 
 use hikyaku_cluster::AuditRule;
-use hikyaku_metadata::EncodedChange;
+use hikyaku_metadata::{EncodedChange, FormatLevel};
 use hikyaku_proto::{Message, admin as wire, node};
 use tonic::Status;
 
@@ -42,6 +42,7 @@ pub(super) async fn read_snapshot(
         partitions,
         format_level: node.catalogue().formats().0,
         now_ms: node.clock().wall_ms(),
+        supported_format_level: FormatLevel::LATEST.0,
     })
 }
 
