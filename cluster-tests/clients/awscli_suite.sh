@@ -87,7 +87,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 commands=$(sed -n '/^```sh run=awscli/,/^```$/{/^```/!p}' "$root/README.md" "$root"/docs/{sqs,sns,events}.md |
     sed -e '/^export AWS_ACCESS_KEY_ID=/d' -e "s|http://127.0.0.1:9324|$HIKYAKU_ENDPOINT|")
 # Without an endpoint the client would turn to AWS itself.
-is "commands without an endpoint" "" "$(grep -w aws <<<"$commands" | grep -v -- "--endpoint-url $HIKYAKU_ENDPOINT " || true)"
+is "commands without an endpoint" "" "$(grep -w aws <<<"${commands//arn:aws:/}" | grep -v -- "--endpoint-url $HIKYAKU_ENDPOINT " || true)"
 output=$(bash -euo pipefail -c "$commands")
 is "the message of README.md" 1 "$(grep -c '"Body": "order 1"' <<<"$output")"
 is "the message of sns.md" 1 "$(grep -c '"Body": "payment 1"' <<<"$output")"
