@@ -75,6 +75,7 @@ impl Gateway {
         let topics = Topics::new(
             &config.topics,
             Arc::clone(&policies),
+            &config.region,
             access.uses_signed_region(),
         );
         Self {

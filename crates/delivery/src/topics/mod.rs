@@ -93,7 +93,12 @@ impl Default for TopicConfig {
 
 impl Topics {
     /// `any_region`: whether the resources in policies match whatever their region.
-    pub fn new(config: &TopicConfig, policies: Arc<PolicyCache>, any_region: bool) -> Self {
+    pub fn new(
+        config: &TopicConfig,
+        policies: Arc<PolicyCache>,
+        region: &str,
+        any_region: bool,
+    ) -> Self {
         Self {
             plans: PlanCache::default(),
             bus_plans: PlanCache::default(),
@@ -104,6 +109,7 @@ impl Topics {
                 policies,
                 requires_policy: config.require_queue_policy,
                 any_region,
+                configured_region: region.to_owned(),
             },
             signing_keys: SigningKeys::new(&config.ports),
             client: Client::new(config.allowed_networks.clone(), config.webhooks)

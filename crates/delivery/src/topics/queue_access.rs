@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use hikyaku_aws::arn::AccountId;
+use hikyaku_aws::arn::{AccountId, Arn};
 use hikyaku_aws::policy::{ConditionContext, Decision, PolicyAction, PolicyRequest, Principal};
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{QueueRecord, SubscriptionRecord, TenantId};
@@ -34,6 +34,7 @@ pub struct QueueAccess {
     pub(super) policies: Arc<PolicyCache>,
     pub(crate) requires_policy: bool,
     pub(crate) any_region: bool,
+    pub(super) configured_region: String,
 }
 
 /// A delivery as policies see it.
@@ -97,14 +98,32 @@ impl QueueAccess {
         if queue.settings.policy.is_empty() && !named.needs_policy && !self.requires_policy {
             return Ok(queue);
         }
-        let request = ServiceRequest {
-            principal: SERVICE_PRINCIPAL,
-            source_arn: topic_arn,
-            action: Action::SendMessage.in_policies(),
-            owner: &named.arn.account,
-            resource: &named.arn.to_string(),
+        let decide = |arn: &QueueArn, source_arn: &str| {
+            let request = ServiceRequest {
+                principal: SERVICE_PRINCIPAL,
+                source_arn,
+                action: Action::SendMessage.in_policies(),
+                owner: &named.arn.account,
+                resource: &arn.to_string(),
+            };
+            self.decide(node, &queue, &request)
         };
-        match self.decide(node, &queue, &request) {
+        // Subscribers and publishers may name any region that they sign for, which must not evade a `Deny`.
+        let region = self.configured_region.as_str();
+        if !self.any_region
+            && let Some(topic) = Arn::parse(topic_arn)
+            && (topic.region != region || named.arn.region != region)
+        {
+            let resource = QueueArn {
+                region: region.to_owned(),
+                ..named.arn.clone()
+            };
+            let source = Arn { region, ..topic }.to_string();
+            if matches!(decide(&resource, &source), Decision::Denied(_)) {
+                return Err(Failure::Denied);
+            }
+        }
+        match decide(&named.arn, topic_arn) {
             Decision::Allowed => Ok(queue),
             Decision::Denied(_) | Decision::NotAllowed => Err(Failure::Denied),
         }

@@ -289,3 +289,34 @@ async fn a_key_reaches_no_queue_through_a_topic_until_one_that_may_send_subscrib
     assert_eq!(fixture.drain(BOB, "q").await, ["allowed"]);
     assert_eq!(fixture.drain(BOB, "dead").await, [""; 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deny_counts_in_the_configured_and_in_the_subscribed_region() {
+    let fixture = Fixture::start().await;
+    let topic = fixture.topic(ALICE, "t").await;
+    fixture.allow_bob(&topic, &["Subscribe"]).await;
+    let signed = |arn: &str| arn.replace("us-east-1", "eu-north-1");
+    let statement = |effect: &str, resource: &str| {
+        json!({
+            "Effect": effect, "Principal": "*", "Action": "sqs:SendMessage", "Resource": resource,
+        })
+    };
+    for (name, denied, delivered) in [
+        ("configured", arn_of(BOB, "configured"), 0),
+        ("subscribed", signed(&arn_of(BOB, "subscribed")), 0),
+        ("open", arn_of(BOB, "other"), 2),
+    ] {
+        let endpoint = signed(&arn_of(BOB, name));
+        let policy =
+            json!({ "Statement": [statement("Allow", &endpoint), statement("Deny", &denied)] });
+        let members = json!({ "QueueName": name, "Attributes": { "Policy": policy.to_string() } });
+        fixture.operate(BOB, "CreateQueue", members).await;
+        fixture.subscribe(BOB, &topic, &endpoint).await;
+        fixture.publish(ALICE, &topic, "configured").await.unwrap();
+        fixture
+            .publish(ALICE, &signed(&topic), "signed")
+            .await
+            .unwrap();
+        assert_eq!(fixture.drain(BOB, name).await.len(), delivered, "{name}");
+    }
+}
