@@ -1,15 +1,18 @@
 //! Caches the parsed subscriptions of topics, or rules of buses, until the topic's or bus's record changes. Each change of
 //! a subscription or rule changes that record too.
 
-use std::collections::HashMap;
+use std::collections::{BinaryHeap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hikyaku_cluster::Catalogue;
-use hikyaku_metadata::QueueRecord;
+use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_queue::QueueId;
 
-/// The estimated memory of all plans of a cache, in bytes. Beyond it the cache starts again.
+/// The estimated memory of all plans of a cache, in bytes. Beyond it plans are evicted.
 const CACHED_BYTES_MAX: usize = 64 << 20;
+
+/// What an eviction leaves. It visits every plan, so it makes room for many.
+const RETAINED_BYTES_MAX: usize = CACHED_BYTES_MAX / 8 * 7;
 
 /// A plan: a topic or a bus in parsed form.
 pub trait Cacheable: Sized {
@@ -49,7 +52,7 @@ impl<P: Cacheable> PlanCache<P> {
         let plan = Arc::new(P::build(catalogue, id)?);
         let mut cached = self.lock();
         if cached.bytes > CACHED_BYTES_MAX {
-            (cached.plans, cached.bytes) = (HashMap::new(), 0);
+            cached.evict(catalogue);
         }
         cached.bytes += plan.bytes();
         if let Some(replaced) = cached.plans.insert(id, Arc::clone(&plan)) {
@@ -67,5 +70,69 @@ impl<P: Cacheable> PlanCache<P> {
 
     fn lock(&self) -> MutexGuard<'_, Cached<P>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<P: Cacheable> Cached<P> {
+    /// Drops outdated plans, and then those of the tenants that hold most.
+    fn evict(&mut self, catalogue: &Catalogue) {
+        self.plans.retain(|id, plan| {
+            catalogue
+                .get(*id)
+                .is_some_and(|current| Arc::ptr_eq(plan.record(), &current))
+        });
+        let sizes = self
+            .plans
+            .iter()
+            .map(|(id, plan)| (plan.record().tenant, *id, plan.bytes()));
+        for id in select_evictions(sizes, RETAINED_BYTES_MAX) {
+            self.plans.remove(&id);
+        }
+        self.bytes = self.plans.values().map(|plan| plan.bytes()).sum();
+    }
+}
+
+/// Takes the largest plan of the tenant that holds most, until the rest fits in `bytes_max`.
+fn select_evictions(
+    sizes: impl IntoIterator<Item = (TenantId, QueueId, usize)>,
+    bytes_max: usize,
+) -> Vec<QueueId> {
+    let mut sizes = Vec::from_iter(sizes);
+    sizes.sort_unstable_by_key(|&(_, id, bytes)| (bytes, id));
+    // A plan's rank is what its tenant holds once all its larger plans are gone.
+    let mut held = HashMap::<TenantId, usize>::new();
+    let mut ranked = BinaryHeap::new();
+    for (tenant, id, bytes) in sizes {
+        let rank = held.entry(tenant).or_default();
+        *rank += bytes;
+        ranked.push((*rank, id, bytes));
+    }
+    let mut total: usize = held.values().sum();
+    let mut evicted = Vec::new();
+    while total > bytes_max
+        && let Some((_, id, bytes)) = ranked.pop()
+    {
+        total -= bytes;
+        evicted.push(id);
+    }
+    evicted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{QueueId, TenantId, select_evictions};
+
+    #[test]
+    fn plans_are_evicted_from_the_tenant_that_holds_most() {
+        let (noisy, quiet) = (TenantId::DEFAULT, TenantId::from_random(1));
+        let sizes = [
+            (quiet, QueueId(1), 45),
+            (noisy, QueueId(2), 30),
+            (noisy, QueueId(3), 40),
+            (noisy, QueueId(4), 20),
+        ];
+        assert!(select_evictions(sizes, 135).is_empty());
+        assert_eq!(select_evictions(sizes, 65), [3, 2].map(QueueId));
+        assert_eq!(select_evictions(sizes, 64), [3, 2, 1].map(QueueId));
     }
 }
