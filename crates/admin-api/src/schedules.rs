@@ -53,6 +53,9 @@ pub struct ScheduleSummary {
     /// The last tick that fired, in ms since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_tick: Option<u64>,
+    /// Whether it is recurring and its `EndDate` or the last time of its expression has passed, in either state.
+    #[serde(default)]
+    pub ended: bool,
 }
 
 /// Reads a schedule with its ticks and statistics.

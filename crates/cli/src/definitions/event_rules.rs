@@ -63,6 +63,7 @@ impl Resource<'_> {
 /// Whether a schedule is exported and pruned. A one-time one is an application's data, and a finished one cannot be created.
 pub fn is_recurring(schedule: &ScheduleSummary) -> bool {
     !is_one_time(&schedule.expression)
+        && !schedule.ended
         && (schedule.next_tick.is_some() || schedule.state == "DISABLED")
 }
 

@@ -174,3 +174,20 @@ fn an_invalid_bus_or_schedule_is_located_and_nothing_is_changed() {
     apply(&server, EXPORTED, &["--dry-run"]);
     assert_eq!(export(&server), "");
 }
+
+#[test]
+fn a_disabled_schedule_that_has_ended_is_neither_exported_nor_pruned() {
+    let server = Server::start(&[]);
+    let disabled = "ScheduleExpression = 'rate(1 day)'\nTarget = 'jobs'\nState = 'DISABLED'";
+    let file = format!(
+        "[jobs]\n['schedule:paused']\n{disabled}\nEndDate = 2190-01-01T00:00:00Z\n\
+         ['schedule:ended']\n{disabled}\nStartDate = 2020-01-01T00:00:00Z\nEndDate = 2021-01-01T00:00:00Z"
+    );
+    apply(&server, &file, &[]);
+    let exported = export(&server);
+    assert!(
+        exported.contains("paused") && !exported.contains("ended"),
+        "{exported}"
+    );
+    assert_eq!(apply(&server, &exported, PRUNE_ALL).notes, NO_CHANGES);
+}

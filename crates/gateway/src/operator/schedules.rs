@@ -96,6 +96,7 @@ pub(super) async fn list(
         dead_letter_queue: short(&schedule["DeadLetterArn"]),
         next_tick: epoch_ms(&schedule["NextTick"]),
         last_tick: epoch_ms(&schedule["LastTick"]),
+        ended: schedule["Ended"].as_bool().unwrap_or_default(),
     });
     Ok(SchedulePage {
         schedules: schedules.collect(),

@@ -55,5 +55,22 @@ pub(super) fn for_caller(
         .next
         .filter(|_| timer.is_enabled)
         .map(|tick| tick.at_ms);
-    response::with_ticks(output, arn, schedule, next_ms, timer.last_tick_ms)
+    let mut output = response::with_ticks(output, arn, schedule, next_ms, timer.last_tick_ms);
+    let now_ms = call.node.clock().wall_ms();
+    output["Ended"] = schedule
+        .is_some_and(|schedule| has_ended(schedule, now_ms))
+        .into();
+    output
+}
+
+/// Whether the time of a recurring schedule is over. The timer of a disabled one does not show that.
+fn has_ended(schedule: &Schedule, now_ms: u64) -> bool {
+    if schedule.is_one_time() {
+        return false;
+    }
+    let rewritten = Schedule {
+        modified_ms: now_ms,
+        ..schedule.clone()
+    };
+    schedule.end_ms.is_some_and(|end_ms| end_ms <= now_ms) || rewritten.check_dates().is_err()
 }
