@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::attribute_table::Attributes;
 use crate::topics::DeliveryError;
 
+/// The most targets of a rule.
+pub const RULE_TARGETS_MAX: usize = 5;
+
 /// Lists a tenant's buses.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]

@@ -191,3 +191,28 @@ fn a_disabled_schedule_that_has_ended_is_neither_exported_nor_pruned() {
     );
     assert_eq!(apply(&server, &exported, PRUNE_ALL).notes, NO_CHANGES);
 }
+
+#[test]
+fn a_dry_run_rejects_a_sixth_target() {
+    let server = Server::start(&[]);
+    let file = |first: u8, last: u8| {
+        let targets: Vec<_> = (first..=last)
+            .map(|id| format!("targets.{id}.Target = 'jobs'"))
+            .collect();
+        format!(
+            "[jobs]\n['bus:default'.rules.a]\nEventPattern.a = [1]\n{}",
+            targets.join("\n")
+        )
+    };
+    apply(&server, &file(1, 5), &[]);
+    for (first, expected) in [
+        (1, "rules.a: a rule has at most 5 targets"),
+        (6, "stay without --delete-others"),
+    ] {
+        let output = try_apply(&server, &file(first, 6), &["--dry-run"]);
+        assert!(
+            output.code == 1 && output.notes.contains(expected),
+            "{output:?}"
+        );
+    }
+}

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use hikyaku_admin_api::attribute_table::{AttributeTable, Attributes, TARGET};
 use hikyaku_admin_api::buses::{
-    BusSummary, Buses, CreateBus, DeleteBus, DeleteRule, ListBuses, PutRule, UpdateBus,
+    BusSummary, Buses, CreateBus, DeleteBus, DeleteRule, ListBuses, PutRule, RULE_TARGETS_MAX,
+    UpdateBus,
 };
 use hikyaku_aws::protocol::Input;
 use hikyaku_events::action::Action;
@@ -18,6 +19,8 @@ use hikyaku_sqs::error::{ErrorCode, SqsError};
 use serde_json::{Value, json};
 
 use super::aws_actions::{Operator, items, of_events, text, unreadable};
+
+const _: () = assert!(RULE_TARGETS_MAX as u64 == TARGETS_PER_RULE);
 
 /// The response of `DescribeEventBus`, and the bus's record. The default bus has none before its first write.
 pub(super) async fn find(

@@ -9,7 +9,9 @@ use crate::definitions::event_file::{
 use crate::definitions::event_rules::Resource;
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, Problem, Strings};
 use hikyaku_admin_api::attribute_table::TARGET;
-use hikyaku_admin_api::buses::{CreateBus, DeleteBus, DeleteRule, PutRule, UpdateBus};
+use hikyaku_admin_api::buses::{
+    CreateBus, DeleteBus, DeleteRule, PutRule, RULE_TARGETS_MAX, UpdateBus,
+};
 use hikyaku_admin_api::operations::QueueOperation;
 use hikyaku_admin_api::schedules::{CreateSchedule, DeleteSchedule, UpdateSchedule};
 use serde_json::{Value, json};
@@ -142,6 +144,14 @@ impl EventDiff {
             } else {
                 self.keep(table, target);
             }
+        }
+        let kept = undeclared(wanted, current).count() - request.remove_targets.len();
+        if wanted.children.len() + kept > RULE_TARGETS_MAX {
+            let mut cause = format!("a rule has at most {RULE_TARGETS_MAX} targets");
+            if kept > 0 {
+                cause.push_str("; those that the file omits stay without --delete-others");
+            }
+            self.problems.push(Problem::new(table, &path, cause));
         }
         if self.changes.len() > listed {
             self.updates.push(Step::new(table, &request));
