@@ -83,6 +83,9 @@ pub struct RuleDescription {
     /// The last tick that fired, in ms since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_tick: Option<u64>,
+    /// Whether its next tick will fire, or why not, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<String>,
     /// Sorted by id.
     pub targets: Vec<TargetDescription>,
 }

@@ -194,3 +194,15 @@ fn a_mistake_is_named_and_changes_nothing() {
     assert_eq!(export(&server), before);
     assert_eq!(line(&server, "schedule groups -o name"), "default\n");
 }
+
+#[test]
+fn show_explains_why_a_scheduled_rule_does_not_fire() {
+    let server = Server::start(&[]);
+    line(&server, "tenant create acme");
+    let file = "['bus:default'.rules.late]\nScheduleExpression = 'cron(0 0 1 1 ? 2190)'";
+    apply(&server, file, &["--tenant", "acme"]);
+    let show = "bus show default --tenant acme";
+    eventually(&server, show, "waiting until 2190-01-01T00:00");
+    line(&server, "tenant suspend acme");
+    eventually(&server, show, "held: the tenant is suspended");
+}

@@ -6,13 +6,15 @@ use hikyaku_admin_api::buses::{
     BusDescription, Deliveries, DescribeBus, RuleDescription, TargetDescription,
 };
 use hikyaku_admin_api::topics::DeliveryError;
+use hikyaku_delivery::FIRING_STATUS;
 use hikyaku_delivery::routing::statistics::{self, RuleStatistics};
 use hikyaku_metadata::{QueueRecord, RuleRecord};
-use hikyaku_queue::SubscriptionStatus;
+use hikyaku_queue::{Failure, SubscriptionStatus};
 use hikyaku_sqs::error::SqsError;
 
 use super::aws_actions::{Operator, text};
 use super::buses::{find, rule_attributes, rules_of, target_attributes};
+use super::tick_status::status;
 
 pub(super) async fn describe(
     request: DescribeBus,
@@ -36,10 +38,18 @@ pub(super) async fn describe(
         // The rules of a bus may have megabytes.
         tokio::task::yield_now().await;
     }
+    // Not from `statistics`, which adds up the tenant's buses and groups.
+    let mut delay = None;
+    if bus.rules.iter().any(is_scheduled) {
+        let mut own = call.node.topic_statistics(&record).await.subscriptions;
+        delay = own
+            .remove(&FIRING_STATUS)
+            .and_then(|firing| firing.last_failure);
+    }
     let ticks = join_all(
         bus.rules
             .iter_mut()
-            .map(|rule| add_ticks(call, &record, rule)),
+            .map(|rule| add_ticks(call, &record, rule, delay.clone())),
     )
     .await;
     bus.events = statistics.events;
@@ -73,9 +83,18 @@ fn describe_rule(
     })
 }
 
+fn is_scheduled(rule: &RuleDescription) -> bool {
+    rule.attributes.contains_key("ScheduleExpression")
+}
+
 /// Reads the ticks of a scheduled rule. Returns `false` if its partition is unavailable.
-async fn add_ticks(call: &Operator<'_>, bus: &QueueRecord, rule: &mut RuleDescription) -> bool {
-    if !rule.attributes.contains_key("ScheduleExpression") {
+async fn add_ticks(
+    call: &Operator<'_>,
+    bus: &QueueRecord,
+    rule: &mut RuleDescription,
+    delay: Option<(u64, Failure)>,
+) -> bool {
+    if !is_scheduled(rule) {
         return true;
     }
     let stored = call.node.timer(bus, &rule.name).await;
@@ -86,6 +105,8 @@ async fn add_ticks(call: &Operator<'_>, bus: &QueueRecord, rule: &mut RuleDescri
             .filter(|_| stored.timer.is_enabled)
             .map(|tick| tick.at_ms);
         rule.last_tick = stored.timer.last_tick_ms;
+        let (now_ms, is_held) = (call.node.clock().wall_ms(), !call.node.fires_ticks_of(bus));
+        rule.status = Some(status(&stored.timer, 0, is_held, delay, now_ms));
     }
     stored.is_ok()
 }

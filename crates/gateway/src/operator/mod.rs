@@ -22,6 +22,7 @@ mod replays;
 mod resume_subscription;
 mod schedules;
 mod selection;
+mod tick_status;
 mod topics;
 
 use hikyaku_admin_api::QueueRequest;

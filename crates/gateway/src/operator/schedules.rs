@@ -11,11 +11,10 @@ use hikyaku_admin_api::schedules::{
 use hikyaku_delivery::FIRING_STATUS;
 use hikyaku_delivery::routing::statistics;
 use hikyaku_metadata::{QueueRecord, SourceKind};
-use hikyaku_queue::{Failure, Timer};
+use hikyaku_queue::Timer;
 use hikyaku_scheduler::action::Action;
 use hikyaku_scheduler::dry_run::check_schedule;
 use hikyaku_scheduler::error::{ErrorCode as SchedulerCode, SchedulerError};
-use hikyaku_scheduler::expression::utc_text;
 use hikyaku_scheduler::response;
 use hikyaku_scheduler::schedule::Schedule;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
@@ -23,15 +22,13 @@ use serde_json::{Value, json};
 
 use super::aws_actions::{Operator, items, of_scheduler, text, unreadable};
 use super::describe_bus::deliveries;
+use super::tick_status::status;
 use crate::services::scheduler::{self, errors::of_call};
 
 const TABLE: AttributeTable = AttributeTable::SCHEDULE;
 
 /// How often an update is tried while others change the same schedule.
 const ATTEMPTS: usize = 32;
-
-/// A healthy cluster fires a tick within this time.
-const LATE_AFTER_MS: u64 = 5_000;
 
 /// One version of a schedule.
 struct Stored {
@@ -136,28 +133,6 @@ pub(super) async fn describe(
         deliveries: of_target.map(deliveries).unwrap_or_default(),
         complete: of_group.is_complete,
     })
-}
-
-/// Whether a schedule will fire, or why not. `delay` is the last reason why ticks of its group waited, with its time.
-fn status(
-    timer: &Timer,
-    window_ms: u64,
-    is_held: bool,
-    delay: Option<(u64, Failure)>,
-    now_ms: u64,
-) -> String {
-    match (timer.next, delay) {
-        _ if !timer.is_enabled => "disabled".to_owned(),
-        (None, _) => "finished: it has no further ticks".to_owned(),
-        _ if is_held => "held: the tenant is suspended or is being restored".to_owned(),
-        (Some(tick), _) if now_ms < tick.due_ms.min(tick.at_ms + window_ms) + LATE_AFTER_MS => {
-            format!("waiting until {}", utc_text(tick.due_ms))
-        }
-        (Some(tick), Some((at_ms, reason))) if at_ms >= tick.at_ms => reason.to_string(),
-        (Some(_), _) => {
-            "delayed: other ticks are due too, or the partition's leader has changed".to_owned()
-        }
-    }
 }
 
 pub(super) async fn create(request: CreateSchedule, call: &Operator<'_>) -> Result<(), SqsError> {

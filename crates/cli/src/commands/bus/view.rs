@@ -38,6 +38,9 @@ pub fn bus(output: &OutputArgs, mut bus: BusDescription, only: Option<&str>) -> 
             None => bus_settings(&bus),
         };
         for rule in &bus.rules {
+            if let Some(status) = &rule.status {
+                page.row([format!("status of {}", rule.name), status.clone()]);
+            }
             if rule.attributes.contains_key("ScheduleExpression") {
                 page.row([format!("last tick of {}", rule.name), tick(rule.last_tick)]);
                 page.row([format!("next tick of {}", rule.name), tick(rule.next_tick)]);
