@@ -48,3 +48,28 @@ test("a queue shows its options, its messages in backoff and its replay", async 
     await server.stop();
   }
 });
+
+test("a standard queue that deduplicates or debounces is sent a deduplication id", async () => {
+  const [server, browser] = await Promise.all([startServer(), startBrowser()]);
+  try {
+    const options = { DeduplicationSeconds: "60", DebounceSeconds: "5:60" };
+    for (const [name, value] of Object.entries(options)) {
+      const Attributes = { [`Hikyaku.${name}`]: value };
+      await server.run("CreateQueue", { QueueName: name, Attributes });
+      const page = await browser.newPage();
+      page.setDefaultTimeout(SHOW_MS);
+      await page.goto(`${server.url}console/#/queues/000000000000/${name}`);
+      await page.getByText(/^Options: /).waitFor();
+      await page.getByRole("button", { name: "Send message" }).click();
+      await page.getByLabel("Body").fill("hello");
+      await page.getByLabel("Deduplication ID").fill("order-7");
+      const sent = page.waitForRequest((request) => /MessageBody/.test(request.postData() ?? ""));
+      await page.getByRole("button", { name: "Send", exact: true }).click();
+      assert.match((await sent).postData() ?? "", /"MessageDeduplicationId":"order-7"/);
+      await page.getByText(/^Message .* sent/).waitFor();
+    }
+  } finally {
+    await browser.close();
+    await server.stop();
+  }
+});

@@ -57,6 +57,8 @@ export function queueView({ tenant, queue, options }) {
   let sources = [];
   /** @type {QueueNumbers | undefined} */
   let numbers;
+  /** @type {Record<string, string>} */
+  let queueAttributes = {};
 
   const figures = figureList(FIGURES);
   figures.setShown("Held", false);
@@ -68,6 +70,7 @@ export function queueView({ tenant, queue, options }) {
   const replay = replayStatus(tenant, queue);
   const enabled = element("p", { class: "queue-options", hidden: true });
   const settings = settingsList(tenant, queue, (attributes) => {
+    queueAttributes = attributes;
     const words = optionsInWords(attributes);
     enabled.hidden = words.length === 0;
     setText(enabled, `Options: ${words.join("; ")}.`);
@@ -91,6 +94,7 @@ export function queueView({ tenant, queue, options }) {
       polling.now();
     }
   };
+  const send = () => refreshAfter(sendMessage(tenant, queue, queueAttributes));
   const move = button("Redrive", async () => {
     if (await redrive(tenant, queue, sources, amount())) moving.begun();
   });
@@ -103,7 +107,7 @@ export function queueView({ tenant, queue, options }) {
   const actions = element(
     "div",
     { class: "actions", hidden: !may("ManageQueues") },
-    button("Send message", () => refreshAfter(sendMessage(tenant, queue)), { class: "primary" }),
+    button("Send message", send, { class: "primary" }),
     move,
     pause,
     button("Purge", () => refreshAfter(purgeQueue(tenant, queue, amount())), {

@@ -66,9 +66,13 @@ export async function arnOf(tenant, queue) {
 /**
  * @param {string} tenant
  * @param {string} queue
+ * @param {Record<string, string>} settings the queue's attributes
  */
-export function sendMessage(tenant, queue) {
+export function sendMessage(tenant, queue, settings) {
   const isFifo = queue.endsWith(".fifo");
+  const acceptsId =
+    isFifo || "Hikyaku.DeduplicationSeconds" in settings || "Hikyaku.DebounceSeconds" in settings;
+  const idHint = isFifo ? "Optional with content-based deduplication." : "Optional.";
   const body = element("textarea", { rows: 8, required: true, spellcheck: "false" });
   const group = input({ required: isFifo });
   const deduplication = input();
@@ -82,9 +86,7 @@ export function sendMessage(tenant, queue) {
         "div",
         { class: "field-row" },
         field("Message group", group),
-        isFifo
-          ? field("Deduplication ID", deduplication, "Optional with content-based deduplication.")
-          : null,
+        acceptsId ? field("Deduplication ID", deduplication, idHint) : null,
         isFifo ? null : field("Delay (seconds)", delay),
       ),
       attributes.element,
