@@ -45,7 +45,7 @@ def in_parallel(cluster: Hikyaku, count: int, work: Callable[[Call, int], None])
 
 
 def once(cluster: Hikyaku, action: str, parameters: dict[str, Any]) -> dict[str, Any]:
-    return dict(json.loads(cluster.call(action, parameters)))
+    return dict(json.loads(cluster.call(action, parameters) or "{}"))
 
 
 def create(cluster: Hikyaku, name: str, attributes: dict[str, str]) -> str:
