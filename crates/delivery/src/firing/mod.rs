@@ -4,6 +4,7 @@
 //! repeated or interrupted, and a former leader does no harm. No task runs while no tick is due.
 
 mod batch;
+mod pacer;
 mod rule_timers;
 mod runner;
 mod tick;
@@ -16,6 +17,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::topics::Topics;
+use pacer::Pacer;
 pub use runner::FIRING_STATUS;
 use runner::Runner;
 
@@ -34,11 +36,13 @@ async fn supervise(node: &Arc<Node>, topics: &Arc<Topics>) {
     let mut tasks = JoinSet::new();
     let mut running = BTreeMap::<_, AbortHandle>::new();
     let mut slots = BTreeMap::<_, Arc<Semaphore>>::new();
+    let mut pacers = BTreeMap::<_, Arc<Pacer>>::new();
     loop {
         let due = node.wait_for_ticks().await;
         while tasks.try_join_next().is_some() {}
         running.retain(|_, task| !task.is_finished());
         slots.retain(|_, slots| Arc::strong_count(slots) > 1);
+        pacers.retain(|_, pacer| Arc::strong_count(pacer) > 1);
         for DueSource {
             partition, source, ..
         } in due
@@ -55,6 +59,7 @@ async fn supervise(node: &Arc<Node>, topics: &Arc<Topics>) {
                         topics: Arc::clone(topics),
                         partition,
                         source: source.descriptor.id,
+                        pacer: Arc::clone(pacers.entry(source.tenant).or_default()),
                         tenant_slots: slots_of(Some(source.tenant), TENANT_BATCHES),
                         partition_slots: slots_of(None, PARTITION_BATCHES),
                     };

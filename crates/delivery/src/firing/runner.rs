@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use super::batch::{Batch, Stall};
+use super::pacer::{PACED_BATCH_MAX, Pacer};
 use super::rule_timers;
 use crate::topics::Topics;
 
@@ -31,6 +32,7 @@ pub(super) struct Runner {
     pub topics: Arc<Topics>,
     pub partition: PartitionId,
     pub source: QueueId,
+    pub pacer: Arc<Pacer>,
     /// A batch holds one of each.
     pub tenant_slots: Arc<Semaphore>,
     pub partition_slots: Arc<Semaphore>,
@@ -50,9 +52,14 @@ impl Runner {
         let [mut progress_at, mut report_at] = [Instant::now(); 2];
         let mut batch_max = EMIT_BODIES_MAX;
         while let Some(source) = self.current_source() {
-            let count = node.count_due(&source, self.partition, batch_max);
+            let mut count = node.count_due(&source, self.partition, batch_max);
             if count == 0 {
                 return;
+            }
+            if node.is_contended(source.tenant) {
+                count = count.min(PACED_BATCH_MAX);
+                let weight = node.catalogue().limits_of(source.tenant).weight();
+                self.pacer.wait(count, weight).await;
             }
             let (pause, reason) = match self.fire_in_turn(&source, count).await {
                 Ok(Progress {
