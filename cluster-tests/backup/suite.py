@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import time
 import unittest
 from collections.abc import Callable
 
@@ -144,9 +145,13 @@ class Backups(unittest.TestCase):
             self.assertTrue(files_with(MARKER, cluster.directory))
         self.assertTrue(self.store.objects_with(MARKER, "plain"))
 
-    def test_an_unreachable_vault_fails_requests_and_raises_no_receive_count(self) -> None:
+    def test_an_unreachable_vault_fails_requests_loses_no_tick_and_raises_no_receive_count(self) -> None:
         with Cluster(self.servers, 1, *self.transit) as cluster:
             tenant = Tenant(cluster, "waiting")
+            ticks = cluster.client(tenant.key).sqs("CreateQueue", QueueName="ticks")["QueueUrl"]
+            due = time.time() + 2
+            expression = time.strftime("at(%Y-%m-%dT%H:%M:%S)", time.gmtime(due))
+            cluster.command("schedule", "create", "due", expression, "ticks", "Input=due", "--tenant=waiting").succeed()
             # A restart empties the cache of data keys.
             cluster.kill()
             with self.vault.unreachable():
@@ -155,8 +160,11 @@ class Backups(unittest.TestCase):
                 self.assert_key_unavailable(lambda: tenant.send(cluster))
                 self.wait_for_problem(cluster, "key_service_unreachable")
                 self.assertEqual(depth(cluster.client(tenant.key), tenant.url), 1)
+                eventually("an overdue tick", lambda: time.time() > due + 1)
             self.assert_first_delivery(tenant, cluster)
+            (tick,) = eventually("the tick", lambda: cluster.client(tenant.key).receive(ticks))
             eventually("a healthy status", lambda: cluster.command("cluster", "status").wait() == 0)
+            self.assertEqual((tick["Body"], depth(cluster.client(tenant.key), ticks)), ("due", 1))
 
     def assert_fails(self, cluster: Cluster, line: str, text: str) -> None:
         command = cluster.command(*line.split())

@@ -1,4 +1,4 @@
-//! Schedules and a scheduled rule across an outage of three days, and a sleep of two more.
+//! Schedules and a scheduled rule whose ticks become due across outages and sleeps of the cluster.
 
 use std::time::Duration;
 
@@ -12,13 +12,17 @@ use super::rules;
 use super::schedules::{MINUTE, Version, one_time, recurring};
 use crate::options::client::Client;
 
+/// Enough that every partition is likely to have some.
+const HOURLY_SCHEDULES: usize = 9;
+
+const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = Duration::from_hours(24);
 
 /// The ticks that have yet to arrive.
 pub struct PendingTicks(Vec<Expectation>);
 
 impl PendingTicks {
-    /// The outage has to begin within a minute, shortly after midnight.
+    /// For an outage of three days, which has to begin within a minute, shortly after midnight.
     pub async fn create(mut client: Client) -> Self {
         inbox::create(client.clone()).await;
         rules::create_scheduled(client.clone(), "cron(0 12 * * ? *)").await;
@@ -59,6 +63,29 @@ impl PendingTicks {
                     .map(|tick| (vec![version.label(tick)], tick)),
             );
         }
+        Self::of(ticks)
+    }
+
+    /// Schedules with `count` ticks an hour apart. The first one has arrived when this returns.
+    pub async fn hourly(mut client: Client, count: u32) -> Self {
+        inbox::create(client.clone()).await;
+        let (start, mut ticks) = (Duration::from_secs(client.now().as_secs()), Vec::new());
+        for schedule in 0..HOURLY_SCHEDULES {
+            let name = &schedule.to_string();
+            let version = Version { name, number: 0 };
+            let timing = recurring("rate(1 hour)", start, start + count * HOUR);
+            let definition = version.definition(timing, json!({ "Arn": arn("sqs", STANDARD) }));
+            let created = write_schedule(&mut client, Method::POST, name, &definition).await;
+            assert!(created.is_some(), "{definition} is rejected");
+            let times = (0..count).map(|number| start + number * HOUR);
+            ticks.extend(times.map(|tick| (vec![version.label(tick)], tick)));
+        }
+        let mut pending = Self::of(ticks);
+        pending.expect_due(&client).await;
+        pending
+    }
+
+    fn of(ticks: Vec<(Vec<String>, Duration)>) -> Self {
         let expected = ticks.into_iter().map(|(labels, due)| Expectation {
             labels,
             count: Count::All,
@@ -66,6 +93,14 @@ impl PendingTicks {
             acknowledged: None,
         });
         Self(expected.collect())
+    }
+
+    /// Lets the machines sleep until the next ticks are due, and expects those.
+    pub async fn expect_next(mut self, client: Client) -> Self {
+        let next = self.0.iter().map(|tick| tick.due).min();
+        client.sleep_machines_until(next.expect("a tick is pending"));
+        self.expect_due(&client).await;
+        self
     }
 
     /// Those that are due arrive once each, and nothing else does.

@@ -65,7 +65,7 @@ impl Histories {
 }
 
 /// Transfers the leadership of every partition to a node.
-fn lead_all(cluster: &mut Driver, leader: u64) {
+pub fn lead_all(cluster: &mut Driver, leader: u64) {
     let router = cluster.site.topology.router();
     for number in cluster.running() {
         if number == leader || number == router {

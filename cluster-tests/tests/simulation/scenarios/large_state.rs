@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use hikyaku_metadata::GroupKey;
 use hikyaku_raft::Machine as _;
 
 use super::driver::{Driver, EVENTUALLY};
-use super::histories::Histories;
+use super::histories::{Histories, lead_all};
+use crate::events::outage::PendingTicks;
 use crate::runner::Outcome;
 use crate::site::{SMALL_MESSAGE_BYTES, Topology};
 use crate::tenants::{self, Queue, TENANT_A, TENANT_B};
@@ -14,13 +16,17 @@ const BACKLOG: Queue<'static> = (TENANT_A, "backlog.fifo");
 const LARGE_BYTES: usize = 2 * SMALL_MESSAGE_BYTES;
 
 /// A new node replaces a member after the logs were purged, and a router starts without a catalogue. The new node then
-/// replays messages from before the purge.
+/// fires schedules and replays messages from before the purge. The last ticks become due as the metadata leader fails.
 pub fn node_and_router_join(seed: u64) -> Outcome {
     let topology = Topology::THREE_REPLICAS.with_small_messages();
     let mut cluster = Driver::new(seed, topology);
     let group = cluster.random_group();
     let (leaver, stayers) = cluster.roles(group);
     let histories = Histories::write(&mut cluster, leaver);
+    let client = cluster.client(leaver);
+    let ticks = cluster.call(leaver, async move |_, _| {
+        Some(PendingTicks::hourly(client, 3).await)
+    });
     cluster.kill(topology.router());
     cluster.call(leaver, async |node, _| {
         for queue in 0..20 {
@@ -70,7 +76,22 @@ pub fn node_and_router_join(seed: u64) -> Outcome {
         catalogue_bytes > LARGE_BYTES,
         "the router has a large catalogue"
     );
+    lead_all(&mut cluster, topology.spare());
+    let ticks = expect_next(&mut cluster, ticks);
     histories.replay(&mut cluster, topology.spare());
     cluster.drain(topology.router(), BACKLOG);
+
+    let (metadata_leader, _) = cluster.roles(GroupKey::Metadata);
+    cluster.kill(metadata_leader);
+    expect_next(&mut cluster, ticks);
+    cluster.start(metadata_leader);
     cluster.finish()
+}
+
+fn expect_next(cluster: &mut Driver, ticks: PendingTicks) -> PendingTicks {
+    let router = cluster.site.topology.router();
+    let client = cluster.client(router);
+    cluster.call(router, async move |_, _| {
+        Some(ticks.expect_next(client).await)
+    })
 }
