@@ -20,7 +20,7 @@ pub struct Options {
     /// The region used to sign requests.
     #[arg(long, env = "AWS_REGION", default_value = "us-east-1")]
     pub(crate) region: String,
-    /// The access key id. If omitted, requests are signed with the placeholder key `any`.
+    /// The access key id. If omitted, web identity is used as in the AWS SDKs, or else the placeholder key `any`.
     #[arg(long, value_name = "ID", env = "AWS_ACCESS_KEY_ID")]
     pub(crate) access_key_id: Option<String>,
     /// The secret access key. Prefer the environment variable: other local users can see command-line flags.

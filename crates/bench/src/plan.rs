@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use hikyaku_client::{BATCH_SIZE_MAX, CredentialError, Credentials, SQS_BATCH_SIZE, SqsConnector};
+use hikyaku_client::profile::{self, Server};
+use hikyaku_client::{
+    BATCH_SIZE_MAX, CredentialError, CredentialSource, Credentials, SQS_BATCH_SIZE, SqsConnector,
+};
 use hikyaku_net::EndpointError;
 use zeroize::Zeroizing;
 
@@ -91,6 +94,9 @@ pub enum PlanError {
     /// A credential that cannot be in a header; it is not shown.
     #[error("--{0} contains characters that are not allowed in an HTTP header")]
     Credential(&'static str),
+    /// The settings for web identity are unusable.
+    #[error("{0}")]
+    WebIdentity(String),
 }
 
 /// A run.
@@ -283,10 +289,20 @@ fn check_together(options: &Options) -> Result<(), PlanError> {
     }
 }
 
-fn credentials(options: &Options) -> Result<Credentials, PlanError> {
+fn credentials(options: &Options) -> Result<CredentialSource, PlanError> {
     let (id, secret) = match (&options.access_key_id, &options.secret_access_key) {
         (Some(id), Some(secret)) => (id.clone(), secret.0.clone()),
-        (None, None) => (ANY_KEY.to_owned(), Zeroizing::new(ANY_KEY.to_owned())),
+        (None, None) => {
+            let server = Server {
+                url: &options.endpoint,
+                ca_file: options.ca.as_deref(),
+            };
+            match profile::web_identity(server, &options.region) {
+                Ok(Some(source)) => return Ok(source),
+                Ok(None) => (ANY_KEY.to_owned(), Zeroizing::new(ANY_KEY.to_owned())),
+                Err(error) => return Err(PlanError::WebIdentity(format!("{error:#}"))),
+            }
+        }
         (Some(_), None) | (None, Some(_)) => {
             return Err(PlanError::Together(
                 "--access-key-id and --secret-access-key must be set together",
@@ -295,7 +311,7 @@ fn credentials(options: &Options) -> Result<Credentials, PlanError> {
     };
     let session_token = options.session_token.as_ref().map(|token| token.0.clone());
     let credentials = Credentials::new(id, secret, session_token, options.region.clone());
-    credentials.map_err(|error| {
+    credentials.map(Into::into).map_err(|error| {
         PlanError::Credential(match error {
             CredentialError::AccessKeyId => "access-key-id",
             CredentialError::Region => "region",

@@ -1,17 +1,15 @@
-//! Signed calls over one HTTP/1.1 connection, which is kept alive and opened again when it broke.
+//! Signed calls over one connection.
 //!
-//! A call is one attempt: only a request that certainly never left is given to a new connection.
+//! A call is one attempt: a request is repeated only if it certainly never left, or if its session had ended.
 
 use std::fmt;
-use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use hikyaku_net::{Endpoint, EndpointError, HttpConnection};
-use http::{HeaderValue, Request, header, response};
-use http_body_util::Full;
+use hikyaku_net::{Endpoint, EndpointError};
+use http::{HeaderValue, header};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -19,6 +17,8 @@ use tokio::time::timeout;
 use crate::api::{Action, Api};
 use crate::credentials::Credentials;
 use crate::error::CallError;
+use crate::link::Link;
+use crate::session::CredentialSource;
 use crate::signer::{HashedBody, Signer};
 
 /// A signing client that makes one call after the other.
@@ -27,16 +27,11 @@ pub struct SqsClient {
     sqs: Link,
     /// `None` if SNS has the same endpoint.
     sns: Option<Link>,
-    signer: Signer,
+    credentials: CredentialSource,
+    /// The signer of the last request.
+    signer: Option<Signer>,
     timeout: Duration,
     last_date: Option<HeaderValue>,
-}
-
-/// An endpoint, and the connection to it.
-struct Link {
-    endpoint: Arc<Endpoint>,
-    /// A call takes the connection, so the response to a cancelled call never reaches the next one.
-    idle: Option<HttpConnection>,
 }
 
 /// Makes clients that share an endpoint and credentials.
@@ -49,7 +44,7 @@ struct Settings {
     sns_endpoint: Option<Arc<Endpoint>>,
     sqs_url: Arc<str>,
     sns_url: Arc<str>,
-    credentials: Arc<Credentials>,
+    credentials: CredentialSource,
     timeout: Duration,
 }
 
@@ -61,7 +56,7 @@ impl SqsConnector {
     pub fn new(
         url: &str,
         ca: Option<&Path>,
-        credentials: Credentials,
+        credentials: impl Into<CredentialSource>,
         timeout: Duration,
     ) -> Result<Self, EndpointError> {
         Ok(Self(watch::Sender::new(Settings {
@@ -69,7 +64,7 @@ impl SqsConnector {
             sns_endpoint: None,
             sqs_url: url.into(),
             sns_url: url.into(),
-            credentials: Arc::new(credentials),
+            credentials: credentials.into(),
             timeout,
         })))
     }
@@ -125,7 +120,7 @@ impl SqsClient {
     pub fn new(
         url: &str,
         ca: Option<&Path>,
-        credentials: Credentials,
+        credentials: impl Into<CredentialSource>,
         timeout: Duration,
     ) -> Result<Self, EndpointError> {
         Ok(SqsConnector::new(url, ca, credentials, timeout)?.client())
@@ -137,7 +132,8 @@ impl SqsClient {
             renewals,
             sqs: Link::new(settings.endpoint),
             sns: settings.sns_endpoint.map(Link::new),
-            signer: Signer::new(settings.credentials),
+            credentials: settings.credentials,
+            signer: None,
             timeout: settings.timeout,
             last_date: None,
         }
@@ -209,6 +205,30 @@ impl SqsClient {
         if self.renewals.has_changed().unwrap_or(false) {
             *self = Self::following(self.renewals.clone());
         }
+        let limit = self.timeout;
+        let call = async {
+            let key = self.credentials.key().await?;
+            match self.attempt(&key, api, body.clone()).await {
+                Err(error) if self.credentials.discard_if_ended(&key, &error) => {}
+                result => return result,
+            }
+            let key = self.credentials.key().await?;
+            self.attempt(&key, api, body).await
+        };
+        timeout(limit, call)
+            .await
+            .unwrap_or(Err(CallError::TooSlow(limit)))
+    }
+
+    async fn attempt(
+        &mut self,
+        key: &Arc<Credentials>,
+        api: Api,
+        body: HashedBody,
+    ) -> Result<Bytes, CallError> {
+        self.signer
+            .take_if(|signer| !Arc::ptr_eq(&signer.credentials, key));
+        let signer = self.signer.get_or_insert_with(|| Signer::new(key.clone()));
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let second = now.expect("the clock is past 1970").as_secs();
         let link = match (api, &mut self.sns) {
@@ -216,48 +236,12 @@ impl SqsClient {
             (Api::Sns, None) | (Api::Sqs(_), _) => &mut self.sqs,
         };
         let host = link.endpoint.authority();
-        let request = self.signer.sign(host, api, body, second);
-        let response = timeout(self.timeout, link.exchange(request)).await;
-        let (head, body) = response.map_err(|_| CallError::TooSlow(self.timeout))??;
+        let request = signer.sign(host, api, body, second);
+        let (head, body) = link.exchange(request).await?;
         self.last_date = head.headers.get(header::DATE).cloned();
         match head.status.is_success() {
             true => Ok(body),
             false => Err(CallError::refused(&head, &body)),
-        }
-    }
-}
-
-impl Link {
-    fn new(endpoint: Arc<Endpoint>) -> Self {
-        Self {
-            endpoint,
-            idle: None,
-        }
-    }
-
-    async fn exchange(
-        &mut self,
-        mut request: Request<Full<Bytes>>,
-    ) -> Result<(response::Parts, Bytes), CallError> {
-        // The server may have closed the idle connection. A new one is then the second and last attempt.
-        loop {
-            let (mut connection, is_new) = match self.idle.take() {
-                Some(connection) => (connection, false),
-                None => {
-                    let stream = self.endpoint.connect().await.map_err(CallError::Connect)?;
-                    (HttpConnection::open(stream).await?, true)
-                }
-            };
-            match connection.exchange(request).await {
-                Ok(response) => {
-                    self.idle = Some(connection);
-                    return Ok(response);
-                }
-                Err(error) => request = *error.unsent.ok_or(error.cause)?,
-            }
-            if is_new {
-                return Err(CallError::Connect(ErrorKind::ConnectionReset.into()));
-            }
         }
     }
 }

@@ -57,16 +57,6 @@ impl Credentials {
             region,
         })
     }
-
-    /// The same key for another region. Fails as [`Credentials::new`].
-    pub fn in_region(self, region: &str) -> Result<Self, CredentialError> {
-        Self::new(
-            self.access_key_id,
-            self.secret,
-            self.session_token,
-            region.to_owned(),
-        )
-    }
 }
 
 /// Leaves out the secret and the token.

@@ -1,5 +1,6 @@
 //! The endpoints that the AWS SDKs would use, from the environment and the user's profile.
 
+use crate::amazon::amazon_region;
 use crate::profile::{Profile, variable};
 
 /// The URL that is configured for a service, `sqs` or `sns`. `profile` defaults to `AWS_PROFILE`.
@@ -9,30 +10,12 @@ use crate::profile::{Profile, variable};
 pub fn configured(service: &str, profile: Option<&str>) -> anyhow::Result<Option<String>> {
     let of_environment = variable("AWS_PROFILE");
     let profile = Profile::read(profile.or(of_environment.as_deref()))?;
-    resolve(service, &profile, variable)
+    profile.endpoint(service, variable)
 }
 
 /// The URL that a profile itself has for a service, whatever the environment says.
 pub fn of_profile(service: &str, name: &str) -> anyhow::Result<Option<String>> {
-    resolve(service, &Profile::read(Some(name))?, |_| None)
-}
-
-fn resolve(
-    service: &str,
-    profile: &Profile,
-    variable: impl Fn(&str) -> Option<String>,
-) -> anyhow::Result<Option<String>> {
-    let ignore = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
-        .or_else(|| profile.text("ignore_configured_endpoint_urls"));
-    if ignore.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        return Ok(None);
-    }
-    let specific = variable(&format!("AWS_ENDPOINT_URL_{}", service.to_uppercase()));
-    if let Some(url) = specific.or_else(|| variable("AWS_ENDPOINT_URL")) {
-        return Ok(Some(url));
-    }
-    let specific = profile.service_setting(service, "endpoint_url")?;
-    Ok(specific.or_else(|| profile.text("endpoint_url")))
+    Profile::read(Some(name))?.endpoint(service, |_| None)
 }
 
 /// The SNS endpoint that belongs to an SQS endpoint. Amazon has a host for each service; other servers have one for both.
@@ -43,20 +26,11 @@ pub fn sns_beside(sqs_url: &str) -> String {
     }
 }
 
-/// The region in a URL of Amazon SQS, which accepts signatures for no other.
-pub fn amazon_region(url: &str) -> Option<&str> {
-    let host = url.split_once("://")?.1.split(['/', ':']).next()?;
-    let (service, rest) = host.split_once('.')?;
-    let (region, domain) = rest.split_once('.')?;
-    let is_amazon = matches!(domain, "amazonaws.com" | "amazonaws.com.cn" | "api.aws");
-    (is_amazon && matches!(service, "sqs" | "sqs-fips")).then_some(region)
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::proptest;
 
-    use super::{Profile, amazon_region, resolve, sns_beside};
+    use super::{Profile, amazon_region, sns_beside};
 
     const CONFIG: &str = "[default]\nendpoint_url = profile\nservices = local\ns3 =\n  endpoint_url = s3\n\
         [services local]\nsqs =\n  # ours\n  endpoint_url = section\ns3 =\n\tendpoint_url = s3\n";
@@ -66,7 +40,9 @@ mod tests {
             let found = variables.iter().find(|(key, _)| *key == name);
             found.map(|(_, value)| (*value).to_owned())
         };
-        resolve(service, &Profile::parse("default", config, ""), variable).unwrap()
+        Profile::parse("default", config, "")
+            .endpoint(service, variable)
+            .unwrap()
     }
 
     #[test]
@@ -93,7 +69,7 @@ mod tests {
     #[test]
     fn a_missing_services_section_is_an_error() {
         let profile = Profile::parse("default", "[default]\nservices = typo", "");
-        let error = resolve("sqs", &profile, |_| None).unwrap_err();
+        let error = profile.endpoint("sqs", |_| None).unwrap_err();
         assert!(error.to_string().contains("[services typo]"));
     }
 

@@ -1,6 +1,7 @@
 //! The ways in which a call fails.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::response;
@@ -33,6 +34,18 @@ pub enum CallError {
     /// The answer is not one of SQS or SNS.
     #[error("invalid response: {0}")]
     NotUnderstood(String),
+    /// There is no session to sign with. It has a code of its own, so that an error of STS never blames a message.
+    #[error(transparent)]
+    NoSession(ExchangeError),
+}
+
+/// Why a web identity token was not exchanged for a session.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct ExchangeError {
+    pub(crate) message: String,
+    /// The error of STS, or `None` if the token file was unusable.
+    pub cause: Option<Arc<CallError>>,
 }
 
 impl CallError {
@@ -62,7 +75,7 @@ impl CallError {
     pub fn had_no_effect(&self) -> bool {
         match self {
             Self::Refused { status, .. } => (400..500).contains(status),
-            Self::Connect(_) => true,
+            Self::Connect(_) | Self::NoSession(_) => true,
             Self::Broken(_) | Self::TooSlow(_) | Self::NotUnderstood(_) => false,
         }
     }
@@ -76,6 +89,7 @@ impl CallError {
             Self::Broken(_) => "(connection broke)",
             Self::TooSlow(_) => "(no answer in time)",
             Self::NotUnderstood(_) => "(answer not understood)",
+            Self::NoSession(_) => "(no session)",
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Credentials never appear in errors or in debug output.
 
+mod amazon;
 mod api;
 mod batch;
 mod client;
@@ -9,12 +10,15 @@ mod credential_process;
 mod credentials;
 pub mod endpoints;
 mod error;
+mod link;
 pub mod monitoring;
 mod policy;
 pub mod profile;
 pub mod query;
 pub mod retry;
+mod session;
 mod signer;
+mod web_identity;
 
 pub use api::{Action, Api};
 pub use batch::{
@@ -23,6 +27,7 @@ pub use batch::{
 };
 pub use client::{SqsClient, SqsConnector};
 pub use credentials::{CredentialError, Credentials};
-pub use error::CallError;
+pub use error::{CallError, ExchangeError};
 pub use policy::queue_policy;
+pub use session::{CredentialSource, Sessions};
 pub use signer::HashedBody;

@@ -1,13 +1,17 @@
-//! Access keys for an SQS endpoint, from where AWS's tools have them: the environment, or a profile in the user's files.
+//! Credentials for an SQS endpoint, from where AWS's tools have them: the environment, or a profile in the user's files.
 
+use crate::amazon::{amazon_region, sts_beside};
 use crate::credential_process::{self, AccessKey};
 use crate::credentials::Credentials;
+use crate::session::CredentialSource;
+use crate::web_identity::{ForeignToken, WebIdentity};
 use anyhow::{Context, bail};
+use hikyaku_net::Endpoint;
 use hikyaku_text::read_text;
 use std::collections::BTreeMap;
 use std::env;
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use zeroize::Zeroizing;
 
@@ -15,6 +19,14 @@ const DEFAULT_REGION: &str = "us-east-1";
 
 /// The key that signs on loopback when none is given: `hikyaku dev` and emulators take any.
 const ANY_KEY: &str = "any";
+
+/// The token file, role and session name of a web identity, in the environment and in a profile.
+const IDENTITY_VARIABLES: [&str; 3] = [
+    "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_ROLE_ARN",
+    "AWS_ROLE_SESSION_NAME",
+];
+const IDENTITY_SETTINGS: [&str; 3] = ["web_identity_token_file", "role_arn", "role_session_name"];
 
 /// What happens if no profile is named and no key is found.
 #[derive(Clone, Copy, Debug)]
@@ -25,59 +37,93 @@ pub enum Fallback {
     Placeholder(fn(&str)),
 }
 
-/// The credentials for an endpoint, and when they expire. Those of the environment win over the profile.
+/// The SQS endpoint that credentials are for.
+#[derive(Clone, Copy, Debug)]
+pub struct Server<'a> {
+    /// Its URL.
+    pub url: &'a str,
+    /// The certificates to trust instead of the system's, also for STS.
+    pub ca_file: Option<&'a Path>,
+}
+
+/// Credentials, and when the caller must load them again. Web identity renews itself.
+pub type Loaded = (CredentialSource, Option<SystemTime>);
+
+/// A search for credentials.
+struct Lookup<'a> {
+    server: Server<'a>,
+    profile: Profile,
+    region: String,
+    /// The environment, as far as it applies.
+    variable: &'a dyn Fn(&str) -> Option<String>,
+}
+
+/// The credentials for an endpoint. Those of the environment win over the profile, and so does its region.
 pub fn credentials(
+    server: Server<'_>,
     profile: Option<String>,
     region: Option<String>,
     fallback: Fallback,
-) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+) -> anyhow::Result<Loaded> {
     let named = profile.or_else(|| variable("AWS_PROFILE"));
     let profile = Profile::read(named.as_deref())?;
-    let key = match (
+    let lookup = Lookup::new(server, profile, region_variable().or(region), &variable);
+    match (
         variable("AWS_ACCESS_KEY_ID"),
         variable("AWS_SECRET_ACCESS_KEY"),
     ) {
-        (Some(id), Some(secret)) => AccessKey::new(id, secret, variable("AWS_SESSION_TOKEN")),
-        (None, None) => key_of_profile(&profile, named.as_deref(), fallback)?,
+        (Some(id), Some(secret)) => {
+            lookup.fixed(AccessKey::new(id, secret, variable("AWS_SESSION_TOKEN")))
+        }
+        (None, None) => lookup.load(named.as_deref(), fallback),
         (Some(_), None) => bail!("AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY"),
         (None, Some(_)) => bail!("AWS_SECRET_ACCESS_KEY is set without AWS_ACCESS_KEY_ID"),
-    };
-    in_region(key, region.or_else(|| profile.text("region")))
-}
-
-/// The credentials of a profile, whatever keys the environment has.
-pub fn credentials_of(name: &str) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
-    let profile = Profile::read(Some(name))?;
-    in_region(
-        key_of_profile(&profile, Some(name), Fallback::Fail)?,
-        profile.text("region"),
-    )
-}
-
-/// The same for a region, or else for the profile's own, which here wins over that of the environment.
-pub fn credentials_in(
-    name: &str,
-    region: Option<&str>,
-) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
-    let (credentials, expires_at) = credentials_of(name)?;
-    let own = Profile::read(Some(name))?.text("region");
-    match region.or(own.as_deref()) {
-        Some(region) => Ok((credentials.in_region(region)?, expires_at)),
-        None => Ok((credentials, expires_at)),
     }
 }
 
-/// The region of the environment wins over `configured`.
-fn in_region(
-    key: AccessKey,
-    configured: Option<String>,
-) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
-    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
+/// The credentials of a profile, in `region` or else its own. The environment supplies only a missing region.
+pub fn credentials_of(
+    server: Server<'_>,
+    name: &str,
+    region: Option<String>,
+) -> anyhow::Result<Loaded> {
+    let profile = Profile::read(Some(name))?;
     let region = region
-        .or(configured)
-        .unwrap_or_else(|| DEFAULT_REGION.to_owned());
-    let credentials = Credentials::new(key.id, key.secret, key.session_token, region)?;
-    Ok((credentials, key.expires_at))
+        .or_else(|| profile.text("region"))
+        .or_else(region_variable);
+    Lookup::new(server, profile, region, &|_| None).load(Some(name), Fallback::Fail)
+}
+
+/// The web identity of the environment or its profile, if there is one for this server.
+pub fn web_identity(server: Server<'_>, region: &str) -> anyhow::Result<Option<CredentialSource>> {
+    match ambient_identity(server, None, Some(region.to_owned())) {
+        Err(error) if error.is::<ForeignToken>() => Ok(None),
+        identity => Ok(identity?.map(CredentialSource::web_identity)),
+    }
+}
+
+/// Where a web identity for this server is exchanged. Without it, the SDK of a child process would send the token to AWS.
+pub fn sts_url(server: Server<'_>, profile: Option<&str>) -> Option<String> {
+    Some(
+        ambient_identity(server, profile, region_variable())
+            .ok()??
+            .sts_url,
+    )
+}
+
+fn ambient_identity(
+    server: Server<'_>,
+    profile: Option<&str>,
+    region: Option<String>,
+) -> anyhow::Result<Option<WebIdentity>> {
+    let named = variable("AWS_PROFILE");
+    let profile = Profile::read(profile.or(named.as_deref())).unwrap_or_default();
+    Lookup::new(server, profile, region, &variable).identity()
+}
+
+/// The region of the environment.
+pub fn region_variable() -> Option<String> {
+    variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"))
 }
 
 /// The variables that the AWS SDK of a child process needs to find the same key as [`credentials`].
@@ -90,6 +136,7 @@ pub fn sdk_variables(profile: Option<&str>) -> Vec<(&'static str, String)> {
     let sources = [
         "AWS_ACCESS_KEY_ID",
         "AWS_PROFILE",
+        "AWS_WEB_IDENTITY_TOKEN_FILE",
         "AWS_CONTAINER_CREDENTIALS_FULL_URI",
         "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
     ];
@@ -107,14 +154,91 @@ pub fn sdk_variables(profile: Option<&str>) -> Vec<(&'static str, String)> {
     ]
 }
 
-fn key_of_profile(
-    profile: &Profile,
+impl<'a> Lookup<'a> {
+    fn new(
+        server: Server<'a>,
+        profile: Profile,
+        region: Option<String>,
+        variable: &'a dyn Fn(&str) -> Option<String>,
+    ) -> Self {
+        let region = region.or_else(|| profile.text("region"));
+        let region = amazon_region(server.url).or(region.as_deref());
+        Self {
+            server,
+            profile,
+            region: region.unwrap_or(DEFAULT_REGION).to_owned(),
+            variable,
+        }
+    }
+
+    fn fixed(&self, key: AccessKey) -> anyhow::Result<Loaded> {
+        let credentials =
+            Credentials::new(key.id, key.secret, key.session_token, self.region.clone())?;
+        Ok((credentials.into(), key.expires_at))
+    }
+
+    /// The web identity of the environment, or else of the profile.
+    fn identity(&self) -> anyhow::Result<Option<WebIdentity>> {
+        let of_profile = || self.identity_in(IDENTITY_SETTINGS, &|name| self.profile.text(name));
+        match self.identity_in(IDENTITY_VARIABLES, self.variable) {
+            Ok(None) => of_profile(),
+            Err(error) if error.is::<ForeignToken>() => of_profile()?.ok_or(error).map(Some),
+            identity => identity,
+        }
+    }
+
+    fn identity_in(
+        &self,
+        [file, role, session]: [&str; 3],
+        value: &dyn Fn(&str) -> Option<String>,
+    ) -> anyhow::Result<Option<WebIdentity>> {
+        let Some(token_file) = value(file) else {
+            return Ok(None);
+        };
+        let configured = self.profile.endpoint("sts", self.variable)?;
+        let is_configured = configured.is_some();
+        let sts_url = configured.unwrap_or_else(|| sts_beside(self.server.url, &self.region));
+        let identity = WebIdentity {
+            role_arn: value(role).with_context(|| format!("{file} is set without {role}"))?,
+            session_name: value(session)
+                .unwrap_or_else(|| format!("hikyaku-{:08x}", fastrand::u32(..))),
+            token_file: token_file.into(),
+            region: self.region.clone(),
+            sts: Endpoint::parse(&sts_url, self.server.ca_file)
+                .context("STS endpoint")?
+                .into(),
+            sts_url,
+            is_configured,
+        };
+        identity.token()?;
+        Ok(Some(identity))
+    }
+
+    /// A web identity, or else the profile's key.
+    fn load(&self, named: Option<&str>, fallback: Fallback) -> anyhow::Result<Loaded> {
+        let of_profile = || {
+            self.profile
+                .key()
+                .with_context(|| format!("profile {}", named.unwrap_or("default")))
+        };
+        let key = match self.identity() {
+            Ok(Some(identity)) => return Ok((CredentialSource::web_identity(identity), None)),
+            Ok(None) => of_profile(),
+            // EKS injects a token for AWS, which must not hide the key for another server.
+            Err(error) if error.is::<ForeignToken>() && self.profile.text("role_arn").is_none() => {
+                of_profile().and_then(|key| key.ok_or(error).map(Some))
+            }
+            Err(error) => Err(error),
+        };
+        self.fixed(or_fallback(key, named, fallback)?)
+    }
+}
+
+fn or_fallback(
+    key: anyhow::Result<Option<AccessKey>>,
     named: Option<&str>,
     fallback: Fallback,
 ) -> anyhow::Result<AccessKey> {
-    let key = profile
-        .key()
-        .with_context(|| format!("profile {}", named.unwrap_or("default")));
     let placeholder = || AccessKey::new(ANY_KEY.to_owned(), ANY_KEY.to_owned(), None);
     match (key, named, fallback) {
         (Ok(Some(key)), ..) => Ok(key),
@@ -131,7 +255,8 @@ fn key_of_profile(
             "profile {name} has no credentials: set aws_access_key_id and aws_secret_access_key, or credential_process"
         ),
         (Ok(None), None, Fallback::Fail) => bail!(
-            "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
+            "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_ROLE_ARN and \
+             AWS_WEB_IDENTITY_TOKEN_FILE, or AWS_PROFILE"
         ),
     }
 }
@@ -140,8 +265,8 @@ fn key_of_profile(
 fn reject(sources: &[&str], value: impl Fn(&str) -> Option<String>) -> anyhow::Result<()> {
     match sources.iter().find(|name| value(name).is_some()) {
         Some(name) => bail!(
-            "{name} is not supported: use access keys or credential_process, or export keys with \
-             `aws configure export-credentials --format env`"
+            "{name} is not supported: use access keys, credential_process or a role with web_identity_token_file, or \
+             export keys with `aws configure export-credentials --format env`"
         ),
         None => Ok(()),
     }
@@ -153,6 +278,7 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 }
 
 /// The settings of a profile, from both files.
+#[derive(Default)]
 pub(crate) struct Profile {
     settings: BTreeMap<String, String>,
     /// The `services` section that it names.
@@ -185,12 +311,27 @@ impl Profile {
         }
     }
 
-    /// A setting of one service. Fails if the profile names a `services` section that does not exist.
-    pub(crate) fn service_setting(
+    /// The URL for a service, from `variable` or else from this self.
+    pub(crate) fn endpoint(
         &self,
         service: &str,
-        key: &str,
+        variable: impl Fn(&str) -> Option<String>,
     ) -> anyhow::Result<Option<String>> {
+        let ignore = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
+            .or_else(|| self.text("ignore_configured_endpoint_urls"));
+        if ignore.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return Ok(None);
+        }
+        let specific = variable(&format!("AWS_ENDPOINT_URL_{}", service.to_uppercase()));
+        if let Some(url) = specific.or_else(|| variable("AWS_ENDPOINT_URL")) {
+            return Ok(Some(url));
+        }
+        let specific = self.service_setting(service, "endpoint_url")?;
+        Ok(specific.or_else(|| self.text("endpoint_url")))
+    }
+
+    /// A setting of one service. Fails if the profile names a `services` section that does not exist.
+    fn service_setting(&self, service: &str, key: &str) -> anyhow::Result<Option<String>> {
         if let Some(name) = self.text("services").filter(|_| self.services.is_empty()) {
             bail!("section [services {name}] not found in ~/.aws/config");
         }
@@ -202,7 +343,7 @@ impl Profile {
     fn key(&self) -> anyhow::Result<Option<AccessKey>> {
         let setting = |name: &str| self.text(name);
         // Keys next to a role belong to another identity: the one that assumes it.
-        reject(&["web_identity_token_file", "role_arn"], setting)?;
+        reject(&["role_arn"], setting)?;
         if let Some((id, secret)) =
             setting("aws_access_key_id").zip(setting("aws_secret_access_key"))
         {
@@ -218,7 +359,6 @@ impl Profile {
                 .map(Some);
         }
         reject(&["sso_session", "sso_start_url", "login_session"], setting)?;
-        reject(&["AWS_WEB_IDENTITY_TOKEN_FILE"], variable)?;
         Ok(None)
     }
 
@@ -273,7 +413,65 @@ fn section_of(text: &str, section: &str) -> BTreeMap<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::section_of;
+    use base64::Engine;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+    use super::*;
+
+    /// Only resolves the settings, and connects nowhere.
+    #[test]
+    fn by_default_a_token_goes_only_to_the_server_of_its_audience() {
+        let folder = tempfile::tempdir().unwrap();
+        let (token_file, ca_file) = (folder.path().join("token"), folder.path().join("ca"));
+        let authority = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap();
+        std::fs::write(&ca_file, authority.cert.pem()).unwrap();
+        let config = format!(
+            "[default]\nrole_arn=r\nweb_identity_token_file={}",
+            token_file.display()
+        );
+        let sts_url = |url: &str, audience: &str, configured: Option<&str>| {
+            let claims = URL_SAFE_NO_PAD.encode(format!(r#"{{"aud":{audience}}}"#));
+            std::fs::write(&token_file, format!("e30.{claims}.c2ln")).unwrap();
+            let variable = |name: &str| {
+                configured
+                    .filter(|_| name == "AWS_ENDPOINT_URL_STS")
+                    .map(str::to_owned)
+            };
+            let server = Server {
+                url,
+                ca_file: Some(&ca_file),
+            };
+            let profile = Profile::parse("default", &config, "");
+            let identity = Lookup::new(server, profile, None, &variable).identity();
+            identity.map(|identity| identity.unwrap().sts_url)
+        };
+        let (ours, amazon) = (r#""hikyaku""#, r#"["other","sts.amazonaws.com"]"#);
+        let (local, regional) = ("http://127.0.0.1:1", "https://sts.us-east-1.amazonaws.com");
+        for (url, amazon_sts) in [
+            (local, None),
+            ("https://sqs-1.elb.eu-west-1.amazonaws.com", None),
+            ("https://sqs.notamazonaws.com", None),
+            (
+                "http://sqs.eu-west-1.api.aws:80",
+                Some("https://sts.eu-west-1.api.aws"),
+            ),
+            ("https://sqs.us-east-1.amazonaws.com", Some(regional)),
+            ("https://Queue.AmazonAWS.com.", Some(regional)),
+            (
+                "https://vpce-1.sqs.us-east-1.vpce.amazonaws.com",
+                Some(regional),
+            ),
+        ] {
+            let (own, foreign) = amazon_sts.map_or((ours, amazon), |_| (amazon, ours));
+            assert_eq!(sts_url(url, own, None).unwrap(), amazon_sts.unwrap_or(url));
+            assert!(
+                sts_url(url, foreign, None)
+                    .unwrap_err()
+                    .is::<ForeignToken>()
+            );
+            assert_eq!(sts_url(url, foreign, Some(local)).unwrap(), local);
+        }
+    }
 
     #[test]
     fn a_profile_has_the_settings_of_its_section() {

@@ -30,7 +30,12 @@ impl Form {
     /// A form with `Action` and `Version`.
     #[must_use]
     pub fn new(action: &str) -> Self {
-        Self(format!("Action={action}&Version={VERSION}").into_bytes())
+        Self::of_version(action, VERSION)
+    }
+
+    /// The same for another service that has this protocol.
+    pub(crate) fn of_version(action: &str, version: &str) -> Self {
+        Self(format!("Action={action}&Version={version}").into_bytes())
     }
 
     /// Adds a parameter. The value is percent-encoded; the name must need no encoding.

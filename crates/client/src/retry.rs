@@ -22,7 +22,7 @@ impl Transient {
     /// Classifies an SQS error by its code.
     pub fn of_code(code: &str) -> Option<Self> {
         match code {
-            "ServiceUnavailable" => Some(Self::Unavailable),
+            "ServiceUnavailable" | "IDPCommunicationError" => Some(Self::Unavailable),
             // RequestThrottled, ThrottlingException, KmsThrottled and others.
             _ => code.contains("Throttl").then_some(Self::Throttled),
         }
@@ -44,6 +44,7 @@ impl Transient {
             CallError::Refused { status, code, .. } => {
                 Self::of_code(code).or(Self::of_status(*status))
             }
+            CallError::NoSession(error) => Self::of_error(error.cause.as_deref()?),
             CallError::Broken(error) => error.is_incomplete_message().then_some(Self::NoResponse),
             CallError::Connect(_) | CallError::TooSlow(_) | CallError::NotUnderstood(_) => None,
         }
@@ -71,13 +72,17 @@ pub fn jittered(pause: Duration) -> Duration {
     with_jitter(pause, fastrand::f64())
 }
 
-/// Whether SQS itself rejected the request as wrong, so that a retry is unlikely to help.
+/// Whether SQS or STS itself rejected the request as wrong, so that a retry is unlikely to help.
 pub fn is_rejection(error: &CallError) -> bool {
+    if let CallError::NoSession(error) = error {
+        return error.cause.as_deref().is_some_and(is_rejection);
+    }
     let CallError::Refused { status, code, .. } = error else {
         return false;
     };
     // An error without a name comes from a proxy.
-    let is_temporary = code.starts_with('(') || code.contains("Throttl") || code == "OverLimit";
+    let is_temporary =
+        code.starts_with('(') || Transient::of_code(code).is_some() || code == "OverLimit";
     (400..500).contains(status) && !matches!(status, 408 | 429) && !is_temporary
 }
 
@@ -94,6 +99,7 @@ mod tests {
             (403, "AccessDenied", true),
             (403, "RequestThrottled", false),
             (403, "OverLimit", false),
+            (400, "IDPCommunicationError", false),
             (404, "(status 404)", false),
             (503, "ServiceUnavailable", false),
         ] {

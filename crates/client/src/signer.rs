@@ -31,7 +31,7 @@ impl HashedBody {
 
 /// Signs one connection's requests.
 pub(crate) struct Signer {
-    credentials: Arc<Credentials>,
+    pub(crate) credentials: Arc<Credentials>,
     /// The signer of the last request, with its second and its service.
     last: Option<((u64, &'static str), sigv4::Signer)>,
 }

@@ -77,6 +77,7 @@ pub(crate) fn outcome_of_error(error: &CallError) -> Outcome {
         }
         CallError::Refused { .. }
         | CallError::Connect(_)
+        | CallError::NoSession(_)
         | CallError::Broken(_)
         | CallError::TooSlow(_)
         | CallError::NotUnderstood(_) => Outcome::Retry(error.to_string()),

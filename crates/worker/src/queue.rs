@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use hikyaku_client::retry::is_rejection;
+use hikyaku_client::retry::{Transient, is_rejection};
 use hikyaku_client::{
     BATCH_SIZE_ATTRIBUTE, BatchResult, CallError, SQS_BATCH_SIZE, TOO_MANY_ENTRIES, batch_size,
 };
@@ -321,10 +321,11 @@ pub(crate) fn until_rejected() -> impl FnMut(&CallError) -> bool {
 fn may_be_starting(error: &CallError) -> bool {
     match error {
         CallError::Refused { status, code, .. } => {
-            *status >= 500 || *status == 429 || code.contains("Throttl")
+            *status >= 500 || *status == 429 || Transient::of_code(code).is_some()
         }
         CallError::Connect(error) => error.kind() != ErrorKind::InvalidData,
         CallError::Broken(error) => !error.is_parse(),
+        CallError::NoSession(error) => error.cause.as_deref().is_none_or(may_be_starting),
         CallError::TooSlow(_) => true,
         CallError::NotUnderstood(_) => false,
     }

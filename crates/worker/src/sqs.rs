@@ -80,7 +80,7 @@ impl Sqs {
             Ok(_) | Err(CallError::Refused { .. }) => self.idle.borrow_mut().push(client),
             // The other connections probably lead to the same lost node.
             Err(CallError::TooSlow(_) | CallError::Broken(_)) => self.idle.borrow_mut().clear(),
-            Err(CallError::Connect(_) | CallError::NotUnderstood(_)) => {}
+            Err(CallError::Connect(_) | CallError::NotUnderstood(_) | CallError::NoSession(_)) => {}
         }
         let output = serde_json::from_slice(&response?);
         // The parser's message may quote a message body.

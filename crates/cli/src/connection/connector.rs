@@ -32,7 +32,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 pub struct ConnectorArgs {
     /// The SQS endpoint, http[s]://HOST[:PORT]. Defaults to the context's, then to `AWS_ENDPOINT_URL_SQS`,
     /// `AWS_ENDPOINT_URL` and the profile's as in the AWS SDKs, then to http://127.0.0.1:9324. Credentials come
-    /// from `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or from the profile named by `AWS_PROFILE`.
+    /// from `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, from web identity, or from the profile named by `AWS_PROFILE`.
     #[arg(long, global = true, value_name = "URL")]
     endpoint_url: Option<String>,
 
@@ -133,7 +133,17 @@ impl Target {
         if matches!(endpoints::configured("sns", named), Ok(None)) {
             variables.push(("AWS_ENDPOINT_URL_SNS", self.sns_url.clone()));
         }
+        if let Some(url) = profile::sts_url(self.server(), named) {
+            variables.push(("AWS_ENDPOINT_URL_STS", url));
+        }
         variables
+    }
+
+    fn server(&self) -> profile::Server<'_> {
+        profile::Server {
+            url: &self.sqs_url,
+            ca_file: self.chosen.ca_file.as_deref(),
+        }
     }
 
     /// Runs a command with a connector, and renews its credentials meanwhile.
@@ -172,7 +182,7 @@ impl Target {
     /// A connector, and when its credentials expire.
     fn connect(&self) -> anyhow::Result<(SqsConnector, Option<SystemTime>)> {
         let (credentials, expires_at) = match &self.own_profile {
-            Some(name) => profile::credentials_in(name, endpoints::amazon_region(&self.sqs_url))?,
+            Some(name) => profile::credentials_of(self.server(), name, None)?,
             None => credentials(&self.chosen, &self.sqs_url)?,
         };
         let ca_file = self.chosen.ca_file.as_deref();

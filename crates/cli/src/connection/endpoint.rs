@@ -9,10 +9,10 @@ use crate::output::{escape, note};
 use anyhow::{Error, anyhow, ensure};
 use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
 use hikyaku_admin_api::{Declaration, QueueStats, RequestKind};
-use hikyaku_client::profile::{self, Fallback};
+use hikyaku_client::profile::{self, Fallback, Loaded, Server};
 use hikyaku_client::query::Form;
 use hikyaku_client::retry::{Transient, retry};
-use hikyaku_client::{CallError, Credentials, SqsClient, SqsConnector, endpoints};
+use hikyaku_client::{CallError, SqsClient, SqsConnector, endpoints};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -193,26 +193,28 @@ impl EndpointQueues {
                     connection_fault(&error, "--ca-file")
                 )
             }
+            CallError::NoSession(error) => anyhow!(escape::line(&error.to_string())),
             error => anyhow!("{url} did not return a valid SQS response: {error}"),
         }
     }
 }
 
 /// The credentials for an endpoint, and when they expire. A local server needs none.
-pub fn credentials(
-    chosen: &Chosen,
-    url: &str,
-) -> anyhow::Result<(Credentials, Option<SystemTime>)> {
+pub fn credentials(chosen: &Chosen, url: &str) -> anyhow::Result<Loaded> {
     let fallback = match is_loopback(url) {
         true => Fallback::Placeholder(note),
         false => Fallback::Fail,
     };
-    let (credentials, expires_at) =
-        profile::credentials(chosen.profile.clone(), chosen.region.clone(), fallback)?;
-    match endpoints::amazon_region(url) {
-        Some(region) => Ok((credentials.in_region(region)?, expires_at)),
-        None => Ok((credentials, expires_at)),
-    }
+    let server = Server {
+        url,
+        ca_file: chosen.ca_file.as_deref(),
+    };
+    profile::credentials(
+        server,
+        chosen.profile.clone(),
+        chosen.region.clone(),
+        fallback,
+    )
 }
 
 /// What to say of a URL that answers something else.

@@ -115,7 +115,7 @@ pub struct TenantArgs {
     pub tenant: Option<String>,
 
     /// Connect to this SQS endpoint, http[s]://HOST[:PORT], instead of the admin port. Credentials come from
-    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or from the profile named by `AWS_PROFILE`.
+    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, from web identity, or from the profile named by `AWS_PROFILE`.
     #[arg(long, global = true, help_heading = CONNECTION, value_name = "URL")]
     pub endpoint_url: Option<String>,
 }

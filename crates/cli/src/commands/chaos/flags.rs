@@ -59,7 +59,7 @@ pub struct Flags {
     pub listen: Option<SocketAddr>,
 
     /// Test this SQS endpoint instead of a local cluster. Credentials come from `AWS_ACCESS_KEY_ID` and
-    /// `AWS_SECRET_ACCESS_KEY`, or from the profile named by `AWS_PROFILE`.
+    /// `AWS_SECRET_ACCESS_KEY`, from web identity, or from the profile named by `AWS_PROFILE`.
     #[arg(long, help_heading = ENDPOINT, value_name = "URL", value_parser = NonEmptyStringValueParser::new())]
     pub endpoint_url: Option<String>,
 

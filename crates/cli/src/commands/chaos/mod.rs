@@ -137,11 +137,22 @@ async fn target(flags: &Flags, plan: &Plan) -> anyhow::Result<Target> {
 }
 
 fn tenants(flags: &Flags, url: &str, plan: &Plan) -> anyhow::Result<Vec<SqsConnector>> {
-    let first = credentials(&Chosen::default(), url)?;
+    let chosen = Chosen {
+        ca_file: flags.ca_file.clone(),
+        ..Chosen::default()
+    };
+    let ca_file = flags.ca_file.as_deref();
+    let first = credentials(&chosen, url)?;
     let second = flags
         .second_profile
         .as_deref()
-        .map(profile::credentials_of)
+        .map(|name| {
+            profile::credentials_of(
+                profile::Server { url, ca_file },
+                name,
+                profile::region_variable(),
+            )
+        })
         .transpose()?;
     let ends_at = SystemTime::now() + plan.duration.unwrap_or_default() + CREDENTIALS_MARGIN;
     let connectors = [first]
@@ -152,8 +163,7 @@ fn tenants(flags: &Flags, url: &str, plan: &Plan) -> anyhow::Result<Vec<SqsConne
                 expires_at.is_none_or(|it| it > ends_at),
                 "the credentials would expire during the run"
             );
-            SqsConnector::new(url, flags.ca_file.as_deref(), credentials, REQUEST_TIMEOUT)
-                .map_err(Error::new)
+            SqsConnector::new(url, ca_file, credentials, REQUEST_TIMEOUT).map_err(Error::new)
         });
     connectors.collect()
 }

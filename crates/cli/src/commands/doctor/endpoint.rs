@@ -37,6 +37,10 @@ pub async fn check(url: &str, queue_url: Option<&str>, chosen: &Context, report:
             report.fault("endpoint", no_endpoint(url));
             return;
         }
+        Err(CallError::NoSession(error)) => {
+            report.fault("access key", error.to_string());
+            return;
+        }
         Err(CallError::Connect(error)) => {
             let fault = connection_fault(&error, "--ca-file");
             report.fault("endpoint", format!("{url}: {fault}"));

@@ -44,10 +44,6 @@ fn unusable_sources_are_rejected_by_name() {
             "role_arn=r\naws_access_key_id=a\naws_secret_access_key=SECRET",
             "role_arn is not supported",
         ),
-        (
-            "role_arn=r\nweb_identity_token_file=f",
-            "web_identity_token_file is not",
-        ),
         ("sso_session=s", "sso_session is not"),
         ("sso_start_url=s", "sso_start_url is not"),
         (
