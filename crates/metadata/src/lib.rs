@@ -5,8 +5,8 @@
 //! no clock, no randomness, no hash order, no I/O. Time comes with the entries, queue ids are
 //! counted, and the partitions of a queue follow from the state and a fixed hash.
 //!
-//! It has a record for every queue, topic, subscription, event bus, rule, schedule group, tenant, plan, token and node,
-//! and for the [`Replicas`] of every Raft group.
+//! It has a record for every queue, topic, subscription, event bus, rule, schedule group, tenant, plan, token, issuer,
+//! IAM role and node, and for the [`Replicas`] of every Raft group.
 //! [`plan`] says which replicas and leaders should move; the metadata leader carries that out.
 //! Secrets of access keys and [data keys](KeyRing) are [encrypted](SealedSecret) with a key that is not part of the metadata.
 //!
@@ -55,6 +55,8 @@ pub use command::event::change_source::{ChangeSource, SourceChange};
 pub use command::event::create_source::CreateSource;
 pub use command::event::error::EventError;
 pub use command::event::limits::TARGETS_PER_RULE;
+pub use command::identity::change::IdentityChange;
+pub use command::identity::error::IdentityError;
 pub use command::move_task::cancel_move_task::{CancelMoveTask, CancelMoveTaskError};
 pub use command::move_task::move_task_blocked::MoveTaskBlocked;
 pub use command::move_task::move_task_reported::MoveTaskReported;
@@ -81,6 +83,7 @@ pub use command::replica::replica_promoted::ReplicaPromoted;
 pub use command::replica::replica_removed::ReplicaRemoved;
 pub use command::replica::start_move::{StartMove, StartMoveError};
 pub use command::restore::error::RestoreError;
+pub use command::restore::identity::RestoreIdentity;
 pub use command::restore::queue::{FinishRestore, RestoreQueue};
 pub use command::restore::rule::RestoreRule;
 pub use command::restore::subscription::RestoreSubscription;
@@ -128,6 +131,14 @@ pub use record::cluster::{ClusterRecord, ClusterSettings};
 pub use record::event_source::{DEFAULT_SOURCE_NAME, SourceKind};
 pub use record::fingerprint::Fingerprint;
 pub use record::hidden::QueueRole;
+pub use record::iam_role::{
+    IAM_ROLES_PER_TENANT_MAX, IamRoleKey, IamRoleRecord, IamRoleSettings, SESSION_SECONDS,
+    is_role_name,
+};
+pub use record::issuer::{
+    ISSUER_CA_BYTES_MAX, ISSUER_KEYS_BYTES_MAX, ISSUERS_MAX, IssuerRecord, IssuerSettings,
+    KeySource,
+};
 pub use record::key_ring::{
     Activation, DATA_KEYS_MAX, DataKeyRecord, KeyRing, WrappedKey, Wrapper,
 };
@@ -138,6 +149,7 @@ pub use record::move_task::{
 };
 pub use record::node::{NODE_TEXT_BYTES_MAX, NODES_MAX, NodeRecord, NodeState};
 pub use record::plan::{DEFAULT_PLAN_NAME, PLANS_MAX, PlanRecord};
+pub use record::provenance::{Inheritable, ProvenanceRecord};
 pub use record::queue::{
     FifoThroughputLimit, IN_FLIGHT_LIMIT, QueueRecord, RedriveTarget, Settings,
 };

@@ -83,6 +83,7 @@ features! {
     13 OptionTags: "A queue tag sets the option of the same name.",
     13 Debounce: "A standard queue can debounce messages by their deduplication id.",
     13 Events: "The metadata stores event buses, rules and schedule groups; partitions have keyed timers and emit events.",
+    14 WebIdentity: "The metadata stores issuers and IAM roles.",
 }
 
 impl FormatLevel {
@@ -114,6 +115,7 @@ impl FormatLevel {
             11 => Some("0.10.0"),
             12 => Some("0.11.0"),
             13 => Some("0.12.0"),
+            14 => Some("0.13.0"),
             _ => None,
         }
     }

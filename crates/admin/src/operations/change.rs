@@ -27,7 +27,10 @@ impl Call<'_> {
         changes: Vec<Change>,
     ) -> Result<bool, Status> {
         let name = match &resource {
-            Some(Resource::Plan(name) | Resource::Token(name)) => name.clone(),
+            Some(Resource::Plan(name) | Resource::Token(name) | Resource::Issuer(name)) => {
+                name.clone()
+            }
+            Some(Resource::IamRole(key)) => key.name.clone(),
             Some(Resource::Tenant(_) | Resource::AccessKey(_)) | None => String::new(),
         };
         let result = self.try_change(resource, changes).await?;
@@ -74,6 +77,7 @@ pub(super) fn rejected(name: &str, error: ChangeError) -> Status {
         ChangeError::NotFinalized
         | ChangeError::LimitNotFinalized(_)
         | ChangeError::TenantState(_)
+        | ChangeError::Identity(_)
         | ChangeError::DataKey(_) => Status::failed_precondition(message),
         ChangeError::Tenant(error) => of_tenant(error),
         ChangeError::Plan(error) => of_plan(name, error),

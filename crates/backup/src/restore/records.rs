@@ -90,7 +90,11 @@ pub(super) fn select(
     let mut selected = Vec::new();
     let mut add = |description, record| selected.push((description, record));
     match kind {
-        RecordKind::Cluster | RecordKind::Replicas => {}
+        RecordKind::Cluster
+        | RecordKind::Replicas
+        | RecordKind::Issuer
+        | RecordKind::IamRole
+        | RecordKind::Provenance => {}
         RecordKind::Plan => {
             let used = plan.used_plans();
             for (name, saved) in sides.saved.plans.by_key() {

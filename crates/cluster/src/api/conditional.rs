@@ -1,6 +1,6 @@
-//! Changes of tenants, keys, plans and tokens, with or without conditions.
+//! Changes of tenants, keys, plans, tokens, issuers and roles, with or without conditions.
 
-use hikyaku_metadata::{Change, ChangeError, Conditional, Feature, Resource};
+use hikyaku_metadata::{Change, ChangeError, Conditional, Feature, IdentityError, Resource};
 
 use crate::api::queues::ControlError;
 use crate::metadata::control_plane::ControlUnavailable;
@@ -13,6 +13,22 @@ impl Node {
     /// the resource exists is then checked beforehand, and a condition on its version is rejected.
     pub async fn change(&self, request: Conditional) -> Result<bool, ControlError<ChangeError>> {
         self.check_limits(&request.changes).await?;
+        let mut has_identity = matches!(
+            request.resource,
+            Some(Resource::Issuer(_) | Resource::IamRole(_))
+        );
+        for change in &request.changes {
+            if let Change::Identity(change) = change {
+                widen(change.check().map_err(ControlError::Refused))?;
+                has_identity = true;
+            }
+        }
+        if has_identity {
+            let too_early = ChangeError::Identity(IdentityError::NotFinalized);
+            return self
+                .execute_with(Feature::WebIdentity, too_early, request)
+                .await;
+        }
         let conditions = &request.preconditions;
         let needs_feature = conditions
             .iter()
@@ -68,6 +84,8 @@ impl Node {
             Resource::AccessKey(id) => catalogue.owner_of_key(id).is_some(),
             Resource::Plan(name) => catalogue.plan(name).is_some(),
             Resource::Token(name) => catalogue.token(name).is_some(),
+            Resource::Issuer(name) => catalogue.issuer(name).is_some(),
+            Resource::IamRole(key) => catalogue.iam_role(key.tenant, &key.name).is_some(),
         }
     }
 
@@ -90,7 +108,9 @@ impl Node {
         match change {
             Change::ProvisionTenant(command) => return widen(self.provision_tenant(command).await),
             Change::SetPlan(command) => return widen(self.set_plan(command).await),
-            Change::UpdatePlan(_) => return Err(ControlError::Refused(ChangeError::NotFinalized)),
+            Change::UpdatePlan(_) | Change::Identity(_) => {
+                return Err(ControlError::Refused(ChangeError::NotFinalized));
+            }
             Change::UpdateTenant(command) => widen(self.update_tenant(command).await)?,
             Change::SetTenantState(command) => {
                 widen(self.set_tenant_state(command).await).map(drop)?

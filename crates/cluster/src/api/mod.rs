@@ -7,6 +7,7 @@ pub mod emit;
 pub mod encryption;
 mod event_sources;
 mod finalize;
+mod identities;
 pub mod inspection;
 pub mod key_check;
 pub mod messages;

@@ -5,6 +5,7 @@
 //! store may be deleted at any time: the copy is then fetched as a whole.
 
 mod events;
+mod identities;
 mod tenants;
 mod topics;
 

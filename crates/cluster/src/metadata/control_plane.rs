@@ -548,6 +548,7 @@ fn writes_date(command: &Command) -> bool {
             | Command::CreateSource(_)
             | Command::ChangeSource(_)
             | Command::ChangeRule(_)
+            | Command::Conditional(_)
             | Command::ReplacePolicy(_)
             | Command::CreateTenant(_)
             | Command::CreateAccessKey(_)

@@ -19,8 +19,11 @@ use crate::codec::DecodeError;
 use crate::record::certificate::CertificateRecord;
 use crate::record::cluster::ClusterRecord;
 use crate::record::fingerprint::placement_fingerprint;
+use crate::record::iam_role::IamRoleRecord;
+use crate::record::issuer::IssuerRecord;
 use crate::record::limits::Limits;
 use crate::record::plan::{DEFAULT_PLAN_NAME, PlanRecord};
+use crate::record::provenance::ProvenanceRecord;
 use crate::record::queue::QueueRecord;
 use crate::record::replicas::{GroupKey, Replicas};
 use crate::record::rule::RuleRecord;
@@ -164,6 +167,9 @@ kinds! {
     b's' Subscription(SubscriptionRecord) in subscriptions since Feature::Topics.level(), restored WithQueues,
     b'x' Certificate(CertificateRecord) in certificates since Feature::Topics.level(), restored WithTenants,
     b'r' Rule(RuleRecord) in rules since Feature::Events.level(), restored WithQueues,
+    b'i' Issuer(IssuerRecord) in issuers since Feature::WebIdentity.level(), restored WithTenants,
+    b'a' IamRole(IamRoleRecord) in iam_roles since Feature::WebIdentity.level(), restored WithTenants,
+    b'o' Provenance(ProvenanceRecord) in provenance since Feature::WebIdentity.level(), restored WithTenants,
     #[cfg(test)]
     b'~' Note(note::Note) in notes since FormatLevel::LATEST, restored Never,
 }

@@ -47,6 +47,51 @@ pub(crate) trait Checkpointed: Record<Key: Coded, Remains: Coded> {
     fn read_in(reader: &mut Reader<'_>, layout: Layout) -> Result<Self, DecodeError>;
 }
 
+/// Implements the traits of a record that has one encoding at all levels, given its key field.
+macro_rules! plain_record {
+    ($type:ident, $key:ident: $key_type:ty) => {
+        impl $crate::record::fingerprint::Fingerprint for $type {
+            fn fingerprint(&self) -> u64 {
+                let hash = $crate::record::fingerprint::Fnv::EMPTY;
+                hash.bytes(&self.encode()).0
+            }
+        }
+
+        impl $crate::catalogue::record::Record for $type {
+            type Key = $key_type;
+            type Remains = ();
+
+            fn key(&self) -> $key_type {
+                self.$key.clone()
+            }
+
+            fn revision(&self) -> u64 {
+                self.revision
+            }
+
+            fn downgrade(&mut self, _: hikyaku_queue::FormatLevel) {}
+        }
+
+        impl $crate::catalogue::record::Checkpointed for $type {
+            fn write_in(
+                &self,
+                writer: &mut $crate::codec::Writer,
+                _: $crate::catalogue::record::Layout,
+            ) {
+                $crate::coded::Coded::write(self, writer);
+            }
+
+            fn read_in(
+                reader: &mut $crate::codec::Reader<'_>,
+                _: $crate::catalogue::record::Layout,
+            ) -> Result<Self, $crate::codec::DecodeError> {
+                $crate::coded::Coded::read(reader)
+            }
+        }
+    };
+}
+pub(crate) use plain_record;
+
 /// Implemented by the table of kinds.
 pub(crate) trait Kind: Record {
     /// A change of a record of any kind.

@@ -5,6 +5,7 @@
 pub(crate) mod cluster;
 pub(crate) mod encryption;
 pub(crate) mod event;
+pub(crate) mod identity;
 pub(crate) mod move_task;
 pub(crate) mod queue;
 pub(crate) mod replica;
@@ -23,6 +24,7 @@ use crate::command::event::error::EventError;
 use crate::command::queue::change_options::{ChangeOptions, ChangeOptionsError};
 use crate::command::queue::replace_replay::ReplaceReplay;
 use crate::command::restore::error::RestoreError;
+use crate::command::restore::identity::RestoreIdentity;
 use crate::command::restore::queue::{FinishRestore, RestoreQueue};
 use crate::command::restore::rule::RestoreRule;
 use crate::command::restore::subscription::RestoreSubscription;
@@ -249,6 +251,8 @@ commands! {
     74 ChangeRule -> SourceChanged(Result<u64, EventError>),
     /// Restores a rule.
     75 RestoreRule -> RecordRestored(Result<(), RestoreError>),
+    /// Restores an issuer or IAM role.
+    76 RestoreIdentity -> RecordRestored(Result<(), RestoreError>),
 }
 
 /// For callers that choose the command at run time.

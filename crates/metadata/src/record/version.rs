@@ -4,6 +4,8 @@
 //! reused after a restore. Replicas compare versions, so the hashed bytes must never change.
 
 use super::fingerprint::Fnv;
+use super::iam_role::IamRoleRecord;
+use super::issuer::IssuerRecord;
 use super::plan::PlanRecord;
 use super::tenant::{AccessKeyRecord, TenantRecord};
 use super::token::TokenRecord;
@@ -35,6 +37,20 @@ impl TokenRecord {
     /// Distinguishes it from other tokens that had its name.
     pub fn version(&self) -> u64 {
         hash(&self.digest)
+    }
+}
+
+impl IssuerRecord {
+    /// The version of its settings. Fetched keys do not change it.
+    pub fn version(&self) -> u64 {
+        hash(&(self.id, self.settings.clone()))
+    }
+}
+
+impl IamRoleRecord {
+    /// The version of its settings and generation.
+    pub fn version(&self) -> u64 {
+        hash(&((self.id, self.generation), self.settings.clone()))
     }
 }
 

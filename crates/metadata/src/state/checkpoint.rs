@@ -128,6 +128,7 @@ impl ClusterState {
             self.subscription_index.index(record);
         }
         self.rule_totals = RuleTotals::of(self.records.rules.values());
+        self.iam_role_bytes = self.sum_iam_role_bytes();
         for token in self.records.tokens.values() {
             self.tenants.index_token(token, true);
         }

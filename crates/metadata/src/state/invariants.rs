@@ -31,6 +31,7 @@ impl ClusterState {
         self.check_tenants()?;
         self.check_subscriptions()?;
         self.check_rules()?;
+        self.check_identities()?;
         for replicas in self.records.groups.values() {
             self.check_replicas(replicas)?;
         }

@@ -9,6 +9,7 @@ mod deliveries;
 mod events;
 mod groups;
 pub(crate) mod idempotency_keys;
+mod identities;
 pub(crate) mod invariants;
 mod move_tasks;
 mod nodes;
@@ -62,6 +63,8 @@ pub struct ClusterState {
     pub(crate) tenants: Tenants,
     pub(crate) subscription_index: SubscriptionIndex,
     pub(crate) rule_totals: RuleTotals,
+    /// The charged size of all IAM roles.
+    pub(crate) iam_role_bytes: usize,
     /// How many live topics there are, by owner and by whether they are FIFO.
     pub(crate) topic_counts: BTreeMap<(TenantId, bool), u32>,
     /// Live queues by owner and name.
@@ -112,6 +115,7 @@ impl ClusterState {
             tenants: Tenants::default(),
             subscription_index: SubscriptionIndex::default(),
             rule_totals: RuleTotals::default(),
+            iam_role_bytes: 0,
             topic_counts: BTreeMap::new(),
             names: BTreeMap::new(),
             sources: Sources::default(),

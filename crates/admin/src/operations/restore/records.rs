@@ -5,9 +5,9 @@ use std::fmt::Display;
 use futures_util::future::try_join_all;
 use hikyaku_cluster::{AuditRule, ControlUnavailable, KeyError, Node};
 use hikyaku_metadata::{
-    AddCertificate, CreateToken, Feature, FinishRestore, RecordChange, RecordKind, RestoreError,
-    RestoreQueue, RestoreRule, RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord,
-    TokenError, Update,
+    AddCertificate, CreateToken, Feature, FinishRestore, FormatLevel, IamRoleRecord, IssuerRecord,
+    RecordChange, RecordKind, RestoreError, RestoreIdentity, RestoreQueue, RestoreRule,
+    RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord, TokenError, Update,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
@@ -94,7 +94,7 @@ async fn restore_one(
     record: RecordChange,
     request: &wire::RestoreRecordsRequest,
 ) -> Result<wire::RestoredRecord, ControlUnavailable> {
-    if needs_events(&record) && !node.catalogue().formats().supports(Feature::Events) {
+    if node.catalogue().formats() < required_level(&record) {
         return Ok(outcome(Err(RestoreError::NotFinalized)));
     }
     let control = node.control();
@@ -153,7 +153,28 @@ async fn restore_one(
             let record = Arc::unwrap_or_clone(rule);
             outcome(control.execute(RestoreRule { record }).await?)
         }
+        RecordChange::Issuer(Update::Put(issuer)) => {
+            let issuer = IssuerRecord {
+                id: node.draw_identity_id(),
+                ..Arc::unwrap_or_clone(issuer)
+            };
+            outcome(control.execute(RestoreIdentity::Issuer(issuer)).await?)
+        }
+        RecordChange::IamRole(Update::Put(role)) => {
+            let role = IamRoleRecord {
+                id: node.draw_identity_id(),
+                ..Arc::unwrap_or_clone(role)
+            };
+            outcome(control.execute(RestoreIdentity::Role(role)).await?)
+        }
+        RecordChange::Provenance(Update::Put(record)) => {
+            let record = Arc::unwrap_or_clone(record);
+            outcome(control.execute(RestoreIdentity::Provenance(record)).await?)
+        }
         RecordChange::Cluster(_)
+        | RecordChange::Issuer(Update::Remove(_))
+        | RecordChange::IamRole(Update::Remove(_))
+        | RecordChange::Provenance(Update::Remove(_))
         | RecordChange::Rule(Update::Remove(_))
         | RecordChange::Replicas(..)
         | RecordChange::Queue(_)
@@ -167,16 +188,18 @@ async fn restore_one(
     })
 }
 
-/// Whether a member without [`Feature::Events`] could not decode the command that restores it.
-fn needs_events(record: &RecordChange) -> bool {
-    let level = match record {
-        RecordChange::Rule(_) => return true,
+/// The level below which a member could not decode the command that restores it.
+fn required_level(record: &RecordChange) -> FormatLevel {
+    match record {
+        RecordChange::Issuer(_) | RecordChange::IamRole(_) | RecordChange::Provenance(_) => {
+            Feature::WebIdentity.level()
+        }
+        RecordChange::Rule(_) => Feature::Events.level(),
         RecordChange::Queue(Update::Put(queue)) => queue.role().level(),
         RecordChange::Plan(Update::Put(plan)) => plan.limits.required_level(),
         RecordChange::Tenant(Update::Put(tenant)) => tenant.settings.limits.required_level(),
-        _ => return false,
-    };
-    level.supports(Feature::Events)
+        _ => Feature::Restore.level(),
+    }
 }
 
 fn outcome(result: Result<(), impl Display>) -> wire::RestoredRecord {

@@ -154,7 +154,10 @@ impl Catalogue {
     }
 }
 
-fn values_after<K: Ord, V>(map: &BTreeMap<K, V>, after: Option<K>) -> impl Iterator<Item = &V> {
+pub(super) fn values_after<K: Ord, V>(
+    map: &BTreeMap<K, V>,
+    after: Option<K>,
+) -> impl Iterator<Item = &V> {
     let start = after.map_or(Bound::Unbounded, Bound::Excluded);
     map.range((start, Bound::Unbounded)).map(|(_, value)| value)
 }

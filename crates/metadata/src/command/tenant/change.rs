@@ -10,11 +10,13 @@ use super::update_tenant::{ProvisionTenant, UpdateTenant, UpdateTenantError};
 use crate::coded::variants;
 use crate::command::encryption::add_data_key::AddDataKey;
 use crate::command::encryption::error::EncryptionError;
+use crate::command::identity::change::IdentityChange;
+use crate::command::identity::error::IdentityError;
 use crate::record::limits::{Limit, Limits};
 use crate::state::ClusterState;
 use crate::state::idempotency_keys::Affected;
 
-/// A change of a tenant, a plan, a key or a token.
+/// A change of a tenant, a plan, a key, a token, an issuer or a role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
     /// Creates a tenant.
@@ -39,6 +41,8 @@ pub enum Change {
     DeleteToken(DeleteToken),
     /// Rotates a data key.
     AddDataKey(AddDataKey),
+    /// Changes an issuer or IAM role.
+    Identity(IdentityChange),
 }
 
 /// Why a change was not made.
@@ -83,6 +87,9 @@ pub enum ChangeError {
     /// A data key was not added.
     #[error(transparent)]
     DataKey(#[from] EncryptionError),
+    /// An issuer or IAM role was not changed.
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
 }
 
 impl Change {
@@ -100,6 +107,7 @@ impl Change {
             Self::CreateToken(command) => command.apply(state)?,
             Self::DeleteToken(command) => command.apply(state)?,
             Self::AddDataKey(command) => command.apply(state)?,
+            Self::Identity(change) => return Ok(change.apply(state)?),
         }
         Ok(false)
     }
@@ -132,6 +140,7 @@ impl Change {
             | Self::RestrictAccessKey(_)
             | Self::ChangeAccessKey(_)
             | Self::CreateToken(_)
+            | Self::Identity(_)
             | Self::DeleteToken(_) => (None, None),
         };
         Affected { tenant, data_key }
@@ -150,6 +159,7 @@ variants!(Change, "conditional change", {
     9 => CreateToken(command),
     10 => DeleteToken(command),
     11 => AddDataKey(command),
+    12 => Identity(change),
 });
 
 variants!(ChangeError, "error of a conditional change", {
@@ -166,4 +176,5 @@ variants!(ChangeError, "error of a conditional change", {
     12 => Token(error),
     13 => DataKey(error),
     14 => LimitNotFinalized(limit),
+    15 => Identity(error),
 });

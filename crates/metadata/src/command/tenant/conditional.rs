@@ -4,6 +4,7 @@ use hikyaku_queue::Feature;
 
 use super::change::{Change, ChangeError};
 use crate::coded::{fields, variants};
+use crate::record::iam_role::IamRoleKey;
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
 use crate::state::idempotency_keys::IdempotencyKey;
@@ -32,6 +33,10 @@ pub enum Resource {
     Plan(String),
     /// The token of this name.
     Token(String),
+    /// The issuer of this name.
+    Issuer(String),
+    /// This IAM role.
+    IamRole(IamRoleKey),
 }
 
 /// A condition on the version of a resource.
@@ -59,6 +64,8 @@ impl Resource {
             Self::AccessKey(id) => state.owner_of_key(id)?.keys.get(id)?.version(),
             Self::Plan(name) => state.records.plans.get(name)?.version(),
             Self::Token(name) => state.records.tokens.get(name)?.version(),
+            Self::Issuer(name) => state.issuer(name)?.version(),
+            Self::IamRole(key) => state.iam_role(key)?.version(),
         })
     }
 }
@@ -133,4 +140,6 @@ variants!(Resource, "resource", {
     2 => AccessKey(id),
     3 => Plan(name),
     4 => Token(name),
+    5 => Issuer(name),
+    6 => IamRole(key),
 });

@@ -5,8 +5,8 @@ use crate::record::tenant::TenantState;
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;
 
-/// Sets the state of a tenant. Deleting it drops its access keys, data keys and tokens at once. While it has queues, which
-/// housekeeping drops, it is *deleting*, and the reply says so.
+/// Sets the state of a tenant. Deleting it drops its access keys, data keys, tokens, issuers and roles at once. While it has
+/// queues, which housekeeping drops, it is *deleting*, and the reply says so.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SetTenantState {
     /// The tenant.
@@ -54,6 +54,7 @@ impl SetTenantState {
             record.keys.clear();
             record.ring.drop_keys();
             state.remove_tokens_of(self.tenant);
+            state.remove_identities_of(self.tenant);
             record.state = match state.names.contains_key(&self.tenant)
                 || state
                     .subscription_index
