@@ -29,11 +29,13 @@ def signing_key(secret: str, scope: str) -> bytes:
 
 
 class Tenant:
-    """Builds the requests of a tenant whose access key has the id of its account."""
+    """Builds the requests of a tenant. By default, its access key has the id of its account."""
 
-    def __init__(self, account: str) -> None:
+    def __init__(self, account: str, key_id: str = "", secret: str = "", session_token: str = "") -> None:
         self.account = account
-        self.secret = secrets.token_hex(20)
+        self.key_id = key_id or account
+        self.secret = secret or secrets.token_hex(20)
+        self.session_token = session_token
 
     def arn(self, service: str, resource: str) -> str:
         return f"arn:aws:{service}:{REGION}:{self.account}:{resource}"
@@ -54,13 +56,16 @@ class Tenant:
         scope = f"{date[:8]}/{REGION}/{service}/aws4_request"
         names = "content-type;host;x-amz-date"
         headers = f"content-type:application/{subtype}\nhost:127.0.0.1\nx-amz-date:{date}\n"
+        if self.session_token:
+            names += ";x-amz-security-token"
+            headers += f"x-amz-security-token:{self.session_token}\n"
         if target:
             names += ";x-amz-target"
             headers += f"x-amz-target:{target}\n"
         canonical = f"POST\n{path}\n\n{headers}\n{names}\n{hashlib.sha256(body.encode()).hexdigest()}"
         text = f"AWS4-HMAC-SHA256\n{date}\n{scope}\n{hashlib.sha256(canonical.encode()).hexdigest()}"
         signature = hmac.digest(signing_key(self.secret, scope), text.encode(), "sha256").hex()
-        claim = f"AWS4-HMAC-SHA256 Credential={self.account}/{scope}, SignedHeaders={names}, Signature={signature}"
+        claim = f"AWS4-HMAC-SHA256 Credential={self.key_id}/{scope}, SignedHeaders={names}, Signature={signature}"
         head = f"POST {path} HTTP/1.1\n{headers}authorization:{claim}\ncontent-length:{len(body)}\n\n"
         return (head.replace("\n", "\r\n") + body).encode()
 
