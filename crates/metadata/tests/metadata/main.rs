@@ -14,6 +14,7 @@ mod fixtures;
 mod flow_control;
 mod formats;
 mod harness;
+mod identities;
 mod model;
 mod move_tasks;
 mod moves;
