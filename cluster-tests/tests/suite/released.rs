@@ -20,6 +20,7 @@ use queue_url::url;
 mod dead_letter_order;
 mod events;
 mod flow_control;
+mod identities;
 mod large_batches;
 mod options;
 mod queue_url;
@@ -311,8 +312,20 @@ async fn a_cluster_of_format_level_12_opens_whole() -> anyhow::Result<()> {
 async fn a_cluster_of_format_level_13_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-13-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 13).await?;
+    check_features_up_to_level_13(&servers).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_14_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-14-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 14).await?;
+    check_features_up_to_level_13(&servers).await?;
+    identities::check(&servers[2]).await
+}
+
+async fn check_features_up_to_level_13(servers: &[Server]) -> anyhow::Result<()> {
     large_batches::check(&servers[0]).await?;
-    check_features_up_to_level_11(&servers).await?;
+    check_features_up_to_level_11(servers).await?;
     // These send, so they follow the check of topics, which lifts the storage limit.
     flow_control::check(&servers[0]).await?;
     events::check(&servers[1]).await

@@ -186,6 +186,7 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
     super::large_batches::fill(&servers[0]).await?;
     super::tenancy::fill(&servers[0]).await?;
     super::restored::fill(&servers[0]).await?;
+    super::identities::fill(&servers[0]).await?;
     super::events::fill(&servers[0]).await?;
     super::options::fill(&servers[0]).await?;
     super::topics::fill(&servers[0]).await?;
