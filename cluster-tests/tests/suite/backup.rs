@@ -6,6 +6,7 @@ mod deleted_queues;
 mod dry_run;
 mod fidelity;
 mod fixture;
+mod identities;
 mod interruptions;
 mod lineage;
 mod listing;

@@ -75,6 +75,7 @@ async fn the_summary_names_what_was_left_out() -> anyhow::Result<()> {
         "{restored}"
     );
     let left_out = json!({
+        "issuers": [], "iam_roles": [],
         "tenants": ["acme"], "queues": ["000000000000/both"], "topics": ["000000000000/news"], "messages": 2,
         "access_keys": [], "subscriptions": [], "objects": [], "unfinished_restores": [],
         "event_buses": [], "schedule_groups": [],

@@ -7,6 +7,7 @@ use chrono::NaiveDateTime;
 use futures_util::{StreamExt, stream};
 use hikyaku_metadata::{QueueRecord, Records, TenantId, TenantRecord};
 
+use super::identity_history::{IdentityHistory, snapshots};
 use crate::catalogue;
 use crate::error::{BackupError, Result};
 use crate::manifest::Backup;
@@ -36,6 +37,8 @@ pub(super) struct ClusterHistory {
     pub living: BTreeMap<TenantId, Arc<TenantRecord>>,
     pub deleted: BTreeMap<TenantId, Arc<TenantRecord>>,
     pub queues: BTreeMap<QueueIdentity, Arc<QueueRecord>>,
+    /// Empty unless some backup has an issuer or role, or has had one.
+    pub identities: IdentityHistory,
     /// The names of its internal queues, with their times of creation.
     journals: BTreeMap<String, u64>,
     /// The id of the earliest backup that queues of each tenant were restored from.
@@ -82,9 +85,13 @@ impl History {
         let mut parts = stream::iter(parts)
             .map(async |(source, object)| (source, catalogue::part(repository, object).await))
             .buffered(CONCURRENT_READS);
+        let mut has_identities = false;
         while let Some(((id, cluster, overlaps), part)) = parts.next().await {
             match part {
                 Ok(records) => {
+                    has_identities |= !(records.issuers.by_key().is_empty()
+                        && records.iam_roles.by_key().is_empty()
+                        && records.provenance.by_key().is_empty());
                     if history
                         .clusters
                         .entry(cluster)
@@ -102,7 +109,54 @@ impl History {
                 }
             }
         }
+        if has_identities {
+            history.read_identities(repository, backups).await?;
+        }
         Ok(history)
+    }
+
+    /// Reads the latest catalogue of each cluster again, and the last one with each tenant that was deleted since.
+    async fn read_identities(
+        &mut self,
+        repository: &Repository,
+        backups: &[&Backup],
+    ) -> Result<()> {
+        for cluster in self.clusters.values_mut() {
+            let mut own = backups.to_vec();
+            own.retain(|backup| cluster_number(&backup.manifest.cluster) == cluster.id);
+            // Of two backups that overlap, the one that ends last has read the catalogue last.
+            for next in 1..own.len() {
+                let (first, second) = (&own[next - 1].manifest, &own[next].manifest);
+                if (first.started_at_ms..first.finished_at_ms).contains(&second.finished_at_ms) {
+                    own.swap(next - 1, next);
+                }
+            }
+            for Backup { id, manifest } in own.into_iter().rev() {
+                let known = &mut cluster.identities;
+                let may_add = (self.sources.contains(id) || !self.unreadable.is_empty())
+                    && cluster
+                        .living
+                        .keys()
+                        .any(|tenant| !known.contains_key(&Some(*tenant)));
+                if !known.is_empty() && !may_add {
+                    continue;
+                }
+                let records = match catalogue::of_backup(repository, manifest).await {
+                    Ok(records) => records,
+                    Err(error @ BackupError::Store(_)) => return Err(error),
+                    Err(error) => {
+                        self.unreadable
+                            .insert(id.clone(), (cluster.id, error.to_string()));
+                        continue;
+                    }
+                };
+                for (owner, snapshot) in snapshots(&records, cluster.id, manifest.finished_at_ms) {
+                    known.entry(owner).or_insert(snapshot);
+                }
+                self.sources.insert(id.clone());
+            }
+        }
+        Ok(())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use hikyaku_metadata::{AccessKeyState, Records, TenantState};
+use hikyaku_metadata::{AccessKeyState, Inheritable, Records, TenantState};
 
 use super::history::History;
 use super::update::Access;
@@ -100,6 +100,19 @@ fn hash_access(history: &History, backup: &Backup, mut saved: Records, hasher: &
     let access = Access::new(history, backup, &mut saved, None);
     for queue in saved.queues.values() {
         queue.settings.policy.hash(hasher);
+    }
+    for identities in access.identities.values() {
+        for issuer in &identities.issuers {
+            (
+                issuer.record.provenance_key(),
+                issuer.record.modified_at_ms,
+                &issuer.record.keys,
+            )
+                .hash(hasher);
+        }
+        for role in &identities.roles {
+            (role.record.provenance_key(), role.record.modified_at_ms).hash(hasher);
+        }
     }
     let later = history
         .clusters

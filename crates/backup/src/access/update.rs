@@ -10,6 +10,7 @@ use hikyaku_metadata::{
 use hikyaku_queue::QueueId;
 
 use super::history::{ClusterHistory, History, cluster_number, identity};
+use super::identities::Identities;
 use super::relatives::Relatives;
 use super::tenant::TenantAccess;
 use super::version::{Subject, Version, value_in_force};
@@ -25,6 +26,8 @@ pub(crate) struct Access {
     pub tenants: BTreeMap<TenantId, TenantAccess>,
     /// The queues and topics whose policies were replaced.
     pub policies: BTreeSet<QueueId>,
+    /// The issuers and IAM roles by owner, which replace those of the backup.
+    pub identities: BTreeMap<Option<TenantId>, Identities>,
     pub warnings: Vec<String>,
 }
 
@@ -111,6 +114,7 @@ impl Access {
             changes.extend(record.map(|record| RecordChange::Queue(Update::Put(Arc::new(record)))));
         }
         changes.into_iter().for_each(|change| saved.apply(change));
+        access.add_identities(&clusters);
         for (id, (cluster, error)) in &history.unreadable {
             let is_ancestor = |tenant: &TenantAccess| tenant.lineage.clusters.contains_key(cluster);
             if history.positions[id] > position || access.tenants.values().any(is_ancestor) {
@@ -118,6 +122,43 @@ impl Access {
             }
         }
         access
+    }
+
+    fn add_identities(&mut self, clusters: &Clusters<'_>) {
+        for (owner, own) in &clusters.own.identities {
+            if let Some(tenant) = owner {
+                let Some(access) = self.tenants.get_mut(tenant) else {
+                    continue;
+                };
+                let issuers = own.issuers.values().map(|issuer| issuer.revision);
+                for revision in issuers.chain(own.roles.values().map(|role| role.revision)) {
+                    access.note_applied(Origin {
+                        cluster: own.cluster,
+                        revision,
+                    });
+                }
+            }
+            // A shared issuer may have come with any tenant.
+            let tenants = match owner {
+                Some(tenant) => vec![tenant],
+                None => clusters
+                    .own
+                    .living
+                    .keys()
+                    .chain([&TenantId::SYSTEM])
+                    .collect(),
+            };
+            let counted = tenants
+                .into_iter()
+                .flat_map(|tenant| clusters.counted(*tenant));
+            let counted: BTreeMap<_, _> = counted.map(|other| (other.id, other)).collect();
+            let others: Vec<_> = counted
+                .values()
+                .filter_map(|other| other.identities.get(owner))
+                .collect();
+            self.identities
+                .insert(*owner, Identities::new(own, &others));
+        }
     }
 
     fn warn(&mut self, backup: &str, error: &str) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    PLANS_MAX, RecordChange, RecordKind, TENANTS_MAX, TOKENS_MAX, TenantState, Update,
+    ISSUERS_MAX, PLANS_MAX, RecordChange, RecordKind, TENANTS_MAX, TOKENS_MAX, TenantState, Update,
 };
 
 use super::plan::{Plan, Sides};
@@ -76,6 +76,11 @@ fn exceeded_limits(plan: &Plan, sides: &Sides<'_>) -> Vec<String> {
         ("tenants", living.len(), TENANTS_MAX),
         ("plans", plans, PLANS_MAX),
         ("tokens", tokens, TOKENS_MAX),
+        (
+            "issuers",
+            target.issuers.by_key().len() + plan.issuers.len(),
+            ISSUERS_MAX,
+        ),
     ];
     let exceeded = totals.into_iter().filter(|(_, total, max)| total > max);
     exceeded

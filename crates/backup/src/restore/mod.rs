@@ -7,6 +7,7 @@ pub(crate) mod abandon;
 mod admission;
 mod body_keys;
 mod finish;
+mod identities;
 mod messages;
 pub(crate) mod plan;
 mod reader;
@@ -100,6 +101,11 @@ pub async fn restore(
         options.skips_unreadable,
     )
     .await?;
+    plan.add_identities(&sides);
+    if !plan.provenance.is_empty() && target.format_level < Feature::WebIdentity.level().0 {
+        // They come from a backup at a higher level than the restored one.
+        plan.leave_out_identities();
+    }
     let request = wire::RestoreRecordsRequest {
         backup: backup.id.clone(),
         merges: plan.merges,

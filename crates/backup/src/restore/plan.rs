@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    DEFAULT_TENANT_NAME, Endpoint, QueueRecord, QueueRole, Records, RuleRecord, SubscriptionRecord,
-    TenantId, TenantRecord,
+    DEFAULT_TENANT_NAME, Endpoint, IamRoleRecord, IssuerRecord, ProvenanceRecord, QueueRecord,
+    QueueRole, Records, RuleRecord, SubscriptionRecord, TenantId, TenantRecord,
 };
 use hikyaku_queue::QueueId;
 
@@ -55,6 +55,14 @@ pub(super) struct Plan {
     /// Those of them that an earlier run has created.
     pub resumed: BTreeSet<QueueId>,
     pub subscriptions: Vec<SubscriptionRecord>,
+    pub issuers: Vec<IssuerRecord>,
+    pub iam_roles: Vec<IamRoleRecord>,
+    /// The provenance of both, also of those that exist or were deleted.
+    pub provenance: Vec<ProvenanceRecord>,
+    /// The issuers whose names belong to others.
+    pub left_out_issuers: Vec<String>,
+    /// The roles that would trust another issuer.
+    pub left_out_roles: Vec<String>,
     /// Whether scheduled rules are restored as disabled.
     pub disables_schedules: bool,
     /// Whether existing tenants get the access keys that they lack. In their own cluster, those were revoked.

@@ -12,6 +12,7 @@ use hikyaku_queue::QueueId;
 use super::finish::progress_of;
 use super::messages::Target;
 use super::plan::{Plan, Sides, describe};
+use crate::access::identities;
 use crate::catalogue::send_records;
 use crate::cluster::Cluster;
 use crate::error::{BackupError, Result, some_of};
@@ -90,11 +91,7 @@ pub(super) fn select(
     let mut selected = Vec::new();
     let mut add = |description, record| selected.push((description, record));
     match kind {
-        RecordKind::Cluster
-        | RecordKind::Replicas
-        | RecordKind::Issuer
-        | RecordKind::IamRole
-        | RecordKind::Provenance => {}
+        RecordKind::Cluster | RecordKind::Replicas => {}
         RecordKind::Plan => {
             let used = plan.used_plans();
             for (name, saved) in sides.saved.plans.by_key() {
@@ -121,6 +118,30 @@ pub(super) fn select(
                     let record = RecordChange::Certificate(put(saved));
                     add(format!("certificate {id}"), record);
                 }
+            }
+        }
+        RecordKind::Issuer => {
+            for saved in &plan.issuers {
+                add(
+                    identities::describe(saved),
+                    RecordChange::Issuer(put(saved)),
+                );
+            }
+        }
+        RecordKind::IamRole => {
+            for saved in &plan.iam_roles {
+                add(
+                    identities::describe(saved),
+                    RecordChange::IamRole(put(saved)),
+                );
+            }
+        }
+        RecordKind::Provenance => {
+            for saved in &plan.provenance {
+                add(
+                    format!("the provenance of {}", saved.key),
+                    RecordChange::Provenance(put(saved)),
+                );
             }
         }
         RecordKind::Queue => {
@@ -193,11 +214,24 @@ fn tenant(record: &TenantRecord) -> RecordChange {
 
 #[cfg(test)]
 mod tests {
-    use super::RecordKind::{Certificate, Plan, Queue, Rule, Subscription, Tenant, Token};
+    use super::RecordKind::{
+        Certificate, IamRole, Issuer, Plan, Provenance, Queue, Rule, Subscription, Tenant, Token,
+    };
 
     #[test]
     fn a_record_is_restored_after_those_that_it_refers_to() {
-        let expected = [Plan, Tenant, Token, Certificate, Queue, Subscription, Rule];
+        let expected = [
+            Plan,
+            Tenant,
+            Token,
+            Certificate,
+            Issuer,
+            IamRole,
+            Provenance,
+            Queue,
+            Subscription,
+            Rule,
+        ];
         assert!(super::restore_order().ends_with(&expected));
     }
 }

@@ -18,6 +18,10 @@ pub struct Restored {
     pub backup: String,
     /// Tenants that were created or already existed.
     pub tenants: u64,
+    /// Issuers that this run has added.
+    pub issuers: u64,
+    /// IAM roles, likewise.
+    pub iam_roles: u64,
     /// Queues.
     pub queues: u64,
     /// Topics.
@@ -57,6 +61,10 @@ pub struct LeftOut {
     pub tenants: Vec<String>,
     /// The ids of access keys that the cluster cannot decrypt.
     pub access_keys: Vec<String>,
+    /// The names of issuers that belong to others in the cluster.
+    pub issuers: Vec<String>,
+    /// IAM roles that would trust another issuer, as `TENANT_ID/NAME`.
+    pub iam_roles: Vec<String>,
     /// Queues, as `TENANT_ID/NAME`.
     pub queues: Vec<String>,
     /// Topics, likewise.
@@ -117,6 +125,8 @@ impl Summary<'_> {
         Ok(Restored {
             backup: self.sides.backup.to_owned(),
             tenants: living.count() as u64,
+            issuers: plan.issuers.len() as u64,
+            iam_roles: plan.iam_roles.len() as u64,
             queues: of_role(QueueRole::Queue).count() as u64,
             topics: of_role(QueueRole::Topic).count() as u64,
             subscriptions: plan.subscriptions.len() as u64,
@@ -186,6 +196,8 @@ impl Summary<'_> {
             |queue: &QueueRecord| counts.get(&queue.descriptor.id.0).map_or(0, Counts::total);
         let mut left_out = LeftOut {
             access_keys: plan.unreadable_keys.clone(),
+            issuers: plan.left_out_issuers.clone(),
+            iam_roles: plan.left_out_roles.clone(),
             ..LeftOut::default()
         };
 

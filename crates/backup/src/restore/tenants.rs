@@ -223,6 +223,7 @@ impl Plan {
             tenants,
             policies,
             warnings,
+            ..
         } = sides.access;
         let owners = self.queues.iter().map(|queue| queue.tenant);
         let mut affected: BTreeSet<_> = owners.collect();

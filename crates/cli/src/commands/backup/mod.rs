@@ -320,6 +320,12 @@ impl Restore {
                 restored.already_restored
             ));
         }
+        if restored.issuers + restored.iam_roles > 0 {
+            note(&format!(
+                "issuers: {}, IAM roles: {}",
+                restored.issuers, restored.iam_roles
+            ));
+        }
         if restored.event_buses + restored.schedule_groups > 0 {
             note(&format!(
                 "event buses: {}, rules: {}, schedule groups: {}, schedules: {}",

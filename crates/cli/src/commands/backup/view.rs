@@ -120,6 +120,8 @@ fn left_out(left_out: &LeftOut) -> String {
     let counts = [
         ("tenant", left_out.tenants.len()),
         ("access key", left_out.access_keys.len()),
+        ("issuer", left_out.issuers.len()),
+        ("IAM role", left_out.iam_roles.len()),
         ("queue", left_out.queues.len()),
         ("topic", left_out.topics.len()),
         ("event bus", left_out.event_buses.len()),
