@@ -44,6 +44,33 @@ impl fmt::Display for Arn<'_> {
     }
 }
 
+/// `arn:aws:iam::<account>:role/<name>`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RoleArn {
+    /// The role's account.
+    pub account: AccountId,
+    /// Its name, which is not validated.
+    pub name: String,
+}
+
+impl RoleArn {
+    /// Parses the ARN of a role.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (account, name) = text.strip_prefix("arn:aws:iam::")?.split_once(":role/")?;
+        Some(Self {
+            account: AccountId::try_new(account)?,
+            name: name.to_owned(),
+        })
+    }
+}
+
+impl fmt::Display for RoleArn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "arn:aws:iam::{}:role/{}", self.account, self.name)
+    }
+}
+
 /// The twelve digits of a tenant, as URLs and ARNs carry them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct AccountId(String);

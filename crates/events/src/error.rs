@@ -45,6 +45,7 @@ impl ErrorCode {
                     ("InternalException", 500)
                 }
                 CommonCode::IncompleteSignature => ("IncompleteSignatureException", 400),
+                CommonCode::ExpiredToken => ("ExpiredTokenException", 400),
                 CommonCode::InvalidClientTokenId => ("UnrecognizedClientException", 400),
                 CommonCode::MissingAuthenticationToken => {
                     ("MissingAuthenticationTokenException", 400)

@@ -53,7 +53,7 @@ impl PolicyRequest<'_> {
         resource: Option<&ResourcePolicy>,
         identity: Option<&IdentityPolicy>,
     ) -> Decision {
-        let user = self.principal.user_name().is_some();
+        let user = self.principal.has_identity_policy();
         assert_eq!(
             user,
             identity.is_some(),

@@ -5,6 +5,7 @@
 //! [`ResourcePolicy::submitted`].
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde_json::Value;
 
@@ -32,9 +33,9 @@ const VERSIONS: [&str; 2] = ["2008-10-17", "2012-10-17"];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourcePolicy(pub(super) Vec<Statement>);
 
-/// The policy of an access key: what its user may do to which resources.
+/// The policy of an access key: what its user may do to which resources. Clones share the statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IdentityPolicy(pub(super) Vec<Statement>);
+pub struct IdentityPolicy(pub(super) Arc<[Statement]>);
 
 /// Whether a statement allows or denies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,7 +156,7 @@ impl IdentityPolicy {
                 (None, Some(_)) => Err(PolicyFault::Misplaced("NotPrincipal")),
             }
         })?;
-        Ok(Self(statements))
+        Ok(Self(statements.into()))
     }
 
     /// Like [`IdentityPolicy::parse`], and also rejects actions and resources that nothing can match. Such a mistake

@@ -216,6 +216,7 @@ impl NamedKey {
                 Some(Found::Moment(i64::try_from(now_ms).unwrap_or(i64::MAX)))
             }
             Self::PrincipalAccount => signed(principal.account().as_str()),
+            Self::PrincipalArn if let Some(role) = principal.role_arn() => text(role),
             Self::PrincipalArn => signed(&principal.to_string()),
             Self::PrincipalIsAwsService => Some(Found::Flag(principal.is_service())),
             // No service makes requests with the credentials of a user.
@@ -226,6 +227,7 @@ impl NamedKey {
             Self::ResourceOrgId | Self::SourceOrgId => text(context.organisation?),
             Self::PrincipalType => match principal.user_name() {
                 Some(_) => text("User"),
+                None if principal.role_arn().is_some() => text("AssumedRole"),
                 None if principal.is_service() => None,
                 None if principal.is_anonymous() => text("Anonymous"),
                 None => text("Account"),

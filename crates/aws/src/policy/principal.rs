@@ -1,16 +1,18 @@
 //! The principals that make requests, and those that statements name.
 //!
 //! An access key without a policy is the root of its account, `arn:aws:iam::<account>:root`; one
-//! with a policy is a user of the account, `arn:aws:iam::<account>:user/<name>`.
+//! with a policy is a user of the account, `arn:aws:iam::<account>:user/<name>`. A session of a role is
+//! `arn:aws:sts::<account>:assumed-role/<role>/<session>`, and is treated like a user.
 //!
 //! A statement that names an account, by its digits or by its root, applies to the root and, through
 //! the account, to all its users: a Deny applies to them too, an Allow only together with an Allow
-//! in their own policy. A statement that names a user, or everyone, applies directly.
+//! in their own policy. A statement that names a user, or everyone, applies directly, and so does one that
+//! names a session or its role.
 
 use std::fmt;
 
 use super::fault::PolicyFault;
-use crate::arn::AccountId;
+use crate::arn::{AccountId, RoleArn};
 
 /// The longest name of a user, in characters (IAM's own limit).
 const MAX_USER_NAME: usize = 64;
@@ -20,7 +22,15 @@ const MAX_USER_NAME: usize = 64;
 pub struct Principal {
     account: AccountId,
     user: Option<String>,
+    session: Option<Box<RoleSession>>,
     service: Option<&'static str>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct RoleSession {
+    arn: String,
+    role_arn: String,
+    id: String,
 }
 
 impl Principal {
@@ -30,6 +40,7 @@ impl Principal {
         Self {
             account,
             user: None,
+            session: None,
             service: None,
         }
     }
@@ -41,8 +52,37 @@ impl Principal {
         Some(Self {
             account,
             user: Some(user?),
+            session: None,
             service: None,
         })
+    }
+
+    /// A session of the role that has this name and unique id.
+    #[must_use]
+    pub fn session(account: AccountId, role: &str, role_id: &str, name: &str) -> Self {
+        let role_arn = RoleArn {
+            account: account.clone(),
+            name: role.to_owned(),
+        };
+        let session = RoleSession {
+            arn: format!("arn:aws:sts::{account}:assumed-role/{role}/{name}"),
+            role_arn: role_arn.to_string(),
+            id: format!("{role_id}:{name}"),
+        };
+        Self {
+            session: Some(Box::new(session)),
+            ..Self::root(account)
+        }
+    }
+
+    /// The ARN of a session's role.
+    pub(super) fn role_arn(&self) -> Option<&str> {
+        self.session.as_ref().map(|session| &*session.role_arn)
+    }
+
+    /// Whether it is a user or a session.
+    pub(super) const fn has_identity_policy(&self) -> bool {
+        self.user.is_some() || self.session.is_some()
     }
 
     /// The sender of an unsigned request: it has no account, and only statements about everyone
@@ -81,10 +121,13 @@ impl Principal {
         &self.account
     }
 
-    /// What it is called where an id is told: the user's name, or the number of the account.
+    /// Its id: `<role id>:<session>`, the user's name, or the number of the account.
     #[must_use]
     pub fn id(&self) -> &str {
-        self.user.as_deref().unwrap_or(self.account.as_str())
+        match &self.session {
+            Some(session) => &session.id,
+            None => self.user.as_deref().unwrap_or(self.account.as_str()),
+        }
     }
 
     /// The name of the user; none for the root.
@@ -99,6 +142,7 @@ impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let account = &self.account;
         match &self.user {
+            None if let Some(session) = &self.session => f.write_str(&session.arn),
             None if self.is_anonymous() => write!(f, "{account}"),
             None => write!(f, "arn:aws:iam::{account}:root"),
             Some(user) => write!(f, "arn:aws:iam::{account}:user/{user}"),
@@ -169,8 +213,9 @@ impl NamedPrincipals {
         let reach = |named: &Named| match named {
             Named::Everyone => Reach::Direct,
             Named::Account(account) if *account != principal.account => Reach::None,
-            Named::Account(_) if principal.user.is_some() => Reach::Account,
+            Named::Account(_) if principal.has_identity_policy() => Reach::Account,
             Named::Account(_) => Reach::Direct,
+            Named::Identity(arn) if principal.role_arn() == Some(arn.as_str()) => Reach::Direct,
             Named::Identity(arn) if *arn == principal.to_string() => Reach::Direct,
             Named::Service(name) if principal.service == Some(name) => Reach::Direct,
             Named::Identity(_) | Named::Service(_) | Named::Elsewhere => Reach::None,

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use hmac::{Hmac, KeyInit, Mac};
-use sha2::Sha256;
+use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::refusal::Refusal;
@@ -20,7 +20,8 @@ const ID_MAX: usize = 128;
 pub struct AccessKey {
     id: String,
     secret: Zeroizing<String>,
-    session_token: Option<Zeroizing<String>>,
+    /// Tokens are compared by their hashes, so the time of a comparison reveals nothing about the token.
+    session_token: Option<[u8; 32]>,
     /// Of the last valid signature. Clones share it.
     signing_key: Arc<Mutex<Option<SigningKey>>>,
 }
@@ -54,7 +55,7 @@ impl AccessKey {
     /// The key of a session: every request has to carry this token.
     #[must_use]
     pub fn of_session(mut self, token: Zeroizing<String>) -> Self {
-        self.session_token = Some(token);
+        self.session_token = Some(Sha256::digest(token.as_bytes()).into());
         self
     }
 
@@ -66,11 +67,7 @@ impl AccessKey {
 
     /// Whether a request with this token, or with none, may be signed with this key.
     pub(super) fn is_of_session(&self, token: Option<&str>) -> bool {
-        match (&self.session_token, token) {
-            (Some(own), Some(token)) => same_secret(own.as_bytes(), token.as_bytes()),
-            (None, None) => true,
-            (Some(_), None) | (None, Some(_)) => false,
-        }
+        self.session_token == token.map(|token| <[u8; 32]>::from(Sha256::digest(token)))
     }
 
     /// Checks a signature, in a time that does not tell where it differs.
@@ -141,14 +138,6 @@ fn keyed(key: &[u8]) -> HmacSha256 {
 
 pub(super) fn mac(key: &[u8], text: &[u8]) -> [u8; 32] {
     keyed(key).chain_update(text).finalize().into_bytes().into()
-}
-
-/// Compares two secrets in a time that does not depend on where they differ: by their MACs, which a
-/// client without our secret cannot choose.
-fn same_secret(ours: &[u8], theirs: &[u8]) -> bool {
-    let expected = mac(ours, ours);
-    let given = keyed(ours).chain_update(theirs);
-    given.verify_slice(&expected).is_ok()
 }
 
 #[cfg(test)]

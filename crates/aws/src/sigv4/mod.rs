@@ -95,6 +95,12 @@ impl Claim {
         &self.scope.service
     }
 
+    /// The session token that the request carries.
+    #[must_use]
+    pub fn session_token(&self) -> Option<&str> {
+        self.session_token.as_deref().map(String::as_str)
+    }
+
     fn string_to_sign(&self, body_hash: &[u8; 32]) -> Vec<u8> {
         let mut canonical = Sha256::new();
         canonical.update(&self.canonical_head);
@@ -109,7 +115,7 @@ impl Claim {
             self.access_key_id,
             "a claim is bound to its own key"
         );
-        if !key.is_of_session(self.session_token.as_deref().map(String::as_str)) {
+        if !key.is_of_session(self.session_token()) {
             return Err(Refusal::SessionToken);
         }
         Ok(BoundClaim { claim: self, key })

@@ -117,6 +117,9 @@ pub enum Refusal {
     /// The session token is not the key's, or there should be one, or none.
     #[error("the session token does not match the access key")]
     SessionToken,
+    /// The session has expired.
+    #[error("the session has expired")]
+    ExpiredSession,
     /// The body is not the one whose hash is declared.
     #[error("the body does not match x-amz-content-sha256")]
     BodyHash,
@@ -208,6 +211,10 @@ impl Refusal {
             Self::ScopeTerminator => {
                 let text = "Credential should be scoped with a valid terminator: 'aws4_request'.";
                 AwsError::new(SignatureDoesNotMatch, text)
+            }
+            Self::ExpiredSession => {
+                let text = "The security token included in the request is expired";
+                AwsError::new(CommonCode::ExpiredToken, text)
             }
             // Like AWS, do not reveal which keys exist to a client without a valid signature.
             Self::UnknownAccessKey | Self::InactiveAccessKey | Self::SessionToken => {
