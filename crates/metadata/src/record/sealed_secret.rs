@@ -23,6 +23,7 @@ pub const SEALING_KEY_BYTES: usize = 64;
 /// Separates this use of the key from all others.
 const SECRET_LABEL: &[u8] = b"hikyaku access key secret 1";
 const DATA_KEY_LABEL: &[u8] = b"hikyaku data key 1";
+const SESSION_LABEL: &[u8] = b"hikyaku session 1";
 const NUMBER_LABEL: &[u8] = b"hikyaku sealing key number 1";
 
 /// A secret that only the holder of its sealing key can read.
@@ -181,6 +182,11 @@ impl SealingKeys {
         self.seal_as(DATA_KEY_LABEL, tenant, &id.to_be_bytes(), key)
     }
 
+    /// Seals the state of a session, which includes its tenant, for the session's access key id.
+    pub fn seal_session(&self, key: &str, state: &[u8]) -> SealedSecret {
+        self.seal_as(SESSION_LABEL, TenantId::NONE, key.as_bytes(), state)
+    }
+
     fn seal_as(&self, label: &[u8], tenant: TenantId, id: &[u8], secret: &[u8]) -> SealedSecret {
         let tenant = tenant.number().to_be_bytes();
         let current = self.pair().current;
@@ -217,6 +223,18 @@ impl SealingKeys {
         wrapped: &SealedSecret,
     ) -> Result<Zeroizing<Vec<u8>>, StaysSealed> {
         self.open_as(DATA_KEY_LABEL, tenant, &id.to_be_bytes(), wrapped)
+    }
+
+    /// Opens the state of a session.
+    ///
+    /// # Errors
+    /// When it was sealed with an unknown key, or is not the session of this access key id.
+    pub fn open_session(
+        &self,
+        key: &str,
+        sealed: &SealedSecret,
+    ) -> Result<Zeroizing<Vec<u8>>, StaysSealed> {
+        self.open_as(SESSION_LABEL, TenantId::NONE, key.as_bytes(), sealed)
     }
 
     fn open_as(
