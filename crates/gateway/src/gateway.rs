@@ -22,6 +22,7 @@ use crate::auth::authenticate::Access;
 use crate::config::GatewayConfig;
 use crate::limits::Limiter;
 use crate::metrics::{Metrics, MetricsSource, write_events, write_webhooks};
+use crate::operator::edit_locks::EditLocks;
 use crate::services::ServiceId;
 use crate::startup_gate::StartupGate;
 
@@ -48,6 +49,7 @@ pub struct Gateway {
     pushing: tokio::sync::Mutex<()>,
     /// The URL of the first listener, for links in what operators publish without a `public_url`.
     own_url: OnceLock<String>,
+    edit_locks: EditLocks,
     pub(crate) limiter: Limiter,
     /// The configuration for TLS; without it connections are not encrypted.
     tls: Option<Arc<ServerConfig>>,
@@ -82,6 +84,7 @@ impl Gateway {
             topics: Arc::new(topics),
             node_set: Notify::new(),
             pushing: tokio::sync::Mutex::default(),
+            edit_locks: EditLocks::default(),
             own_url: OnceLock::new(),
             limiter: Limiter::new(&config.limits),
             metrics: Metrics::new(ServiceId::ALL.map(ServiceId::labels), &config.shown_queues),

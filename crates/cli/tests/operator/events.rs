@@ -69,8 +69,12 @@ fn show_explains_why_a_schedule_did_not_fire_or_arrive() {
 }
 
 #[test]
-fn concurrent_changes_of_a_schedule_are_all_kept() {
+fn concurrent_changes_of_a_schedule_or_a_target_are_all_kept() {
     let server = &Server::start(&[]);
+    line(
+        server,
+        r#"bus put-rule default a EventPattern={"source":["till"]}"#,
+    );
     line(server, &format!("schedule create a {FUTURE} jobs"));
     let names = [
         "Input",
@@ -80,14 +84,22 @@ fn concurrent_changes_of_a_schedule_are_all_kept() {
         "MaximumWindowInMinutes",
         "MaximumRetryAttempts",
     ];
+    let of_target = ["Input", "RoleArn", "MessageGroupId", "DeadLetterQueue"];
     std::thread::scope(|scope| {
         for name in names {
             scope.spawn(move || line(server, &format!("schedule set a {name}=7")));
+        }
+        for name in of_target {
+            scope.spawn(move || line(server, &format!("bus put-target default a jobs {name}=7")));
         }
     });
     let schedule = json_of(server, "schedule show a");
     for name in names {
         assert_eq!(schedule["Attributes"][name], "7", "{name}");
+    }
+    let rule = json_of(server, "bus show default a").to_string();
+    for name in of_target {
+        assert!(rule.contains(&format!(r#""{name}":"7""#)), "{name}: {rule}");
     }
 }
 

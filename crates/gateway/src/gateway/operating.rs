@@ -91,6 +91,7 @@ impl Gateway {
             if let (None, Some(own)) = (&self.config.public_url, self.own_url.get()) {
                 call.base_url = own;
             }
+            let _edit = self.edit_locks.acquire(tenant.id, &operation).await;
             return operator::run(operation, &call).await;
         }
         let mut call: Call<'_> =

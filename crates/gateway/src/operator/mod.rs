@@ -8,6 +8,7 @@ mod buses;
 pub(crate) mod call;
 mod describe_bus;
 mod describe_topic;
+pub(crate) mod edit_locks;
 mod error;
 mod events;
 mod list_blocked_groups;
