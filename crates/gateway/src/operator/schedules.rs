@@ -137,14 +137,20 @@ pub(super) async fn describe(
 
 pub(super) async fn create(request: CreateSchedule, call: &Operator<'_>) -> Result<(), SqsError> {
     let input = definition(call, &request.name, &request.attributes)?;
-    let Err(error) = call.scheduler(Action::CreateSchedule, &input).await else {
+    let Err(error) = create_with_group(call, &input).await else {
         return Ok(());
     };
-    if error.code != ErrorCode::ResourceNotFound {
-        return match find(call, &request.name).await {
-            Ok(existing) if call.is_same(TABLE, &existing.members, &input) => Ok(()),
-            Ok(_) | Err(_) => Err(error),
-        };
+    match find(call, &request.name).await {
+        Ok(existing) if call.is_same(TABLE, &existing.members, &input) => Ok(()),
+        Ok(_) | Err(_) => Err(error),
+    }
+}
+
+/// Creates a schedule, and its group if that is missing.
+async fn create_with_group(call: &Operator<'_>, input: &Value) -> Result<Value, SqsError> {
+    match call.scheduler(Action::CreateSchedule, input).await {
+        Err(error) if error.code == ErrorCode::ResourceNotFound => {}
+        result => return result,
     }
     // An invalid schedule must not leave a group behind.
     let (account, now_ms) = (call.tenant.account.as_str(), call.node.clock().wall_ms());
@@ -156,10 +162,10 @@ pub(super) async fn create(request: CreateSchedule, call: &Operator<'_>) -> Resu
             &json!({ "Name": input["GroupName"] }),
         )
         .await;
-    let created = call.scheduler(Action::CreateSchedule, &input).await;
-    created
-        .map(drop)
-        .map_err(|error| group.err().unwrap_or(error))
+    match call.scheduler(Action::CreateSchedule, input).await {
+        Err(error) if error.code == ErrorCode::ResourceNotFound => group.and(Err(error)),
+        result => result,
+    }
 }
 
 pub(super) async fn update(request: UpdateSchedule, call: &Operator<'_>) -> Result<(), SqsError> {

@@ -18,7 +18,7 @@ use crate::harness::{Setup, TestServer};
 use crate::signers::{ALICE, BOB, Signer, now, send};
 use crate::tenant_isolation::arn_of;
 use crate::topics::access::{RESTRICTED, restrict};
-use crate::topics::fixture::Fixture;
+use crate::topics::fixture::{Fixture, tenant};
 
 const OK: &str = "Ok";
 const DENIED: &str = "AccessDeniedException";
@@ -84,6 +84,17 @@ async fn a_restricted_key_needs_each_action_and_its_targets() {
         ("DELETE /schedule-groups/g", &plain, DENIED),
     ];
     assert_outcomes(&fixture, RESTRICTED, &rows).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn simultaneous_equal_creations_by_operators_succeed_in_a_new_group() {
+    let fixture = Fixture::start().await;
+    let attributes = json!({ "ScheduleExpression": "at(2199-01-01T00:00:00)", "Target": "q" });
+    let request = json!({ "Name": "new/a", "Attributes": attributes }).to_string();
+    let gateway = &fixture.0.gateway;
+    let create = |_| gateway.operate(tenant(BOB), "CreateSchedule", request.as_bytes());
+    let results = join_all((0..3).map(create)).await;
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
 }
 
 #[tokio::test(start_paused = true)]
