@@ -4,6 +4,9 @@ use chrono::{DateTime, SecondsFormat};
 
 use crate::json::to_json;
 
+/// The longest value that policies match, in bytes, because the time of a wildcard match grows with it.
+const CONDITION_VALUE_MAX: usize = 512;
+
 /// The part of an event that its sender chooses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
@@ -45,6 +48,17 @@ impl Event {
             self.detail,
         )
     }
+}
+
+/// The condition keys of policies for an event. An overlong value is omitted, so a condition on it never allows.
+#[must_use]
+pub fn condition_keys<'a>(source: &'a str, detail_type: &'a str) -> Vec<(&'a str, &'a str)> {
+    let mut keys = vec![
+        ("events:source", source),
+        ("events:detail-type", detail_type),
+    ];
+    keys.retain(|(_, value)| value.len() <= CONDITION_VALUE_MAX);
+    keys
 }
 
 /// Seconds since the epoch as `2026-01-02T03:04:05Z`.

@@ -15,7 +15,13 @@ const MAX_USER_AGENT_BYTES: usize = 512;
 const SOURCE_OWNER: &str = "aws:SourceOwner";
 
 /// The keys that have a value only for the requests to, or of, one service.
-const SERVICE_KEYS: [&str; 3] = [SOURCE_OWNER, "sns:Protocol", "sns:Endpoint"];
+const SERVICE_KEYS: [&str; 5] = [
+    SOURCE_OWNER,
+    "sns:Protocol",
+    "sns:Endpoint",
+    "events:source",
+    "events:detail-type",
+];
 
 const PRINCIPAL_TAG: &str = "aws:PrincipalTag/";
 const REQUEST_TAG: &str = "aws:RequestTag/";
@@ -187,7 +193,10 @@ impl Key {
                 let is_known =
                     is_service_key(name) && service.eq_ignore_ascii_case(request.action.service);
                 let values = context.service_keys.iter().filter_map(|it| tag(name, *it));
-                is_known.then(|| values.map(Found::Text).collect())
+                let found: Vec<_> = values.map(Found::Text).collect();
+                // A rule handles events of any source and type, so without an event these keys are unknown, not absent.
+                let lacks_event = found.is_empty() && request.action.service == "events";
+                (is_known && !lacks_event).then_some(found)
             }
         }
     }

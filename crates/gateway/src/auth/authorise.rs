@@ -64,6 +64,7 @@ pub(crate) fn check_own_resource<A, G>(
     request_tags: &[(&str, Option<&str>)],
     arn: Arn<'_>,
     tags: Option<&BTreeMap<String, String>>,
+    service_keys: &[(&str, &str)],
 ) -> Result<(), AwsError> {
     let owner = &context.tenant.account;
     let resource = Resource {
@@ -71,7 +72,7 @@ pub(crate) fn check_own_resource<A, G>(
         owner,
         policy: None,
         tags,
-        service_keys: &[],
+        service_keys,
     };
     match evaluate(context, action, request_tags, &resource) {
         Decision::Allowed if arn.account == owner.as_str() => Ok(()),

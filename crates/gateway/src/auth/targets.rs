@@ -23,6 +23,7 @@ static OPEN_POLICY: LazyLock<ResourcePolicy> = LazyLock::new(|| {
 pub(crate) fn check_may_send<A, G>(
     context: &RequestContext<'_, A, G>,
     arn: &str,
+    service_keys: &[(&str, &str)],
 ) -> Result<(), AwsError> {
     let (Some(target), Some(parts)) = (Address::parse(arn), Arn::parse(arn)) else {
         let message = format!("{arn} is not the ARN of a queue, a topic or an event bus.");
@@ -47,7 +48,7 @@ pub(crate) fn check_may_send<A, G>(
             Some(&*OPEN_POLICY)
         },
         tags: record.as_ref().map(|record| &record.tags),
-        service_keys: &[],
+        service_keys,
     };
     if (is_own || target.kind != TargetKind::Bus)
         && evaluate(context, action, &[], &resource) == Decision::Allowed

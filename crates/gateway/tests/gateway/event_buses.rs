@@ -112,6 +112,31 @@ async fn a_policy_selects_buses_and_rules_by_arn_and_tags() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_policy_selects_events_by_source_and_detail_type() {
+    let fixture = fixture_with_rule().await;
+    let statement = json!({
+        "Effect": "Allow", "Action": "events:*", "Resource": "*",
+        "Condition": { "StringNotEquals": { "events:source": "bank", "events:detail-type": "refund" } },
+    });
+    restrict(&fixture, statement).await;
+    for (member, value, expected) in [
+        ("Source", "shop", Ok(json!(0))),
+        ("Source", "", Ok(json!(1))),
+        ("Source", "bank", Err(DENIED.to_owned())),
+        ("Source", "s".repeat(513).as_str(), Err(DENIED.to_owned())),
+        ("DetailType", "refund", Err(DENIED.to_owned())),
+    ] {
+        let mut request = json!({ "Entries": [entry("x"), entry("x")] });
+        request["Entries"][1][member] = json!(value);
+        let result = fixture.try_events(RESTRICTED, "PutEvents", request).await;
+        let failed = result.map(|output| output["FailedEntryCount"].clone());
+        assert_eq!(failed.map_err(|error| error.0), expected, "{value}");
+    }
+    let result = fixture.try_events(RESTRICTED, "PutRule", members()).await;
+    assert_eq!(result.unwrap_err().0, DENIED);
+}
+
+#[tokio::test(start_paused = true)]
 async fn concurrent_changes_of_a_rule_are_all_kept() {
     let fixture = fixture_with_rule().await;
     let puts = ["a", "b", "c", "d", "e"].map(|id| {

@@ -87,6 +87,24 @@ async fn a_restricted_key_needs_each_action_and_its_targets() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_schedule_sends_only_events_that_its_writer_may_put() {
+    let fixture = Fixture::start().await;
+    let statements = json!([
+        { "Effect": "Allow", "Action": ["scheduler:*", "events:*"], "Resource": "*" },
+        { "Effect": "Deny", "Action": "events:*", "Resource": "*", "Condition": { "StringEquals": { "events:source": "bank" } } },
+    ]);
+    restrict(&fixture, statements).await;
+    for (source, expected) in [("bank", DENIED), ("shop", OK)] {
+        let changes = json!({ "Target": {
+            "Arn": format!("arn:aws:events:us-east-1:{}:event-bus/default", BOB.tenant), "Input": "{}",
+            "EventBridgeParameters": { "Source": source, "DetailType": "d" },
+        } });
+        let outcome = call(&fixture, RESTRICTED, "POST /schedules/a", changes).await;
+        assert_eq!(outcome, expected, "{source}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn simultaneous_equal_creations_by_operators_succeed_in_a_new_group() {
     let fixture = Fixture::start().await;
     let attributes = json!({ "ScheduleExpression": "at(2199-01-01T00:00:00)", "Target": "q" });

@@ -8,6 +8,7 @@ use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_aws::tag_list::Tags;
 use hikyaku_events::arn::{BusRef, bus_arn, rule_arn};
 use hikyaku_events::error::EventsError;
+use hikyaku_events::event::condition_keys;
 use hikyaku_events::request::{Operation, Request};
 use hikyaku_metadata::SourceKind;
 
@@ -36,7 +37,16 @@ pub(super) async fn authorise(
                     .map_err(|_| unavailable())?,
                 None => None,
             };
-            decide(request, call, bus, record.as_ref().map(|bus| &bus.tags))?;
+            let tags = record.as_ref().map(|bus| &bus.tags);
+            // An invalid entry fails by itself, and must not get the valid ones denied.
+            let mut events = same_bus.iter().flat_map(|entry| &entry.event).peekable();
+            if events.peek().is_none() {
+                decide(request, call, bus, tags, &[])?;
+            }
+            for event in events {
+                let keys = condition_keys(&event.source, &event.detail_type);
+                decide(request, call, bus, tags, &keys)?;
+            }
         }
         return Ok(Resources::default());
     }
@@ -50,12 +60,12 @@ pub(super) async fn authorise(
         Some(_) => rule.as_ref().map(|rule| &rule.tags),
         None => bus.as_ref().map(|bus| &bus.tags),
     };
-    decide(request, call, &request.bus, tags)?;
+    decide(request, call, &request.bus, tags, &[])?;
     if let Operation::PutTargets(targets) = &request.operation {
         for target in targets {
-            check_may_send(call, &target.arn)?;
+            check_may_send(call, &target.arn, &[])?;
             if let Some(queue) = target.dead_letter_arn() {
-                check_may_send(call, queue)?;
+                check_may_send(call, queue, &[])?;
             }
         }
     }
@@ -75,6 +85,7 @@ fn decide(
     call: &Call<'_>,
     bus: &BusRef,
     tags: Option<&Tags>,
+    service_keys: &[(&str, &str)],
 ) -> Result<(), AwsError> {
     let owner = bus.account.as_ref().unwrap_or(&call.tenant.account);
     let arn = match &request.rule {
@@ -82,5 +93,12 @@ fn decide(
         None => bus_arn(call.region, owner, &bus.name),
     };
     let arn = Arn::parse(&arn).expect("the ARN was written with all its fields");
-    check_own_resource(call, call.action.in_policies(), &request.tags(), arn, tags)
+    check_own_resource(
+        call,
+        call.action.in_policies(),
+        &request.tags(),
+        arn,
+        tags,
+        service_keys,
+    )
 }

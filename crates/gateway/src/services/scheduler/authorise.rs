@@ -72,5 +72,5 @@ fn decide(
         resource: &path,
     };
     let tags = group.map(|group| &group.tags);
-    check_own_resource(call, action.in_policies(), &request.tags(), arn, tags)
+    check_own_resource(call, action.in_policies(), &request.tags(), arn, tags, &[])
 }

@@ -1,6 +1,7 @@
 //! `CreateSchedule` and `UpdateSchedule`.
 
 use hikyaku_aws::error::AwsError;
+use hikyaku_events::event::condition_keys;
 use hikyaku_queue::{Name, PutTimer, Tick, Timer, TimerCondition, TimerError};
 use hikyaku_scheduler::action::Action;
 use hikyaku_scheduler::arn::ScheduleArn;
@@ -84,9 +85,11 @@ pub(super) async fn run(
 /// Rejects a schedule whose ticks the caller could not send itself.
 fn check(call: &Call<'_>, arn: &ScheduleArn, schedule: &Schedule) -> Result<(), SchedulerError> {
     let sample = schedule.check_target(arn, call.accepted_regions)?;
-    check_may_send(call, &sample.destination_arn)?;
+    let event = schedule.target.event.as_ref();
+    let keys = event.map(|event| condition_keys(&event.source, &event.detail_type));
+    check_may_send(call, &sample.destination_arn, &keys.unwrap_or_default())?;
     if let Some(queue) = &schedule.target.dead_letter_arn {
-        check_may_send(call, queue)?;
+        check_may_send(call, queue, &[])?;
     }
     Ok(())
 }

@@ -241,7 +241,7 @@ pub async fn restrict(fixture: &Fixture, statement: serde_json::Value) {
             description: String::new(),
         },
         restrictions: KeyRestrictions {
-            policy: Some(json!({ "Statement": [statement] }).to_string().into()),
+            policy: Some(json!({ "Statement": statement }).to_string().into()),
             expires_at_ms: None,
         },
     };
