@@ -34,7 +34,7 @@ enum Command {
     /// Wrap all data keys and access key secrets with the current keys, so that the previous ones can be destroyed.
     ///
     /// Data keys move to Transit if it is configured. Fails unless all nodes and routers use the same keys. Exits with 3 if a
-    /// key is missing.
+    /// key is missing. If you use IAM roles, keep the previous sealing key for 12 hours, until its sessions have expired.
     Reseal {
         /// Proceed although the keys of a node or router are unknown, because it is down or runs a release before 0.10.0.
         #[arg(long)]
@@ -115,6 +115,9 @@ async fn reseal(args: &ConnectionArgs, allow_unchecked: bool) -> anyhow::Result<
     ));
     show(args, &connection.request(&v1::GetEncryption {}).await?)?;
     if total.failures.is_empty() {
+        note(
+            "if you use IAM roles, keep the previous sealing key for 12 hours: removing it ends its sessions",
+        );
         return Ok(());
     }
     total.failures.iter().for_each(|it| note(it));
