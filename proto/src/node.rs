@@ -788,6 +788,48 @@ pub struct LostQueueResponse {
     #[prost(bytes = "bytes", optional, tag = "1")]
     pub record: ::core::option::Option<::prost::bytes::Bytes>,
 }
+/// Asks the metadata leader for the result of its last fetch of an issuer's keys.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IssuerKeysRequest {
+    #[prost(string, tag = "1")]
+    pub issuer: ::prost::alloc::string::String,
+    /// a token has an unknown key id: fetch first, unless that is rate-limited
+    #[prost(bool, tag = "2")]
+    pub refresh: bool,
+    /// of the sender's record of the issuer
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IssuerKeysResponse {
+    /// false: the node is not the leader, or lacks that revision
+    #[prost(bool, tag = "1")]
+    pub is_ready: bool,
+    /// a log index at which the metadata has the fetched keys
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    /// the last success, since the epoch
+    #[prost(uint64, optional, tag = "3")]
+    pub fetched_at_ms: ::core::option::Option<u64>,
+    #[prost(string, optional, tag = "4")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// the fetch did not finish in time
+    #[prost(bool, tag = "5")]
+    pub is_pending: bool,
+    /// how long refreshes remain rate-limited
+    #[prost(uint64, tag = "6")]
+    pub next_refresh_ms: u64,
+}
+/// Asks a node for the issuer URL of its Kubernetes cluster. A router has no service account.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OwnIssuerRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OwnIssuerResponse {
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "2")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+}
 /// What a node's catalogue copy has beyond a revision, for the report of a recovery.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NewerRecordsRequest {
@@ -1502,6 +1544,54 @@ pub mod node_client {
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "LostQueue"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn issuer_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::IssuerKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::IssuerKeysResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/IssuerKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "IssuerKeys"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn own_issuer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::OwnIssuerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OwnIssuerResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/OwnIssuer",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "OwnIssuer"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn newer_records(
             &mut self,
             request: impl tonic::IntoRequest<super::NewerRecordsRequest>,
@@ -1742,6 +1832,20 @@ pub mod node_server {
             request: tonic::Request<super::LostQueueRequest>,
         ) -> std::result::Result<
             tonic::Response<super::LostQueueResponse>,
+            tonic::Status,
+        >;
+        async fn issuer_keys(
+            &self,
+            request: tonic::Request<super::IssuerKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::IssuerKeysResponse>,
+            tonic::Status,
+        >;
+        async fn own_issuer(
+            &self,
+            request: tonic::Request<super::OwnIssuerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::OwnIssuerResponse>,
             tonic::Status,
         >;
         async fn newer_records(
@@ -2328,6 +2432,92 @@ pub mod node_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LostQueueSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/IssuerKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct IssuerKeysSvc<T: Node>(pub Arc<T>);
+                    impl<T: Node> tonic::server::UnaryService<super::IssuerKeysRequest>
+                    for IssuerKeysSvc<T> {
+                        type Response = super::IssuerKeysResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::IssuerKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::issuer_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = IssuerKeysSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/OwnIssuer" => {
+                    #[allow(non_camel_case_types)]
+                    struct OwnIssuerSvc<T: Node>(pub Arc<T>);
+                    impl<T: Node> tonic::server::UnaryService<super::OwnIssuerRequest>
+                    for OwnIssuerSvc<T> {
+                        type Response = super::OwnIssuerResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::OwnIssuerRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::own_issuer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = OwnIssuerSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -22,6 +22,7 @@ mod formats;
 mod founding;
 mod health;
 mod ids;
+mod issuers;
 mod journal;
 mod limits;
 mod metadata;
@@ -69,6 +70,8 @@ pub use founding::{
 pub use health::{Condition, ConditionKind, Conditions};
 pub use hikyaku_raft::when_woken;
 pub use ids::{draw_uuid, draw_uuids};
+pub use issuers::fetcher::IssuerClient;
+pub use issuers::requests::{IssuerStatus, IssuerUnavailable};
 pub use journal::restore::{JournalSource, RestoredEntry};
 pub use journal::{
     InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,

@@ -7,6 +7,7 @@
 use crate::blocking::blocking;
 use crate::config::Config;
 use crate::credentials::access_keys::AccessFiles;
+use crate::credentials::issuers::HttpIssuers;
 use crate::credentials::reload::Reloader;
 use crate::credentials::sealing_keys::SealingFile;
 use crate::credentials::tls::Certificate;
@@ -287,6 +288,7 @@ async fn run_storage(
     }
     let node = started?;
     founding.set_node(&node);
+    node.start_issuer_fetcher(Arc::new(HttpIssuers::from_environment()));
     let metering = Metering::start(Arc::clone(&node));
     clients.set_node(&node);
     operators.set_node(&node);

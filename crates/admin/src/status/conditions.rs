@@ -42,6 +42,7 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
         | Kind::OrphanedMessages
         | Kind::PolicyMistake
         | Kind::CertificateMismatch
+        | Kind::IssuerUnreachable
         | Kind::KeyMissing
         | Kind::KeyServiceUnreachable
         | Kind::MemoryExhausted => false,

@@ -9,6 +9,7 @@ mod event_sources;
 mod finalize;
 mod identities;
 pub mod inspection;
+mod issuer_keys;
 pub mod key_check;
 pub mod messages;
 pub mod operating;

@@ -31,11 +31,13 @@ pub enum ConditionKind {
     PolicyMistake,
     /// This process rejects the certificate of a node, or the reverse.
     CertificateMismatch,
+    /// The metadata leader cannot fetch the keys of an issuer.
+    IssuerUnreachable,
 }
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
@@ -50,6 +52,7 @@ impl ConditionKind {
         Self::KeyServiceUnreachable,
         Self::PolicyMistake,
         Self::CertificateMismatch,
+        Self::IssuerUnreachable,
     ];
 
     /// The stable name in logs, metrics, JSON and messages between nodes.
@@ -69,6 +72,7 @@ impl ConditionKind {
             Self::KeyServiceUnreachable => "key_service_unreachable",
             Self::PolicyMistake => "policy_mistake",
             Self::CertificateMismatch => "certificate_mismatch",
+            Self::IssuerUnreachable => "issuer_unreachable",
         }
     }
 
@@ -112,6 +116,9 @@ impl ConditionKind {
             Self::KeyServiceUnreachable => {
                 "check that Vault or OpenBao is running and unsealed, and that the token is valid"
             }
+            Self::IssuerUnreachable => {
+                "see the error in `hikyaku issuer show`; until it is fixed, tokens signed with new keys are rejected"
+            }
             Self::PolicyMistake => {
                 "correct the policy file and send SIGHUP; until then, it may allow more than intended"
             }
@@ -136,6 +143,7 @@ impl ConditionKind {
             | Self::JoinStalled
             | Self::PolicyMistake
             | Self::CertificateMismatch
+            | Self::IssuerUnreachable
             | Self::KeyMissing
             | Self::KeyServiceUnreachable => false,
         }

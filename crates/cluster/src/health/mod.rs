@@ -8,4 +8,5 @@ mod registry;
 
 pub use kind::ConditionKind;
 pub(crate) use registry::REPORT_LIFETIME;
+pub(crate) use registry::printable;
 pub use registry::{Condition, Conditions};

@@ -119,7 +119,7 @@ impl Conditions {
 }
 
 /// One bounded line that is safe to print on a terminal.
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.char_indices()
         .take_while(|(at, it)| at + it.len_utf8() <= TEXT_BYTES_MAX)
         .map(|(_, it)| if it.is_control() { ' ' } else { it })

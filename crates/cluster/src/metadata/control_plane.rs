@@ -163,6 +163,11 @@ impl ControlPlane {
         self.notifier.notify();
     }
 
+    /// Follows whether this node leads the metadata.
+    pub(crate) fn watch_serving(&self) -> watch::Receiver<bool> {
+        self.serving.subscribe()
+    }
+
     /// Log time of the metadata as this node knows it, in milliseconds.
     pub fn now_ms(&self) -> Option<u64> {
         self.route.now_ms()

@@ -33,6 +33,7 @@ use tokio::task::JoinSet;
 
 use crate::audit::buffer::AuditBuffer;
 use crate::health::Conditions;
+use crate::issuers::requests::Issuers;
 use crate::limits::body_memory::BodyMemory;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
@@ -67,6 +68,7 @@ pub struct Node {
     dissemination: Arc<Dissemination>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
+    issuers: Issuers,
     key_use: Arc<KeyUse>,
     memory: MemoryBudget,
     refusals: Arc<Refusals>,
@@ -148,6 +150,11 @@ impl Node {
     /// What this node tells the others, and hears from them.
     pub(crate) fn dissemination(&self) -> &Dissemination {
         &self.dissemination
+    }
+
+    /// Fetches the keys of issuers, here or through the metadata leader.
+    pub(crate) fn issuers(&self) -> &Issuers {
+        &self.issuers
     }
 
     /// The bytes that tenants have stored.

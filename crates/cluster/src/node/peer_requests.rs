@@ -16,6 +16,7 @@ use crate::consumer::Consumer;
 use crate::formats::older_peers::{
     can_read, downgrade_delivery, reject_join, reject_option_tags, router_supports_queue,
 };
+use crate::issuers::fetcher::Fetcher;
 use crate::limits::body_memory::BodyPermit;
 use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::cluster_view::ClusterView;
@@ -50,6 +51,8 @@ pub struct PeerRequestHandler {
     pub dissemination: Arc<Dissemination>,
     /// Takes the other nodes' demand for the limits of tenants.
     pub demand: Arc<DemandReports>,
+    /// Fetches the keys of issuers.
+    pub issuers: Arc<Fetcher>,
 }
 
 impl PeerRequestHandler {
@@ -407,6 +410,17 @@ impl NodeCalls for PeerRequestHandler {
 
     fn inventory(&self, request: wire::InventoryRequest) -> BoxFuture<'_, wire::InventoryResponse> {
         Box::pin(self.view.inventory_here(request))
+    }
+
+    fn issuer_keys(
+        &self,
+        request: wire::IssuerKeysRequest,
+    ) -> BoxFuture<'_, wire::IssuerKeysResponse> {
+        Box::pin(self.issuers.respond(request))
+    }
+
+    fn own_issuer(&self, _: wire::OwnIssuerRequest) -> BoxFuture<'_, wire::OwnIssuerResponse> {
+        Box::pin(self.issuers.own_issuer())
     }
 
     fn lost_queue(

@@ -28,6 +28,8 @@ use super::zone_monitor::monitor_zones;
 use crate::audit::writer::write_audit_log;
 use crate::encryption::data_keys::DataKeys;
 use crate::encryption::monitor::monitor_keys;
+use crate::issuers::fetcher::{Fetcher, IssuerClient};
+use crate::issuers::requests::Issuers;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::rejections::LimitRejections;
 use crate::limits::tenants::reports::DemandReports;
@@ -141,6 +143,7 @@ impl Node {
             refusal: watch::Sender::new(None),
             catching_up: watch::Sender::new(None),
             demand: Arc::new(DemandReports::new(Arc::clone(&view))),
+            issuers: Issuers::new(Fetcher::new(Arc::clone(&view))),
             limit_rejections: LimitRejections::default(),
             view,
             dissemination,
@@ -188,6 +191,15 @@ impl Node {
         }
     }
 
+    /// Starts to fetch the keys of issuers whenever this node leads the metadata. Only the first call has an effect.
+    pub fn start_issuer_fetcher(&self, client: Arc<dyn IssuerClient>) {
+        let fetcher = Arc::clone(&self.issuers.fetcher);
+        if fetcher.set_client(client) {
+            let mut tasks = self.tasks.lock().expect("no panic under this lock");
+            tasks.spawn(until(self.stop.subscribe(), fetcher.run()));
+        }
+    }
+
     /// Opens the replicas of a storage node, and spawns the tasks that maintain and monitor them.
     async fn start_replicas(
         &self,
@@ -212,6 +224,7 @@ impl Node {
             open: tokio::sync::Mutex::default(),
         });
         raft.answer(Arc::new(PeerRequestHandler {
+            issuers: Arc::clone(&self.issuers.fetcher),
             demand: Arc::clone(&self.demand),
             view: Arc::clone(view),
             dissemination: Arc::clone(dissemination),

@@ -14,6 +14,7 @@ mod formats;
 mod full_disks;
 mod health;
 mod held_polls;
+mod issuer_keys;
 mod journals;
 mod keyed_timers;
 mod large_batches;

@@ -128,6 +128,8 @@ impl Metrics {
                 u8::from(node.catalogue().activation().is_some());
             counter hikyaku_encryption_key_errors_total[reason]
                 "Failed attempts of this node or router to wrap or unwrap a data key, by reason." => node.key_errors();
+            counter hikyaku_issuer_key_fetches_total[result]
+                "Fetches of issuers' keys by this node as metadata leader, by result: ok or failed." => node.issuer_key_fetches();
             gauge hikyaku_queues "Queues in the cluster." => node.catalogue().queue_count();
             gauge hikyaku_state_bytes "Memory used by queue state on this node." => node.state_bytes();
             gauge hikyaku_body_memory_bytes "Memory used by message bodies of requests and responses in progress." =>

@@ -123,6 +123,12 @@ node_requests! {
     /// Looks up a queue that the metadata lost in this node's catalogue copy.
     lost_queue(LostQueueRequest) -> LostQueueResponse;
 
+    /// Reports on the keys of an issuer, and fetches them on request; this node should lead the metadata.
+    issuer_keys(IssuerKeysRequest) -> IssuerKeysResponse;
+
+    /// Discovers the issuer URL of the Kubernetes cluster in which this node runs.
+    own_issuer(OwnIssuerRequest) -> OwnIssuerResponse;
+
     /// Names the records of this node's catalogue copy that are newer than a revision.
     newer_records(NewerRecordsRequest) -> NewerRecordsResponse, large;
 

@@ -178,6 +178,12 @@ impl NodeCalls for NoCalls {
     fn lost_queue(&self, _: wire::LostQueueRequest) -> BoxFuture<'_, wire::LostQueueResponse> {
         Box::pin(async { wire::LostQueueResponse::default() })
     }
+    fn issuer_keys(&self, _: wire::IssuerKeysRequest) -> BoxFuture<'_, wire::IssuerKeysResponse> {
+        Box::pin(async { wire::IssuerKeysResponse::default() })
+    }
+    fn own_issuer(&self, _: wire::OwnIssuerRequest) -> BoxFuture<'_, wire::OwnIssuerResponse> {
+        Box::pin(async { wire::OwnIssuerResponse::default() })
+    }
     fn newer_records(
         &self,
         _: wire::NewerRecordsRequest,
