@@ -430,6 +430,21 @@ tests:
           - exp_labels: {severity: warning, namespace: n, release: q}
             exp_annotations: {summary: q has had an unfinished restore for an hour}
 
+  - name: an issuer is down across a failover, and that of another release only briefly
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_condition{namespace="n", release="q", pod="q-0", kind="issuer_unreachable"}', values: 1x4 0x25}
+      - {series: 'hikyaku_condition{namespace="n", release="q", pod="q-1", kind="issuer_unreachable"}', values: 0x5 1x9 0x14}
+      - {series: 'hikyaku_condition{namespace="n", release="r", pod="r-0", kind="issuer_unreachable"}', values: 0x8 1x4 0x16}
+    alert_rule_test:
+      - alertname: HikyakuIssuerUnreachable
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q}
+            exp_annotations: {summary: q cannot fetch the keys of an issuer}
+      - {alertname: HikyakuCondition, eval_time: 12m, exp_alerts: []}
+      - {alertname: HikyakuIssuerUnreachable, eval_time: 20m, exp_alerts: []}
+
   - name: two pods cannot reach the key service, and one briefly lacks a key
     interval: 1m
     input_series:

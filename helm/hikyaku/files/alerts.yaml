@@ -55,7 +55,7 @@ groups:
       # While a node is down, all others report peer_unreachable; the alerts above name the cause.
       - alert: HikyakuCondition
         expr: |
-          hikyaku_condition{kind!~"peer_unreachable|key_missing|key_service_unreachable"} == 1
+          hikyaku_condition{kind!~"peer_unreachable|issuer_unreachable|key_missing|key_service_unreachable"} == 1
           or (hikyaku_condition{kind="peer_unreachable"} == 1
             unless on (namespace, release)
               sum by (namespace, release) (hikyaku_ready{component="node"}) < max by (namespace, release) (hikyaku_nodes))
@@ -69,6 +69,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.release }} cannot unwrap or create encryption keys: {{ $labels.kind }}"
+      # The condition moves with the metadata leader, and is absent until the new one has failed too.
+      - alert: HikyakuIssuerUnreachable
+        expr: max by (namespace, release) (max_over_time(hikyaku_condition{kind="issuer_unreachable"}[2m])) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.release }} cannot fetch the keys of an issuer"
       - alert: HikyakuPartitionWithoutLeader
         expr: max by (namespace, release, partition) (hikyaku_raft_leader) == 0
         for: 1m
