@@ -6,6 +6,9 @@ use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditRule, AuditTrail, 
 
 use crate::context::RequestContext;
 
+/// The kind of actor that is named by the subject of its token.
+pub(crate) const WEB_IDENTITY: &str = "web_identity";
+
 /// The trail of a running request. It is dropped unfinished when the client disconnects.
 pub(crate) struct Running<'a> {
     pub(crate) node: &'a Node,
@@ -50,7 +53,14 @@ pub(crate) fn trail<A, G>(call: &RequestContext<'_, A, G>, action: &str) -> Audi
         tenant: (!is_anonymous).then(|| call.tenant.id.to_string()),
         source: (!call.source.client_unknown).then_some(call.source.address),
     };
-    AuditTrail::new(call.node, AuditRecord::new(actor, action))
+    let mut record = AuditRecord::new(actor, action);
+    if let Some(session) = &call.tenant.session {
+        record.actor.kind = WEB_IDENTITY.to_owned();
+        record.actor.name = Some(session.subject.clone());
+        record.actor.role = Some(session.role.name.clone());
+        record.set_detail("session", &session.name);
+    }
+    AuditTrail::new(call.node, record)
 }
 
 /// Adds a detail of several items, unless there are none.

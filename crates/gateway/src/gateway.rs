@@ -220,6 +220,7 @@ impl Gateway {
         let sources = self.sources.read().expect("no panic under this lock");
         let mut page = self.metrics.page(node, is_ready, connections);
         self.limiter.write_metrics(&mut page);
+        self.metrics.exchanges.write(&mut page);
         write_webhooks(&mut page, &self.topics);
         write_events(&mut page, &self.topics);
         for source in sources.iter() {

@@ -1,6 +1,6 @@
 //! The request pipeline, which is the same for every service.
 //!
-//! 1. **Authenticate.** The body is read only if the head has valid credentials.
+//! 1. **Authenticate.** The body is read only if the head has valid credentials, or may be that of a token exchange.
 //! 2. **Limit** the tenant's request rate. This follows authentication, so that no client can use up another tenant's
 //!    rate, and precedes parsing, so that malformed requests count too. Cluster-wide rate limits are charged to
 //!    the resource's owner after authorisation, and actions check the quotas: see [`crate::limits`].
@@ -12,6 +12,7 @@
 //!
 //! The first stage that fails determines the error, so clients can observe this order.
 
+mod authentication;
 mod scheduling;
 
 use std::borrow::Cow;
@@ -19,7 +20,6 @@ use std::future::Future;
 use std::pin::pin;
 use std::sync::Mutex;
 
-use bytes::Bytes;
 use hikyaku_aws::action::{ActionTable, ApiAction};
 use hikyaku_aws::arn::Regions;
 use hikyaku_aws::error::{AwsError, CommonCode};
@@ -27,7 +27,7 @@ use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::rest::RestRequest;
 use hikyaku_aws::protocol::{self, Input, Protocol, Reply, ServiceError};
-use hikyaku_cluster::{BYTES_PER_COST, BodyPermit, Entropy, Node, SystemEntropy, Turn, draw_uuid};
+use hikyaku_cluster::{BYTES_PER_COST, Entropy, Node, SystemEntropy, Turn, draw_uuid};
 use hikyaku_delivery::cpu_bound;
 use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
 use http::request::Parts;
@@ -41,18 +41,16 @@ use crate::context::RequestContext;
 use crate::gateway::{Gateway, NO_HOST};
 use crate::http::action_output::ActionOutput;
 use crate::http::client::Client;
-use crate::http::connection::{BodyError, RequestBody, Response};
-use crate::http::cors;
-use crate::http::link::is_link;
+use crate::http::connection::{RequestBody, Response};
 use crate::http::responses::{response_of, success};
 use crate::http::route::Route;
 use crate::http::unsupported::{self, UnsupportedApi};
 use crate::limits::connections::CountedConnection;
-use crate::limits::tenant_limits::{admit_connection, admit_request, charge_failure};
+use crate::limits::tenant_limits::{admit_request, charge_failure};
 use crate::metering::{PendingCharges, Tally};
 use crate::metrics::{SUCCESS, UNKNOWN_ACTION};
 use crate::service::Service;
-use crate::services::{ActionId, AsyncVisitor, SIGNING_NAMES, ServiceId, Visitor};
+use crate::services::{ActionId, AsyncVisitor, ServiceId, Visitor};
 use crate::trace;
 
 /// One HTTP request on its way through the pipeline.
@@ -167,18 +165,18 @@ impl Pipeline<'_> {
     /// Rejects an `X-Amz-Target` that no service has. Authentication and the rate limit still come first.
     pub(crate) async fn reject_target(&self, name: &str, body: RequestBody) -> Response {
         let begun = Instant::now();
-        let authenticated = self.authenticate(body).await;
+        let service = ServiceId::of_target(name);
+        let mut target = Target {
+            protocol: service.json_protocol(),
+            service,
+            action: None,
+        };
+        let authenticated = self.authenticate(&mut target, body).await;
         let error =
             match authenticated.and_then(|(caller, ..)| self.limit(&caller).map(|()| caller)) {
                 Ok(caller) => self.charge_failure(&caller, unknown_target(name)),
                 Err(error) => error,
             };
-        let service = ServiceId::of_target(name);
-        let target = Target {
-            protocol: service.json_protocol(),
-            service,
-            action: None,
-        };
         let outcome = self.reject(target, error);
         self.meter(&outcome, begun);
         outcome.response
@@ -209,8 +207,8 @@ impl Pipeline<'_> {
         target: &mut Target,
         body: RequestBody,
     ) -> Result<Outcome, AwsError> {
-        let (caller, body, _memory) = self.authenticate(body).await?;
-        if target.action.is_none() {
+        let (caller, body, _memory) = self.authenticate(target, body).await?;
+        if target.action.is_none() && !caller.is_exchange() {
             // Until the form is parsed, errors are those of the service that the request is signed for.
             target.service = ServiceId::signed_as(caller.signed_service());
         }
@@ -258,53 +256,10 @@ impl Pipeline<'_> {
         Ok(target.service.visit_async(serve).await)
     }
 
-    /// Verifies the signature. Returns the caller, the body, and the memory that is reserved for the body.
-    async fn authenticate(
-        &self,
-        body: RequestBody,
-    ) -> Result<(Caller, Bytes, BodyPermit), AwsError> {
-        let (gateway, outer_host) = (self.gateway, self.client.outer_host);
-        let check_head = || {
-            let node = gateway.node.get().map(|node| &**node);
-            gateway
-                .access()
-                .check_head(self.head, outer_host, SIGNING_NAMES, node)
-        };
-        // Stored access keys are unknown during startup. Other requests wait after their body is read, when no read timeout runs.
-        if !gateway.startup_gate.is_open()
-            && check_head().is_err_and(|it| it.code == CommonCode::ServiceUnavailable)
-        {
-            gateway.startup_gate.wait().await?;
-        }
-        let checked = check_head()?;
-        let (origins, headers) = (&gateway.config.cors_origins, &self.head.headers);
-        let is_signed = checked.is_signed() || cors::has_signature_header(headers);
-        if !is_signed
-            && !is_link(self.head)
-            && cors::is_from_foreign_page(origins, headers, outer_host)
-        {
-            return Err(cross_site_request());
-        }
-        let holder = self.holder_of(&checked);
-        let memory = gateway.limiter.reserve_body(holder, body.most_bytes())?;
-        let phase = body.phase();
-        let body = body.read().await.map_err(body_error)?;
-        let memory = gateway.limiter.shrink_body(memory, body.len());
-        let caller = if body.len() < BYTES_PER_COST {
-            checked.verify(&body)?
-        } else {
-            phase.release_pre_auth_memory();
-            self.verify_in_turn(checked, holder, &body).await?
-        };
-        if caller.is_known() {
-            phase.authenticated();
-            let node = gateway.node.get().map(|node| &**node);
-            admit_connection(node, self.connection, caller.tenant().id)?;
-        }
-        Ok((caller, body, memory))
-    }
-
     fn limit(&self, caller: &Caller) -> Result<(), AwsError> {
+        if caller.is_exchange() {
+            return Ok(());
+        }
         self.gateway.limiter.admit_request(caller.tenant().id)
     }
 
@@ -323,7 +278,7 @@ impl Pipeline<'_> {
             Ok(action) => action,
             Err(error) => return self.reject(target, self.charge_failure(request.caller, error)),
         };
-        target.action = S::LABELS_ACTIONS.then(|| ActionId {
+        target.action = Some(ActionId {
             service: target.service,
             index: action.index(),
         });
@@ -528,21 +483,4 @@ impl Pipeline<'_> {
 pub(crate) fn unknown_target(target: &str) -> AwsError {
     let message = format!("The target {target} is not supported by this endpoint.");
     AwsError::new(CommonCode::UnknownOperation, message)
-}
-
-fn cross_site_request() -> AwsError {
-    let message =
-        "Unsigned cross-site requests are rejected. Add the origin of the page to cors_origins.";
-    AwsError::new(CommonCode::AccessDenied, message)
-}
-
-fn body_error(error: BodyError) -> AwsError {
-    match error {
-        BodyError::TooLong { limit_bytes } => AwsError::request_too_large(limit_bytes),
-        BodyError::OutOfPreAuthMemory => AwsError::throttled(),
-        // The connection is closed, so no client reads this response.
-        BodyError::Broken => {
-            AwsError::new(CommonCode::Serialization, "the request body is incomplete")
-        }
-    }
 }

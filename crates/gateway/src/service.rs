@@ -27,9 +27,6 @@ pub(crate) trait Service: Sized + 'static {
     /// Its errors, including the common ones under its own names.
     type Error: ServiceError + Send;
 
-    /// Whether metrics, logs and spans name its actions. Otherwise they label them `unknown`.
-    const LABELS_ACTIONS: bool = true;
-
     /// The name of an action in metrics and usage. No two services may share one.
     fn label(action: Self::Action) -> &'static str {
         action.name()

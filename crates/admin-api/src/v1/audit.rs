@@ -56,10 +56,11 @@ pub struct AuditRecord {
 /// The caller of an audited request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct AuditActor {
-    /// `token` for a named token, `admin_token` for the token of the node's configuration, `access_key`, or `anonymous`.
+    /// `token` for a named token, `admin_token` for the token of the node's configuration, `access_key`,
+    /// `web_identity`, or `anonymous`.
     pub kind: String,
-    /// The token's name or the access key id.
+    /// The token's name, the access key id, or the subject of a web identity.
     pub name: Option<String>,
-    /// The token's role.
+    /// The token's role, or the IAM role.
     pub role: Option<String>,
 }

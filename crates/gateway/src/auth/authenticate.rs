@@ -4,8 +4,8 @@
 //! scope and access key, so that no body is read for a client without a key. [`CheckedHead::verify`] also needs
 //! the body, and gives the [`Caller`].
 //!
-//! Access keys are in this node's configuration or in the metadata. With neither may a tenant that is suspended in
-//! the metadata make requests.
+//! Access keys are in this node's configuration, in the metadata, or in a session token. With none may a tenant that is
+//! suspended in the metadata make requests.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,11 +16,14 @@ use hikyaku_aws::sigv4::key::AccessKey;
 use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_aws::sigv4::{BoundClaim, Claim, Policy, RequestHead, unverified_region};
 use hikyaku_cluster::{Clock, Node};
+use hikyaku_identity::SESSION_KEY_PREFIX;
 use hikyaku_metadata::{AccessKeyState, RecordKeyUse, SealingKeys, TenantId, TenantState};
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 
+use crate::auth::key_holder::{KeyError, KeyHolder};
 use crate::auth::key_users::KeyUsers;
+use crate::auth::sessions::Sessions;
 use crate::auth::tenant::Tenant;
 use crate::http::link::is_link;
 
@@ -39,35 +42,13 @@ struct Keys {
     /// Opens the secrets of the access keys in the metadata; without it this node accepts none of them.
     sealing: Option<SealingKeys>,
     users: KeyUsers,
+    sessions: Sessions,
     region: Option<String>,
     clock: Arc<dyn Clock>,
     /// Whether requests without a signature are accepted, for queues whose policy allows them.
     anonymous: bool,
     /// Descriptions of the mistakes in the policies of configured users.
     policy_mistakes: Vec<String>,
-}
-
-/// An access key and its tenant.
-#[derive(Clone)]
-struct KeyHolder {
-    key: Arc<AccessKey>,
-    tenant: Arc<Tenant>,
-    /// Whether it is a stored key whose last use is due to be recorded.
-    is_use_due: bool,
-}
-
-/// Why an access key is not accepted.
-enum KeyError {
-    /// The key is refused, for this reason.
-    Refused(Refusal),
-    /// This node cannot check the key; another node may be able to.
-    Unknown,
-}
-
-impl From<Refusal> for KeyError {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
-    }
 }
 
 impl Access {
@@ -106,6 +87,7 @@ impl Access {
             holders,
             sealing: None,
             users: KeyUsers::default(),
+            sessions: Sessions::default(),
             region,
             clock,
             anonymous: false,
@@ -168,7 +150,20 @@ impl Access {
     /// Whether ARNs in responses have the region that the request is signed for. With access keys they have the
     /// configured one: policies compare it, so a client that could choose it could evade a Deny.
     pub(crate) fn uses_signed_region(&self) -> bool {
+        self.accepts_anyone()
+    }
+
+    /// Whether any credentials are accepted.
+    pub(crate) fn accepts_anyone(&self) -> bool {
         matches!(self.0, Kind::Anyone(_))
+    }
+
+    /// The keys that seal sessions.
+    pub(crate) fn sealing_keys(&self) -> Option<&SealingKeys> {
+        match &self.0 {
+            Kind::Anyone(_) => None,
+            Kind::Keys(keys) => keys.sealing.as_ref(),
+        }
     }
 
     /// Whether a tenant has a user of this name. Where any credentials are accepted, it has every user.
@@ -190,21 +185,10 @@ impl Access {
         outer_host: Option<&str>,
         services: &[&str],
         node: Option<&Node>,
-    ) -> Result<CheckedHead, AwsError> {
+    ) -> Result<CheckedHead, KeyError> {
         match &self.0 {
-            Kind::Anyone(tenant) => Ok(CheckedHead {
-                tenant: Arc::clone(tenant),
-                is_use_due: false,
-                claim: None,
-                outer_claim: None,
-            }),
-            Kind::Keys(keys) => {
-                let admitted = keys.check_head(request, outer_host, services, node);
-                admitted.map_err(|none| match none {
-                    KeyError::Refused(refusal) => refused(&refusal),
-                    KeyError::Unknown => AwsError::service_unavailable(),
-                })
-            }
+            Kind::Anyone(tenant) => Ok(CheckedHead::unsigned(Arc::clone(tenant))),
+            Kind::Keys(keys) => keys.check_head(request, outer_host, services, node),
         }
     }
 }
@@ -226,16 +210,11 @@ impl Keys {
             Err(refusal)
                 if is_link(request) || (self.anonymous && refusal == Refusal::NoCredentials) =>
             {
-                return Ok(CheckedHead {
-                    tenant: Arc::new(Tenant::none()),
-                    is_use_due: false,
-                    claim: None,
-                    outer_claim: None,
-                });
+                return Ok(CheckedHead::unsigned(Arc::new(Tenant::none())));
             }
             claim => claim?,
         };
-        let holder = self.holder(claim.access_key_id(), node)?;
+        let holder = self.holder(&claim, node)?;
         let claim = claim.bind(Arc::clone(&holder.key))?;
         let mut outer_claim = None;
         if let Some(outer) = outer_host {
@@ -248,6 +227,7 @@ impl Keys {
         Ok(CheckedHead {
             tenant: holder.tenant,
             is_use_due: holder.is_use_due,
+            is_exchange: false,
             claim: Some(claim),
             outer_claim,
         })
@@ -273,7 +253,8 @@ impl Keys {
         Claim::read(&head, &policy)
     }
 
-    fn holder(&self, id: &str, node: Option<&Node>) -> Result<KeyHolder, KeyError> {
+    fn holder(&self, claim: &Claim, node: Option<&Node>) -> Result<KeyHolder, KeyError> {
+        let id = claim.access_key_id();
         match self.holders.get(id) {
             Some(holder) => {
                 let tenant = node.and_then(|node| node.catalogue().tenant(holder.tenant.id));
@@ -282,6 +263,15 @@ impl Keys {
                 } else {
                     Err(Refusal::InactiveAccessKey.into())
                 }
+            }
+            None if id.starts_with(SESSION_KEY_PREFIX)
+                && let (Some(token), Some(sealing)) = (claim.session_token(), &self.sealing) =>
+            {
+                let node = node
+                    .filter(|node| node.knows_access_keys())
+                    .ok_or(KeyError::Unknown)?;
+                let now_s = self.clock.wall_ms() / 1000;
+                self.sessions.holder(id, token, sealing, node, now_s)
             }
             None => self.metadata_holder(id, node),
         }
@@ -338,6 +328,7 @@ impl Keys {
 pub(crate) struct CheckedHead {
     tenant: Arc<Tenant>,
     is_use_due: bool,
+    is_exchange: bool,
     /// The signature that is still to be verified; `None` where none is needed.
     claim: Option<BoundClaim<Arc<AccessKey>>>,
     /// The same signature for the host that the client asked a proxy for, if the request has another.
@@ -345,6 +336,21 @@ pub(crate) struct CheckedHead {
 }
 
 impl CheckedHead {
+    fn unsigned(tenant: Arc<Tenant>) -> Self {
+        Self {
+            tenant,
+            is_use_due: false,
+            is_exchange: false,
+            claim: None,
+            outer_claim: None,
+        }
+    }
+
+    /// Whether the request is from no tenant.
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.tenant.id == TenantId::NONE
+    }
+
     /// The tenant that the request claims to be from.
     pub(crate) fn claimed_tenant(&self) -> TenantId {
         self.tenant.id
@@ -378,6 +384,19 @@ impl CheckedHead {
 pub(crate) struct Caller(CheckedHead);
 
 impl Caller {
+    /// The anonymous caller of a token exchange.
+    pub(crate) fn of_exchange() -> Self {
+        Self(CheckedHead {
+            is_exchange: true,
+            ..CheckedHead::unsigned(Arc::new(Tenant::none()))
+        })
+    }
+
+    /// Whether the request has passed the queue of exchanges, which replaces the limits of other anonymous requests.
+    pub(crate) fn is_exchange(&self) -> bool {
+        self.0.is_exchange
+    }
+
     /// Whether the request was signed, or any credentials are accepted.
     pub(crate) fn is_known(&self) -> bool {
         !self.0.tenant.principal.is_anonymous()
@@ -419,14 +438,10 @@ impl Caller {
     /// Rejects a request that is signed for another service.
     pub(crate) fn check_scope(&self, service: &str) -> Result<(), AwsError> {
         match &self.0.claim {
-            Some(claim) if claim.service() != service => Err(refused(&Refusal::ScopeService)),
+            Some(claim) if claim.service() != service => {
+                Err(KeyError::from(Refusal::ScopeService).into())
+            }
             Some(_) | None => Ok(()),
         }
     }
-}
-
-/// The answer to a refused request. It names parts of the request, and no secrets.
-fn refused(refusal: &Refusal) -> AwsError {
-    tracing::debug!(%refusal, "authentication failed");
-    refusal.to_error()
 }

@@ -2,6 +2,8 @@
 
 pub(crate) mod authenticate;
 pub(crate) mod authorise;
+pub(crate) mod key_holder;
 mod key_users;
+pub(crate) mod sessions;
 pub(crate) mod targets;
 pub(crate) mod tenant;

@@ -1,20 +1,25 @@
 //! The tenant of a request, and its root or user that makes it.
 
+use std::sync::Arc;
+
 use hikyaku_aws::arn::AccountId;
 use hikyaku_aws::policy::{IdentityPolicy, Principal};
+use hikyaku_identity::Session;
 use hikyaku_metadata::TenantId;
 
 /// The tenant of a request.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Tenant {
     /// Its id in the metadata.
     pub(crate) id: TenantId,
     /// Its account, as in URLs and ARNs.
     pub(crate) account: AccountId,
-    /// The tenant's root or one of its users.
+    /// The tenant's root, one of its users, or a session of one of its roles.
     pub(crate) principal: Principal,
-    /// The user's policy; a root has none.
+    /// The user's or role's policy; a root has none.
     pub(crate) policy: Option<IdentityPolicy>,
+    /// The session, if the principal is one.
+    pub(crate) session: Option<Arc<Session>>,
 }
 
 impl Tenant {
@@ -26,6 +31,7 @@ impl Tenant {
             account: principal.account().clone(),
             principal,
             policy: None,
+            session: None,
         }
     }
 
@@ -38,6 +44,7 @@ impl Tenant {
             principal: Principal::root(account.clone()),
             account,
             policy: None,
+            session: None,
         }
     }
 }

@@ -56,6 +56,12 @@ impl RequestBody {
             .map_or(self.limit_bytes, |bytes| bytes.min(self.limit_bytes))
     }
 
+    /// Lowers the limit on its length.
+    pub(crate) fn limited_to(mut self, bytes: usize) -> Self {
+        self.limit_bytes = self.limit_bytes.min(bytes);
+        self
+    }
+
     /// The phase of the connection.
     pub(crate) fn phase(&self) -> Phase {
         self.phase.clone()

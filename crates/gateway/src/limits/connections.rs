@@ -64,7 +64,7 @@ struct Connection {
 
 /// An IPv4 address, or an IPv6 network, that counts as one client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct ClientAddress(IpAddr);
+pub(super) struct ClientAddress(IpAddr);
 
 /// The limit that a connection would exceed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -335,7 +335,7 @@ impl Drop for CountedConnection {
 }
 
 impl ClientAddress {
-    fn of(address: IpAddr) -> Self {
+    pub(super) fn of(address: IpAddr) -> Self {
         match address.to_canonical() {
             IpAddr::V6(address) => {
                 let network = address.to_bits() & (u128::MAX << (128 - IPV6_NETWORK_BITS));

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | [`connections`] | on accept | another connection is evicted, or this one is closed |
 //! | [`pre_auth_memory`] | while an unauthenticated request is read | the connection is closed |
+//! | [`exchanges`] | before a token exchange is parsed, instead of those below | the request waits |
 //! | memory for bodies | before the body is read | throttling error |
 //! | [`FairQueue`] | before a large body is hashed, or before parsing | the request waits |
 //! | [`request_rates`] | after authentication, before parsing | throttling error |
@@ -11,6 +12,7 @@
 //! | [`quotas`] | by the action, once its values are validated | the service's quota error |
 
 pub(crate) mod connections;
+mod exchanges;
 pub(crate) mod pacing;
 pub(crate) mod pre_auth_memory;
 pub(crate) mod quotas;
@@ -26,6 +28,7 @@ use hikyaku_prometheus::write_metrics;
 use tokio::time::Instant;
 
 use self::connections::ConnectionLimits;
+use self::exchanges::ExchangeQueue;
 use self::pre_auth_memory::PreAuthMemory;
 use self::request_rates::{RequestRates, TooManyRequests};
 use crate::config::GatewayLimits;
@@ -38,6 +41,7 @@ pub(crate) struct Limiter {
     /// Memory for the bodies of requests and responses in progress.
     pub(crate) bodies: BodyMemory,
     pub(crate) fair_queue: Arc<FairQueue>,
+    pub(crate) exchanges: ExchangeQueue,
     request_rates: RequestRates,
 }
 
@@ -48,6 +52,7 @@ impl Limiter {
             pre_auth_memory: PreAuthMemory::new(limits.unproved_bytes),
             bodies: BodyMemory::new(limits.bodies_bytes, limits.wire_bytes()),
             fair_queue: Arc::default(),
+            exchanges: ExchangeQueue::new(),
             request_rates: RequestRates::new(limits.tenant_requests_per_second),
         }
     }

@@ -3,6 +3,7 @@
 //! The number of series is bounded: by actions, error codes and partitions, and by the queues that the
 //! configuration names. All other queues share their series.
 
+mod exchanges;
 mod messages;
 mod requests;
 mod ticks;
@@ -15,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use hikyaku_cluster::{ConditionKind, Node, PartitionHandle, Shortage};
 use hikyaku_prometheus::write_metrics;
 
+use self::exchanges::ExchangeMetrics;
 use self::messages::MessageMetrics;
 use self::requests::RequestMetrics;
 pub(crate) use self::requests::{SUCCESS, UNKNOWN_ACTION};
@@ -30,6 +32,7 @@ pub type MetricsSource = Arc<dyn Fn(&mut String) + Send + Sync>;
 pub(crate) struct Metrics {
     pub(crate) messages: MessageMetrics,
     pub(crate) requests: RequestMetrics,
+    pub(crate) exchanges: ExchangeMetrics,
     connections_refused: [AtomicU64; RefusedConnection::ALL.len()],
     handshakes_failed: AtomicU64,
     /// Long polls answered early, since the server stops.
@@ -78,6 +81,7 @@ impl Metrics {
         Self {
             messages: MessageMetrics::showing(queues),
             requests: RequestMetrics::new(services),
+            exchanges: ExchangeMetrics::default(),
             connections_refused: Default::default(),
             handshakes_failed: AtomicU64::default(),
             polls_ended: AtomicU64::default(),

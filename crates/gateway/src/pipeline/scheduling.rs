@@ -61,6 +61,9 @@ impl Pipeline<'_> {
         caller: &Caller,
         work: Option<Work>,
     ) -> Result<(), AwsError> {
+        if caller.is_exchange() {
+            return Ok(());
+        }
         if !caller.is_known() {
             self.gateway
                 .limiter

@@ -38,4 +38,5 @@ mod terraform;
 mod tls;
 mod topics;
 mod unsigned;
+mod web_identity;
 mod webhooks;

@@ -91,6 +91,9 @@ pub(crate) async fn list(
 /// What a tenant may see of a request that an operator or another tenant made.
 fn redacted(mut record: AuditRecord) -> AuditRecord {
     (record.actor.name, record.actor.source, record.actor.tenant) = (None, None, None);
+    if record.actor.kind == "web_identity" {
+        record.actor.role = None;
+    }
     // A request that did not succeed may describe another tenant, such as a new one with the same name.
     if record.outcome.as_deref() != Some(AUDIT_OK) {
         record.details.clear();

@@ -1,59 +1,62 @@
-//! `GetCallerIdentity`, the only supported operation of the Security Token Service.
+//! The Security Token Service, which has only the Query protocol.
 //!
-//! Terraform and the AWS CLI call it first, at the same endpoint. It exists only in the Query
-//! protocol and is signed for the service `sts`.
+//! Terraform and the AWS CLI call `GetCallerIdentity` first, and SDKs in pods call `AssumeRoleWithWebIdentity`.
+
+mod api;
+mod assume_role;
+mod decision;
 
 use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::policy::Principal;
 use hikyaku_aws::protocol::{Input, Protocol, Reply};
 use hikyaku_aws::sigv4::refusal::Refusal;
-use hikyaku_sqs::error::SqsError;
 
+use self::api::{Action, Exchange, StsError};
 use crate::service::{ContextOf, Running, Service};
-
-hikyaku_aws::actions! {
-    /// The supported actions of STS.
-    pub(crate) enum Action {
-        /// Returns the caller's account and ARN.
-        GetCallerIdentity,
-    }
-}
-
-impl ApiAction for Action {
-    const SERVICE: &'static str = "sts";
-    const TARGET_PREFIX: Option<&'static str> = None;
-    const XML_NAMESPACE: &'static str = "https://sts.amazonaws.com/doc/2011-06-15/";
-}
 
 /// The Security Token Service.
 pub(crate) struct Sts;
 
 impl Service for Sts {
     type Action = Action;
-    type Request<'a> = ();
+    /// `None` for `GetCallerIdentity`, which has no parameters.
+    type Request<'a> = Option<Exchange<'a>>;
     type Grant = ();
-    /// STS has no errors of its own here, and writes the common ones as SQS does.
-    type Error = SqsError;
+    type Error = StsError;
 
-    const LABELS_ACTIONS: bool = false;
-
-    fn parse<'a>(_: Input<'a>, _: &ContextOf<'a, Self>) -> Result<(), Self::Error> {
-        Ok(())
+    fn parse<'a>(
+        input: Input<'a>,
+        context: &ContextOf<'a, Self>,
+    ) -> Result<Self::Request<'a>, Self::Error> {
+        match (context.action, input) {
+            (Action::AssumeRoleWithWebIdentity, Input::Query(form)) => {
+                Exchange::parse(form).map(Some)
+            }
+            _ => Ok(None),
+        }
     }
 
-    /// As in AWS, no policy can deny it; the request only has to be signed.
+    /// As in AWS, no policy can deny either action. An exchange needs no signature.
     async fn authorise<'a>(
-        (): &Self::Request<'a>,
+        exchange: &Self::Request<'a>,
         context: &ContextOf<'a, Self>,
     ) -> Result<Option<()>, Self::Error> {
-        if context.tenant.principal.is_anonymous() {
+        if exchange.is_none() && context.tenant.principal.is_anonymous() {
             return Err(Refusal::NoCredentials.to_error().into());
         }
         Ok(None)
     }
 
-    fn run<'a>((): (), context: &'a ContextOf<'a, Self>) -> Running<'a, Self::Error> {
-        Box::pin(async { Ok(caller_identity(&context.tenant.principal)) })
+    fn run<'a>(
+        exchange: Self::Request<'a>,
+        context: &'a ContextOf<'a, Self>,
+    ) -> Running<'a, Self::Error> {
+        Box::pin(async move {
+            match exchange {
+                Some(exchange) => assume_role::run(context, &exchange).await,
+                None => Ok(caller_identity(&context.tenant.principal)),
+            }
+        })
     }
 
     /// STS always responds in XML, and without an XML declaration.
@@ -74,7 +77,7 @@ impl Service for Sts {
     }
 }
 
-/// The result element for the root of an account, or for a user of it.
+/// The result element for the root of an account, a user or a session.
 fn caller_identity(caller: &Principal) -> Vec<u8> {
     let (account, id) = (caller.account(), caller.id());
     let result = format!(

@@ -1,0 +1,190 @@
+//! `AssumeRoleWithWebIdentity`: issues a session, and records the outcome for operators.
+
+use hikyaku_aws::error::{AwsError, CommonCode};
+use hikyaku_aws::policy::Principal;
+use hikyaku_aws::protocol::{Protocol, ServiceError};
+use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditTrail};
+use hikyaku_identity::{Rejection, SESSION_KEY_PREFIX, Session, Token, principal_id};
+use hikyaku_metadata::{IamRoleKey, SealingKeys, TenantId};
+use hikyaku_sns::envelope::timestamp;
+
+use super::api::{Action, AssumedRoleUser, Credentials, Exchange, Exchanged, StsError};
+use super::decision::{Denial, decide};
+use crate::audit::WEB_IDENTITY;
+use crate::context::RequestContext;
+
+/// The duration of a session, unless the request or a lower maximum of the role sets it.
+const DEFAULT_DURATION_S: u32 = 3600;
+
+/// The characters of a client's text that are logged.
+const LOGGED_MAX: usize = 512;
+
+type Call<'a> = RequestContext<'a, Action, ()>;
+
+pub(super) async fn run(call: &Call<'_>, request: &Exchange<'_>) -> Result<Vec<u8>, StsError> {
+    if call.access.accepts_anyone() {
+        return Ok(placeholder_session(call, request));
+    }
+    let sealing = call.access.sealing_keys().ok_or_else(|| {
+        let message = "This server cannot issue sessions, because it has no sealing key.";
+        AwsError::new(CommonCode::ServiceUnavailable, message)
+    })?;
+    if !call.node.knows_access_keys() {
+        return Err(AwsError::service_unavailable().into());
+    }
+    let tenant =
+        TenantId::parse(request.role.account.as_str()).map_err(|_| StsError::access_denied())?;
+    let role = IamRoleKey::new(tenant, &request.role.name);
+    let token =
+        Token::parse(request.token).map_err(|rejection| report(call, request, rejection.into()))?;
+    issue(call, request, &token, &role, sealing)
+        .await
+        .map_err(|denial| {
+            if denial.is_authentic {
+                // The actor has no tenant, so that strangers cannot use up a tenant's share of the audit log.
+                let mut record = audit_record(call, request, &token, None);
+                record.tenant = call
+                    .node
+                    .catalogue()
+                    .iam_role(tenant, &role.name)
+                    .map(|_| tenant.to_string());
+                record.set_detail("reason", denial.rejection.reason());
+                record.set_detail("message", &denial.rejection);
+                AuditTrail::new(call.node, record).finish_now(call.node, denial.error.shape().name);
+            }
+            report(call, request, denial)
+        })
+}
+
+async fn issue(
+    call: &Call<'_>,
+    request: &Exchange<'_>,
+    token: &Token<'_>,
+    role: &IamRoleKey,
+    sealing: &SealingKeys,
+) -> Result<Vec<u8>, Denial> {
+    let node = call.node;
+    let grant = decide(node, token, role).await?;
+    let max_s = grant.role.settings.max_session_seconds;
+    let duration_s = request.duration_s.unwrap_or(DEFAULT_DURATION_S.min(max_s));
+    if duration_s > max_s {
+        return Err(Rejection::Duration(max_s).into());
+    }
+    let (now_ms, entropy) = (node.clock().wall_ms(), node.entropy());
+    let key_id = format!("{SESSION_KEY_PREFIX}{:016X}", entropy.draw_nonzero_u64());
+    let session = Session {
+        cluster: node.cluster_id(),
+        role_id: grant.role.id,
+        issuer_id: grant.issuer.id,
+        generation: grant.role.generation,
+        issued_at_s: now_ms / 1000,
+        expires_at_s: now_ms / 1000 + u64::from(duration_s),
+        role: role.clone(),
+        name: request.session_name.to_owned(),
+        // 40 characters, as in AWS.
+        secret: format!(
+            "{:032x}{:08x}",
+            entropy.draw_u128(),
+            entropy.draw_u128() as u32
+        )
+        .into(),
+        subject: token.subject().to_owned(),
+    };
+    if call
+        .metrics
+        .exchanges
+        .count_session(session.role_id, now_ms)
+    {
+        let mut record = audit_record(call, request, token, Some(role));
+        record.set_detail("key", &key_id);
+        record.set_detail("duration_seconds", duration_s);
+        // Without waiting: an outage of the audit log must not keep pods from renewing their sessions.
+        AuditTrail::new(node, record).finish_now(node, AUDIT_OK);
+    }
+    let response = Exchanged {
+        credentials: Credentials {
+            access_key_id: &key_id,
+            secret_access_key: &session.secret,
+            session_token: &session.seal(sealing, &key_id),
+            expiration: expiration(session.expires_at_s),
+        },
+        subject_from_web_identity_token: token.subject(),
+        assumed_role_user: assumed_role(request, session.role_id),
+        provider: token.issuer(),
+        audience: grant.audience,
+    };
+    Ok(Protocol::Query.answer(call.action, &response))
+}
+
+/// A server that accepts any credentials accepts any token, so that an application runs with its production settings.
+fn placeholder_session(call: &Call<'_>, request: &Exchange<'_>) -> Vec<u8> {
+    const PLACEHOLDER: &str = "unauthenticated";
+    let duration_s = u64::from(request.duration_s.unwrap_or(DEFAULT_DURATION_S));
+    let response = Exchanged {
+        credentials: Credentials {
+            access_key_id: "ASIAUNAUTHENTICATED0",
+            secret_access_key: PLACEHOLDER,
+            session_token: PLACEHOLDER,
+            expiration: expiration(call.node.clock().wall_ms() / 1000 + duration_s),
+        },
+        subject_from_web_identity_token: PLACEHOLDER,
+        assumed_role_user: assumed_role(request, 0),
+        provider: PLACEHOLDER,
+        audience: PLACEHOLDER,
+    };
+    Protocol::Query.answer(call.action, &response)
+}
+
+fn assumed_role(request: &Exchange<'_>, role_id: u128) -> AssumedRoleUser {
+    let (role, role_id) = (&request.role, principal_id(role_id));
+    let principal = Principal::session(
+        role.account.clone(),
+        &role.name,
+        &role_id,
+        request.session_name,
+    );
+    AssumedRoleUser {
+        assumed_role_id: principal.id().to_owned(),
+        arn: principal.to_string(),
+    }
+}
+
+/// In whole seconds, as AWS writes it.
+fn expiration(at_s: u64) -> String {
+    timestamp(at_s * 1000).replace(".000", "")
+}
+
+fn audit_record(
+    call: &Call<'_>,
+    request: &Exchange<'_>,
+    token: &Token<'_>,
+    assumed: Option<&IamRoleKey>,
+) -> AuditRecord {
+    let actor = AuditActor {
+        kind: WEB_IDENTITY.to_owned(),
+        name: Some(token.subject().to_owned()),
+        role: assumed.map(|role| role.name.clone()),
+        tenant: assumed.map(|role| role.tenant.to_string()),
+        source: (!call.source.client_unknown).then_some(call.source.address),
+    };
+    let mut record = AuditRecord::new(actor, call.action.name());
+    record.set_detail("role_arn", &request.role);
+    record.set_detail("session", request.session_name);
+    record.set_detail("issuer", token.issuer());
+    record
+}
+
+/// Counts and logs a denial, and returns the error for the client.
+fn report(call: &Call<'_>, request: &Exchange<'_>, denial: Denial) -> StsError {
+    let reason = denial.rejection.reason();
+    if call
+        .metrics
+        .exchanges
+        .count_rejection(reason, call.node.clock().wall_ms())
+    {
+        let [role, detail] = [request.role.to_string(), denial.rejection.to_string()]
+            .map(|text| format!("{text:.LOGGED_MAX$}"));
+        tracing::info!(reason, role, detail, source = %call.source.address, "web identity token rejected");
+    }
+    denial.error
+}
