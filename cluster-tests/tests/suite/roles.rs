@@ -6,6 +6,7 @@
 mod actions;
 mod conditions;
 mod fixture;
+mod issuers;
 mod operations;
 mod secrets;
 mod tokens;
@@ -19,6 +20,7 @@ use fixture::Fixture;
 async fn no_role_exceeds_its_permissions_or_reaches_a_foreign_tenant() -> anyhow::Result<()> {
     let mut fixture = Fixture::start().await?;
     let before = fixture.foreign_state().await?;
+    issuers::check_scope(&fixture).await?;
     operations::check_api(&fixture).await?;
     operations::check_rpcs(&fixture).await?;
     operations::check_pages(&fixture).await?;

@@ -23,7 +23,7 @@ pub enum Permission {
     ViewTenants,
     /// Read plans.
     ViewPlans,
-    /// Read queues and topics, their statistics and access keys, but no messages or secrets.
+    /// Read queues and topics, their statistics, access keys, IAM roles and issuers, but no messages or secrets.
     View,
     /// Read the status of the cluster, and the list of tokens.
     ViewCluster,
@@ -35,11 +35,11 @@ pub enum Permission {
     ReadMessages,
     /// Change queues, topics and their messages.
     ManageQueues,
-    /// Create and change access keys.
+    /// Create and change access keys and IAM roles.
     ManageKeys,
     /// Change tenants, limits and plans.
     ManageTenants,
-    /// Change nodes, cluster settings and tokens.
+    /// Change nodes, cluster settings, tokens and issuers.
     ManageCluster,
 }
 
@@ -91,7 +91,7 @@ impl<'a> Declaration<'a> {
 
 impl Permission {
     /// Whether its operations change nothing.
-    fn is_read(self) -> bool {
+    pub fn is_read(self) -> bool {
         match self {
             Self::ReadMetrics | Self::ReadUsage | Self::ReadAudit | Self::ReadMessages => true,
             Self::View | Self::ViewTenants | Self::ViewPlans | Self::ViewCluster => true,

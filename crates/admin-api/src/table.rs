@@ -44,6 +44,18 @@ macro_rules! admin_operations {
             ListKeys -> Page<v1::AccessKey>, View, Repeatable, [], v1::keys::list;
             UpdateKey -> v1::AccessKey, ManageKeys, Change, [key], v1::keys::update;
             DeleteKey -> (), ManageKeys, Change, [key], v1::keys::delete;
+            PutIssuer -> v1::Issuer, ManageCluster, Change, [name], v1::issuers::put;
+            UpdateIssuer -> v1::Issuer, ManageCluster, Change, [name], v1::issuers::update;
+            GetIssuer -> v1::Issuer, View, Repeatable, [], v1::issuers::get;
+            ListIssuers -> Page<v1::Issuer>, View, Repeatable, [], v1::issuers::list;
+            DeleteIssuer -> (), ManageCluster, Change, [name], v1::issuers::delete;
+            PutIamRole -> v1::IamRole, ManageKeys, Change, [tenant, name], v1::iam_roles::put;
+            UpdateIamRole -> v1::IamRole, ManageKeys, Change, [tenant, name], v1::iam_roles::update;
+            GetIamRole -> v1::IamRole, View, Repeatable, [], v1::iam_roles::get;
+            ListIamRoles -> Page<v1::IamRole>, View, Repeatable, [], v1::iam_roles::list;
+            CheckIamRole -> v1::TokenCheck, View, Repeatable, [], v1::token_check::check;
+            RevokeIamRole -> v1::IamRole, ManageKeys, Change, [tenant, name], v1::iam_roles::revoke;
+            DeleteIamRole -> (), ManageKeys, Change, [tenant, name], v1::iam_roles::delete;
             PutPlan -> v1::Plan, ManageTenants, Change, [name], v1::plans::put;
             UpdatePlan -> v1::UpdatedPlan, ManageTenants, Change, [name], v1::plans::update;
             GetPlan -> v1::Plan, ViewPlans, Repeatable, [], v1::plans::get;

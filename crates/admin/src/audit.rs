@@ -87,6 +87,13 @@ impl AuditEvent {
         }
     }
 
+    /// Adds a parameter, if the request has it.
+    pub(crate) fn record_some(&mut self, name: &str, value: Option<impl Display>) {
+        if let Some(value) = value {
+            self.record(name, value);
+        }
+    }
+
     /// Stores the intent with the details so far. A handler calls it after its checks and before it has any effect.
     pub(crate) async fn begin(&mut self, rule: AuditRule) -> Result<(), Status> {
         let Some((node, trail)) = self.trail() else {

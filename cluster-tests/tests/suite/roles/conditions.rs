@@ -4,6 +4,7 @@ use anyhow::Context;
 use serde_json::{Value, json};
 
 use super::fixture::{ADMIN_TOKEN, Fixture, http_with};
+use super::issuers::{declare, issuer, role};
 
 const KEY: &str = "Idempotency-Key";
 
@@ -58,7 +59,14 @@ pub async fn check_if_match(fixture: &Fixture) -> anyhow::Result<()> {
     )
     .await?;
     assert_eq!(created.map(|response| response.status), [200, 412]);
+    declare(fixture, "default", "a").await?;
     for (method, path, body) in [
+        ("PUT", "issuers/a", issuer()),
+        (
+            "PATCH",
+            "tenants/default/iam-roles/a",
+            json!({ "send": "a" }),
+        ),
         ("PUT", "plans/p", limits(2)),
         ("PATCH", "plans/p", limits(3)),
         ("PATCH", "tenants/default", limits(4)),
@@ -104,6 +112,13 @@ pub async fn check_every_change_once(fixture: &Fixture) -> anyhow::Result<()> {
         ("POST /v1/tenants/once/keys", json!({}), [201, 200]),
         (&format!("PATCH /v1/keys/{key}"), json!({ "state": "disabled" }), [200, 200]),
         (&format!("DELETE /v1/keys/{key}"), Value::Null, [204, 204]),
+        ("PUT /v1/issuers/once", issuer(), [200, 200]),
+        ("PATCH /v1/issuers/once", json!({ "audiences": ["a"] }), [200, 200]),
+        ("PUT /v1/tenants/once/iam-roles/a", role("once"), [200, 200]),
+        ("PATCH /v1/tenants/once/iam-roles/a", json!({ "send": "a" }), [200, 200]),
+        ("POST /v1/tenants/once/iam-roles/a/revoke", json!({}), [200, 200]),
+        ("DELETE /v1/issuers/once", Value::Null, [204, 204]),
+        ("DELETE /v1/tenants/once/iam-roles/a", Value::Null, [204, 204]),
         ("PUT /v1/plans/once", json!({ "limits": {} }), [200, 200]),
         ("PATCH /v1/plans/once", json!({ "limits": { "queues": 1 } }), [200, 200]),
         ("DELETE /v1/plans/once", Value::Null, [204, 204]),

@@ -8,6 +8,7 @@ use hikyaku_proto::admin as wire;
 use serde_json::{Value, json};
 
 use super::fixture::{CALLERS, Fixture, MARKER, Outcome, Tenant, authorised, is_allowed, until};
+use super::issuers::{declare, issuer, role};
 
 const ALL_ROLES: &str = "provisioning billing read_only tenant";
 
@@ -38,6 +39,19 @@ fn table(name: &str, tenant: &str, key: &str) -> Vec<(&'static str, &'static str
         ("ListKeys", "provisioning read_only tenant", json!({})),
         ("UpdateKey", "provisioning tenant", json!({ "key": key, "changes": { "state": "disabled" } })),
         ("DeleteKey", "provisioning tenant", json!({ "key": key })),
+        ("PutIssuer", "", json!({ "name": name, "issuer": issuer() })),
+        ("UpdateIssuer", "", json!({ "name": name, "changes": { "audiences": ["a"] } })),
+        ("GetIssuer", "provisioning read_only tenant", json!({ "name": "shared" })),
+        ("ListIssuers", "provisioning read_only tenant", json!({})),
+        ("DeleteIssuer", "", json!({ "name": name })),
+        ("PutIamRole", "provisioning tenant", json!({ "tenant": tenant, "name": name, "role": role("shared") })),
+        ("UpdateIamRole", "provisioning tenant", json!({ "tenant": tenant, "name": "app", "changes": { "send": "a" } })),
+        ("GetIamRole", "provisioning read_only tenant", json!({ "tenant": tenant, "name": "app" })),
+        ("ListIamRoles", "provisioning read_only tenant", json!({ "tenant": tenant })),
+        ("ListIamRoles", "provisioning read_only tenant", json!({})),
+        ("CheckIamRole", "provisioning read_only tenant", json!({ "tenant": tenant, "name": "app", "check": { "token": "a" } })),
+        ("RevokeIamRole", "provisioning tenant", json!({ "tenant": tenant, "name": "app" })),
+        ("DeleteIamRole", "provisioning tenant", json!({ "tenant": tenant, "name": "app" })),
         ("ListQueues", "provisioning read_only tenant", json!({ "tenant": tenant })),
         ("ListQueues", "provisioning read_only tenant", json!({})),
         ("ListQueues", "provisioning read_only tenant", json!({ "cursor": "000000000000-a" })),
@@ -100,9 +114,16 @@ pub async fn check_api(fixture: &Fixture) -> anyhow::Result<()> {
         .admin("PUT /v1/plans/standard", &json!({ "limits": {} }))
         .await?
         .json()?;
+    fixture
+        .admin("PUT /v1/issuers/shared", &issuer())
+        .await?
+        .json()?;
+    declare(fixture, &fixture.foreign.id, "app").await?;
     for (caller, over_http) in CALLERS.into_iter().flat_map(|it| [(it, true), (it, false)]) {
         let (own, name) = (fixture.tenant().await?, fixture.unique_name());
         let token = fixture.token(caller, &own).await?;
+        let put_role = format!("PUT /v1/tenants/{}/iam-roles/app", own.id);
+        fixture.admin(&put_role, &role("shared")).await?.json()?;
         let run = async |row: usize, tenant: &str, key: &str| {
             let (operation, _, input) = table(&name, tenant, key).swap_remove(row);
             if over_http {

@@ -6,6 +6,8 @@
 mod audit;
 mod cluster;
 mod encryption;
+mod iam_roles;
+mod issuers;
 mod keys;
 mod limits;
 mod page;
@@ -28,6 +30,15 @@ pub use cluster::{Cluster, ClusterNode, GetCluster};
 pub use encryption::{
     DataKey, EnableEncryption, Encryption, Erasure, GetEncryption, Reseal, Resealed, RotateDataKey,
     Rotation, WrappingKey,
+};
+pub use iam_roles::{
+    CheckIamRole, DeleteIamRole, GetIamRole, IamRole, IamRoleChanges, IamRoleDefinition,
+    ListIamRoles, PutIamRole, RevokeIamRole, TokenCheck, UpdateIamRole, WebIdentityToken,
+    full_access_policy,
+};
+pub use issuers::{
+    DeleteIssuer, GetIssuer, Issuer, IssuerChanges, IssuerDefinition, KeySource, ListIssuers,
+    PutIssuer, UpdateIssuer,
 };
 pub use keys::{
     AccessKey, CONSUME_ACTIONS, CreateKey, CreatedKey, DeleteKey, GetKey, KeyChanges, KeyState,

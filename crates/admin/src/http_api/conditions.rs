@@ -1,6 +1,6 @@
 //! Parses the headers that make a request conditional, and writes entity tags.
 
-use axum::http::{HeaderMap, Method};
+use axum::http::HeaderMap;
 use hikyaku_metadata::Precondition;
 use tonic::Status;
 
@@ -22,12 +22,12 @@ pub(super) struct Conditions {
 
 impl Conditions {
     /// A read is idempotent and never cached, so only its `If-Match` has a meaning.
-    pub(super) fn parse(method: &Method, headers: &HeaderMap) -> Result<Self, Status> {
+    pub(super) fn parse(is_read: bool, headers: &HeaderMap) -> Result<Self, Status> {
         let mut parsed = Self::default();
         parsed
             .preconditions
             .extend(precondition(headers, IF_MATCH)?);
-        if method != Method::GET {
+        if !is_read {
             parsed
                 .preconditions
                 .extend(precondition(headers, IF_NONE_MATCH)?);

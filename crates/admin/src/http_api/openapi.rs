@@ -54,7 +54,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
         "openapi": "3.1.0",
         "info": {
             "title": "Hikyaku admin API",
-            "description": "Manages tenants, access keys, plans and tokens, and reads usage and the audit log.",
+            "description": "Manages tenants, access keys, IAM roles, issuers, plans and tokens, and reads usage and the audit log.",
             "version": env!("CARGO_PKG_VERSION"),
         },
         "security": [{ "bearer": [] }],
@@ -70,7 +70,7 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     let roles = TOKEN_ROLES.into_iter();
     let roles = roles.filter(|role| role.grants(route.declaration.permission));
     let roles: Vec<_> = roles.map(Role::name).collect();
-    let parameters = path_parameter(route).into_iter();
+    let parameters = route.path_parameters().into_iter().map(path_parameter);
     let mut operation = json!({
         "operationId": route.operation_id,
         "summary": route.summary,
@@ -100,20 +100,19 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     operation
 }
 
-fn path_parameter(route: &Route) -> Option<Value> {
-    let name = route.path_parameter()?;
+fn path_parameter(name: &str) -> Value {
     let description = match name {
         "tenant" => "The tenant's id or name.",
         "key" => "The access key id.",
         _ => "Its name.",
     };
-    Some(json!({
+    json!({
         "name": name,
         "in": "path",
         "required": true,
         "description": description,
         "schema": { "type": "string", "minLength": 1 },
-    }))
+    })
 }
 
 fn header_parameters(route: &Route) -> Vec<Value> {
@@ -133,7 +132,7 @@ fn header_parameters(route: &Route) -> Vec<Value> {
     key["schema"]["maxLength"] = json!(IDEMPOTENCY_KEY_CHARACTERS_MAX);
     match route.method {
         Method::GET if route.has_entity_tag => vec![if_match],
-        Method::GET => Vec::new(),
+        _ if route.is_read() => Vec::new(),
         Method::POST => vec![key],
         _ => vec![if_match, if_none_match, key],
     }
@@ -145,7 +144,7 @@ fn response_headers(route: &Route) -> Value {
     if route.has_entity_tag {
         headers["ETag"] = header("The version of the fields that a client can set.");
     }
-    if route.method != Method::GET {
+    if !route.is_read() {
         headers[REPLAYED] = header("`true` if an earlier request with this key has taken effect.");
     }
     headers

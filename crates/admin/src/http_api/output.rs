@@ -71,7 +71,13 @@ outputs! {
         const STATUSES: &[(StatusCode, &str)] = &[CREATED];
     }
     Encryption {}
+    IamRole {
+        const HAS_ENTITY_TAG: bool = true;
+    }
     Identity {}
+    Issuer {
+        const HAS_ENTITY_TAG: bool = true;
+    }
     Plan {
         const HAS_ENTITY_TAG: bool = true;
     }
@@ -82,6 +88,7 @@ outputs! {
     TenantLimits {
         const HAS_ENTITY_TAG: bool = true;
     }
+    TokenCheck {}
     UpdatedPlan {
         const HAS_ENTITY_TAG: bool = true;
     }

@@ -32,7 +32,7 @@ pub(super) const BODY_BYTES_MAX: usize = 256 << 10;
 /// A route, with its types erased.
 pub(super) struct Route {
     pub(super) method: Method,
-    /// It has at most one parameter.
+    /// It has at most two parameters.
     pub(super) path: &'static str,
     pub(super) summary: &'static str,
     pub(super) operation_id: &'static str,
@@ -54,8 +54,8 @@ pub(super) type RouteHandler =
 pub(super) struct RouteRequest {
     pub(super) service: Arc<AdminService>,
     pub(super) caller: Caller,
-    /// The decoded parameter of the path; empty if the path has none.
-    pub(super) id: String,
+    /// The decoded parameters of the path; empty where the path has none.
+    pub(super) ids: [String; 2],
     pub(super) query: Parameters,
     /// The `Accept` header in lower case.
     pub(super) accept: String,
@@ -76,9 +76,26 @@ impl Route {
         O: ApiOperation + Repeat,
         <O as Operation>::Response: Output + Send,
     {
+        Self::nested(method, path, summary, move |[id, _], input: I| {
+            to_operation(id, input)
+        })
+    }
+
+    /// The same for a path with two parameters.
+    pub(super) fn nested<I, O>(
+        method: Method,
+        path: &'static str,
+        summary: &'static str,
+        to_operation: impl Fn([String; 2], I) -> O + Copy + Send + Sync + 'static,
+    ) -> Self
+    where
+        I: Input + 'static,
+        O: ApiOperation + Repeat,
+        <O as Operation>::Response: Output + Send,
+    {
         let handler = move |request: RouteRequest| -> BoxFuture<'static, _> {
             Box::pin(async move {
-                let operation = to_operation(request.id, I::parse(&request.query, &request.body)?);
+                let operation = to_operation(request.ids, I::parse(&request.query, &request.body)?);
                 let conditional = ConditionalRequest {
                     operation,
                     conditions: request.conditions,
@@ -108,9 +125,14 @@ impl Route {
         self
     }
 
-    /// The name of the parameter in its path.
-    pub(super) fn path_parameter(&self) -> Option<&'static str> {
-        Some(self.path.split_once('{')?.1.split_once('}')?.0)
+    /// The names of the parameters in its path.
+    pub(super) fn path_parameters(&self) -> Vec<&'static str> {
+        self.path.split(['{', '}']).skip(1).step_by(2).collect()
+    }
+
+    /// Whether it changes nothing. A read that takes a secret uses `POST`.
+    pub(super) fn is_read(&self) -> bool {
+        self.declaration.permission.is_read()
     }
 
     /// Reads the rest of an authenticated request, and runs the operation.
@@ -122,9 +144,12 @@ impl Route {
         body: Body,
     ) -> Result<Response, HttpError> {
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
-        let name = self.path_parameter().unwrap_or("path");
+        let name = match self.path_parameters()[..] {
+            [name] => name,
+            _ => "path",
+        };
         let path = path.map_err(|_| invalid(name, "must be percent-encoded UTF-8"))?;
-        let id = path.iter().next().map(|(_, value)| value.to_owned());
+        let ids = [0, 1].map(|index| path.iter().nth(index).unwrap_or_default().1.to_owned());
         let body = match self.method {
             Method::GET | Method::DELETE => Vec::new(),
             _ => json_body::read(&head, body, BODY_BYTES_MAX).await?,
@@ -134,11 +159,11 @@ impl Route {
         let request = RouteRequest {
             service: Arc::clone(service),
             caller,
-            id: id.unwrap_or_default(),
+            ids,
             query: form_urlencoded::parse(query).into_owned().collect(),
             accept: accept.unwrap_or_default().to_lowercase(),
             body,
-            conditions: Conditions::parse(&self.method, &head.headers)?,
+            conditions: Conditions::parse(self.is_read(), &head.headers)?,
         };
         Ok((self.handler)(request).await?)
     }

@@ -2,8 +2,8 @@
 
 use axum::http::Method;
 use hikyaku_admin_api::v1;
-use serde::Deserialize;
-use utoipa::IntoParams;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 
 use super::export::{Export, json_lines};
 use super::input::{Json, Query};
@@ -20,6 +20,11 @@ struct Paging {
     /// The `next_cursor` of the previous page.
     cursor: Option<String>,
 }
+
+/// The body of a request without options.
+#[derive(Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Empty {}
 
 const USAGE_CSV: Export<v1::ListUsage> = Export {
     format: "csv",
@@ -70,6 +75,35 @@ pub(super) fn all() -> Vec<Route> {
             |key, Json(changes)| v1::UpdateKey { key, changes }),
         Route::new(Method::DELETE, "/v1/keys/{key}", "Delete an access key",
             |key, ()| v1::DeleteKey { key }),
+
+        Route::new(Method::GET, "/v1/issuers", "List issuers",
+            |_, Query::<v1::ListIssuers>(list)| list),
+        Route::new(Method::GET, "/v1/issuers/{name}", "Read an issuer",
+            |name, ()| v1::GetIssuer { name }),
+        Route::new(Method::PUT, "/v1/issuers/{name}", "Create or replace an issuer",
+            |name, Json(issuer)| v1::PutIssuer { name, issuer, replace: true }),
+        Route::new(Method::PATCH, "/v1/issuers/{name}", "Change an issuer",
+            |name, Json(changes)| v1::UpdateIssuer { name, changes }),
+        Route::new(Method::DELETE, "/v1/issuers/{name}", "Delete an issuer and end its sessions",
+            |name, ()| v1::DeleteIssuer { name }),
+
+        Route::new(Method::GET, "/v1/iam-roles", "List IAM roles",
+            |_, Query::<v1::ListIamRoles>(list)| list),
+        Route::new(Method::GET, "/v1/tenants/{tenant}/iam-roles", "List a tenant's IAM roles",
+            |tenant, Query(Paging { limit, cursor })| v1::ListIamRoles { tenant: Some(tenant), issuer: None, limit, cursor })
+            .with_operation_id("ListTenantIamRoles"),
+        Route::nested(Method::GET, "/v1/tenants/{tenant}/iam-roles/{name}", "Read an IAM role",
+            |[tenant, name], ()| v1::GetIamRole { tenant, name }),
+        Route::nested(Method::PUT, "/v1/tenants/{tenant}/iam-roles/{name}", "Create or replace an IAM role",
+            |[tenant, name], Json(role)| v1::PutIamRole { tenant, name, role, replace: true }),
+        Route::nested(Method::PATCH, "/v1/tenants/{tenant}/iam-roles/{name}", "Change an IAM role",
+            |[tenant, name], Json(changes)| v1::UpdateIamRole { tenant, name, changes }),
+        Route::nested(Method::DELETE, "/v1/tenants/{tenant}/iam-roles/{name}", "Delete an IAM role and end its sessions",
+            |[tenant, name], ()| v1::DeleteIamRole { tenant, name }),
+        Route::nested(Method::POST, "/v1/tenants/{tenant}/iam-roles/{name}/revoke", "End the sessions of an IAM role",
+            |[tenant, name], Json(Empty {})| v1::RevokeIamRole { tenant, name }),
+        Route::nested(Method::POST, "/v1/tenants/{tenant}/iam-roles/{name}/check", "Explain whether a token can assume an IAM role",
+            |[tenant, name], Json(check)| v1::CheckIamRole { tenant, name, check }),
 
         Route::new(Method::GET, "/v1/encryption", "Read the state of encryption at rest",
             |_, ()| v1::GetEncryption {}),

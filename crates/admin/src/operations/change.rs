@@ -1,8 +1,9 @@
-//! How handlers change tenants, keys, plans and tokens: in one command, with the conditions of their request.
+//! How handlers change tenants, keys, plans, tokens, issuers and roles: in one command, with the conditions of their request.
 
 use hikyaku_metadata::{
-    Change, ChangeError, Conditional, CreateAccessKeyError, CreateTenantError, Resource,
-    RestrictAccessKeyError, SetPlanError, SetTenantStateError, TokenError, UpdateTenantError,
+    Change, ChangeError, Conditional, CreateAccessKeyError, CreateTenantError, IdentityError,
+    Precondition, Resource, RestrictAccessKeyError, SetPlanError, SetTenantStateError, TokenError,
+    UpdateTenantError,
 };
 use tonic::Status;
 use tonic::metadata::MetadataValue;
@@ -35,6 +36,25 @@ impl Call<'_> {
         };
         let result = self.try_change(resource, changes).await?;
         result.map_err(|error| rejected(&name, error))
+    }
+
+    /// Creates or, with `replace`, replaces a resource. Returns `false` if it exists and was left as it is.
+    pub(crate) async fn put(
+        &mut self,
+        resource: Resource,
+        put: Change,
+        replace: bool,
+    ) -> Result<bool, Status> {
+        if !replace {
+            self.preconditions.push(Precondition {
+                versions: None,
+                must_match: false,
+            });
+        }
+        match self.change(Some(resource), vec![put]).await {
+            Err(error) if !replace && error.metadata().contains_key(PRECONDITION) => Ok(false),
+            result => result.map(|_| true),
+        }
     }
 
     /// Like [`Call::change`], for a handler that recovers from some rejections.
@@ -77,8 +97,8 @@ pub(super) fn rejected(name: &str, error: ChangeError) -> Status {
         ChangeError::NotFinalized
         | ChangeError::LimitNotFinalized(_)
         | ChangeError::TenantState(_)
-        | ChangeError::Identity(_)
         | ChangeError::DataKey(_) => Status::failed_precondition(message),
+        ChangeError::Identity(error) => of_identity(name, error),
         ChangeError::Tenant(error) => of_tenant(error),
         ChangeError::Plan(error) => of_plan(name, error),
         ChangeError::NewKey(error) => of_new_key(error),
@@ -139,6 +159,44 @@ fn of_restrictions(error: RestrictAccessKeyError) -> Status {
         RestrictAccessKeyError::NoSuchKey => no_such_key(),
         RestrictAccessKeyError::PolicyTooLong => invalid("policy", error),
         RestrictAccessKeyError::NotFinalized => Status::failed_precondition(error.to_string()),
+    }
+}
+
+pub(super) fn no_such_issuer(name: &str) -> Status {
+    Status::not_found(format!("issuer {name:?} does not exist"))
+}
+
+pub(super) fn no_such_role(name: &str) -> Status {
+    Status::not_found(format!("IAM role {name:?} does not exist"))
+}
+
+/// Only the CLI creates without replacing.
+pub(super) fn differs(kind: &str, name: &str) -> Status {
+    Status::already_exists(format!(
+        "{kind} {name:?} already exists with other settings; use `update` or --replace"
+    ))
+}
+
+fn of_identity(name: &str, error: IdentityError) -> Status {
+    match error {
+        IdentityError::NoSuchTenant(_) => Status::not_found(error.to_string()),
+        IdentityError::NoSuchIssuer => no_such_issuer(name),
+        IdentityError::NoSuchRole => no_such_role(name),
+        IdentityError::UnusableIssuer => invalid("issuer", error),
+        IdentityError::InvalidIssuerName | IdentityError::InvalidRoleName => invalid("name", error),
+        IdentityError::InvalidUrl => invalid("url", error),
+        IdentityError::InvalidAudiences => invalid("audiences", error),
+        IdentityError::InvalidSubjects => invalid("subjects", error),
+        IdentityError::InvalidDuration => invalid("max_session_seconds", error),
+        IdentityError::InvalidPolicy => invalid("policy", error),
+        IdentityError::InvalidManager => invalid("managed_by", error),
+        IdentityError::KeysTooLarge => invalid("jwks", error),
+        IdentityError::CaTooLarge => invalid("ca", error),
+        IdentityError::NotFinalized
+        | IdentityError::IssuerChanged
+        | IdentityError::TooManyIssuers
+        | IdentityError::TenantFull
+        | IdentityError::ClusterFull => Status::failed_precondition(error.to_string()),
     }
 }
 

@@ -9,7 +9,7 @@ use tonic::Status;
 
 use super::change::rejected;
 use super::request::reply;
-use super::v1::{encryption, keys, limits, plans, tenants};
+use super::v1::{encryption, iam_roles, issuers, keys, limits, plans, tenants};
 use crate::operation::Handler;
 use crate::service::Call;
 
@@ -96,9 +96,15 @@ repeats! {
         let (tenant, id) = ids.expect("a rotation stores its tenant and key");
         Ok(encryption::data_key(&*call.service.node()?, tenant, id))
     };
-    DeleteKey, DeletePlan, DeleteToken => |_request, _call, _first| Ok(());
+    PutIssuer, UpdateIssuer => |request, call, _first| issuers::get(call, v1::GetIssuer { name: request.name }).await;
+    PutIamRole, UpdateIamRole, RevokeIamRole => |request, call, first| {
+        let (tenant, name) = (first.tenant(request.tenant), request.name);
+        iam_roles::get(call, v1::GetIamRole { tenant, name }).await
+    };
+    DeleteIamRole, DeleteIssuer, DeleteKey, DeletePlan, DeleteToken => |_request, _call, _first| Ok(());
     // These do only what is still undone.
     EnableEncryption, Reseal => |request, call, _first| request.handle(call).await;
+    CheckIamRole, GetIamRole, GetIssuer, ListIamRoles, ListIssuers,
     GetCluster, GetEncryption, GetIdentity, GetKey, GetLimits, GetPlan, GetTenant, ListAudit, ListKeys, ListPlans,
     ListQueues, ListTenants, ListTokens, ListUsage => |request, call, _first| request.handle(call).await;
 }

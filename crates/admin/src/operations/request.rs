@@ -69,6 +69,18 @@ pub(crate) fn invalid(field: &str, reason: impl Display) -> Status {
     )
 }
 
+/// Checks a field of the body that repeats a parameter of the path, so that an attempt to rename does not seem to succeed.
+pub(crate) fn check_matches_path(
+    field: &str,
+    given: Option<&str>,
+    accepted: &[&str],
+) -> Result<(), Status> {
+    match given.filter(|given| !accepted.contains(given)) {
+        Some(given) => Err(invalid(field, format!("{given:?} does not match the path"))),
+        None => Ok(()),
+    }
+}
+
 /// Names the field or header that an error is about.
 pub(crate) fn in_field(field: &str, mut status: Status) -> Status {
     let value = MetadataValue::from_bytes(field.as_bytes());

@@ -1,4 +1,4 @@
-//! The policy of an access key: given as a document, or generated from the `send` and `consume` shortcuts.
+//! The policy of an access key or an IAM role: given as a document, or generated from the `send` and `consume` shortcuts.
 
 use std::sync::Arc;
 
@@ -15,13 +15,23 @@ const PATTERN_BYTES_MAX: usize = 80;
 
 /// The policy text of a new key; `None` if it has all permissions of its tenant.
 pub(super) fn of_new_key(tenant: TenantId, key: &NewKey) -> Result<Option<Arc<str>>, Status> {
+    let shortcuts = [key.send.as_deref(), key.consume.as_deref()];
+    resolve(tenant, key.policy.as_ref(), shortcuts)
+}
+
+/// The policy text for a document or for shortcuts; `None` if neither is given.
+pub(super) fn resolve(
+    tenant: TenantId,
+    document: Option<&Map<String, Value>>,
+    [send, consume]: [Option<&str>; 2],
+) -> Result<Option<Arc<str>>, Status> {
     let mut statements = Vec::new();
     for (field, pattern, actions) in [
-        ("send", &key.send, SEND_ACTIONS),
-        ("consume", &key.consume, CONSUME_ACTIONS),
+        ("send", send, SEND_ACTIONS),
+        ("consume", consume, CONSUME_ACTIONS),
     ] {
         let Some(pattern) = pattern else { continue };
-        if key.policy.is_some() {
+        if document.is_some() {
             return Err(invalid(field, "cannot be combined with policy"));
         }
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.*?".contains(&byte);
@@ -33,7 +43,7 @@ pub(super) fn of_new_key(tenant: TenantId, key: &NewKey) -> Result<Option<Arc<st
         statements.push(json!({ "Effect": "Allow", "Action": actions, "Resource": resource }));
     }
     if statements.is_empty() {
-        return key.policy.as_ref().map(checked).transpose();
+        return document.map(checked).transpose();
     }
     let document = json!({ "Version": "2012-10-17", "Statement": statements });
     Ok(Some(document.to_string().into()))

@@ -234,7 +234,7 @@ fn state_change(key: &str, state: Option<AccessKeyState>) -> Change {
     Change::ChangeAccessKey(ChangeAccessKey { key, state })
 }
 
-fn sealing_keys(service: &AdminService) -> Result<&SealingKeys, Status> {
+pub(super) fn sealing_keys(service: &AdminService) -> Result<&SealingKeys, Status> {
     service.sealing.as_ref().ok_or_else(|| {
         Status::failed_precondition(
             "this node has no sealing key to encrypt secrets with: generate one with `openssl rand -hex 64`, \
