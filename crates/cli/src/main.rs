@@ -98,6 +98,10 @@ enum Command {
     Tenant(commands::tenant::Tenant),
     /// Manage the access keys of tenants.
     Key(commands::tenant::key::Key),
+    /// Manage the trusted issuers of web identity tokens, such as a Kubernetes cluster.
+    Issuer(commands::issuer::Issuer),
+    /// Manage IAM roles, which pods assume with their service account instead of an access key.
+    IamRole(commands::tenant::iam_role::IamRole),
     /// Show and enable encryption at rest, and rotate its keys.
     Encryption(commands::encryption::Encryption),
     /// Manage plans: named sets of tenant limits.
@@ -187,6 +191,8 @@ fn main() -> ExitCode {
         Command::Message(message) => message.run(),
         Command::Tenant(tenant) => tenant.run(),
         Command::Key(key) => key.run(),
+        Command::Issuer(issuer) => issuer.run(),
+        Command::IamRole(role) => role.run(),
         Command::Encryption(encryption) => encryption.run(),
         Command::Plan(plan) => plan.run(),
         Command::Token(token) => token.run(),

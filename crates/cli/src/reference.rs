@@ -303,6 +303,50 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("key disable", DEV, "hikyaku key disable \"$key\""),
     ("key enable", DEV, "hikyaku key enable \"$key\""),
     ("key delete", DEV, "hikyaku key delete \"$key\""),
+    (
+        "issuer create",
+        DEV,
+        concat!(
+            r#"echo '{"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "SeAvO1Zxrhp2gHDwVVHAhbc8oCruRzmLM5J8g2fhmPc"}]}' > jwks.json"#,
+            "\nhikyaku issuer create k8s --url https://k8s.example --jwks-file jwks.json",
+            "\nhikyaku issuer create ci --url https://ci.example --jwks-file jwks.json --tenant default"
+        ),
+    ),
+    ("issuer list", DEV, "hikyaku issuer list"),
+    ("issuer show", DEV, "hikyaku issuer show k8s"),
+    (
+        "issuer update",
+        DEV,
+        "hikyaku issuer update ci --audience hikyaku --audience queues",
+    ),
+    ("issuer delete", DEV, "hikyaku issuer delete ci --yes"),
+    (
+        "iam-role create",
+        DEV,
+        "hikyaku iam-role create default orders --issuer k8s --subject system:serviceaccount:shop:orders --send 'orders*'",
+    ),
+    ("iam-role list", DEV, "hikyaku iam-role list"),
+    ("iam-role show", DEV, "hikyaku iam-role show default orders"),
+    (
+        "iam-role update",
+        DEV,
+        "hikyaku iam-role update default orders --send 'orders*' --consume 'orders*'",
+    ),
+    (
+        "iam-role check",
+        "skip=\"needs Kubernetes\"",
+        "kubectl -n shop create token orders --audience hikyaku | hikyaku iam-role check default orders --web-identity-token-file -",
+    ),
+    (
+        "iam-role revoke",
+        DEV,
+        "hikyaku iam-role revoke default orders --yes",
+    ),
+    (
+        "iam-role delete",
+        DEV,
+        "hikyaku iam-role delete default orders --yes",
+    ),
     ("encryption status", DEV, "hikyaku encryption status"),
     ("encryption enable", DEV, "hikyaku encryption enable --yes"),
     ("encryption reseal", DEV, "hikyaku encryption reseal"),

@@ -17,6 +17,8 @@ pub mod dev;
 pub mod doctor;
 pub mod encryption;
 pub mod fault;
+mod input;
+pub mod issuer;
 pub mod kubernetes;
 pub mod manual;
 pub mod message;

@@ -26,6 +26,8 @@ macro_rules! lists {
 
 lists! {
     ListAudit of AuditRecord,
+    ListIamRoles of IamRole,
+    ListIssuers of Issuer,
     ListKeys of AccessKey,
     ListPlans of Plan,
     ListQueues of Queue,

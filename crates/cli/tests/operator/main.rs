@@ -14,6 +14,7 @@ mod dev;
 mod doctor;
 mod events;
 mod fake;
+mod iam_roles;
 mod messages;
 mod options;
 mod queues;

@@ -1,5 +1,6 @@
 //! `hikyaku key`: the access keys of tenants.
 
+use super::policy::{self, PolicyArgs};
 use super::provisioning;
 use crate::commands::block_on;
 use crate::connection::ConnectionArgs;
@@ -8,16 +9,13 @@ use crate::connection::channel::Client;
 use crate::output::note;
 use crate::output::table::Table;
 use crate::times::{Time, epoch_ms, or_never, to_second};
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use clap::{ArgGroup, Args, Subcommand};
-use hikyaku_admin_api::v1::{self, CONSUME_ACTIONS, SEND_ACTIONS};
-use hikyaku_aws::distinct_keys::DistinctKeys;
+use hikyaku_admin_api::v1;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::AccessKeyChange;
-use hikyaku_text::{read_text, read_text_from};
-use serde_json::{Map, Value, json};
-use std::io::stdin;
-use std::path::{Path, PathBuf};
+use serde_json::{Value, json};
+use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub struct Key {
@@ -67,17 +65,8 @@ struct Create {
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
 
-    /// Allow only what the IAM policy in this JSON file allows; `-` reads standard input.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["send", "consume"])]
-    policy: Option<PathBuf>,
-
-    /// Allow sending to the queues whose names match this pattern, in which `*` and `?` are wildcards.
-    #[arg(long, value_name = "PATTERN")]
-    send: Option<String>,
-
-    /// Allow receiving and deleting messages in the queues whose names match this pattern.
-    #[arg(long, value_name = "PATTERN")]
-    consume: Option<String>,
+    #[command(flatten)]
+    permissions: PolicyArgs,
 
     /// When the key expires: an RFC 3339 time, a date in UTC, or a duration such as `90d`. By default it never does.
     #[arg(long, value_name = "TIME", value_parser = Time::parse)]
@@ -135,9 +124,9 @@ async fn create(args: &ConnectionArgs, new: Create) -> anyhow::Result<()> {
         tenant: new.tenant,
         key: v1::NewKey {
             description: new.description,
-            policy: new.policy.as_deref().map(read_policy).transpose()?,
-            send: new.send,
-            consume: new.consume,
+            policy: policy::read(new.permissions.policy.as_deref())?,
+            send: new.permissions.send,
+            consume: new.permissions.consume,
             expires_at: new.expires.map(Time::future),
             idempotency_key: new.idempotency_key,
         },
@@ -179,7 +168,7 @@ async fn list(args: &ConnectionArgs, tenant: Option<String>) -> anyhow::Result<(
             state(key),
             &key.sealed_by,
             &key.description,
-            &scope(key),
+            &policy::scope(&key.tenant, key.policy.as_ref()),
             &or_never(key.expires_at.as_deref()),
             &last_used(key),
         ]);
@@ -195,7 +184,7 @@ async fn show(args: &ConnectionArgs, one: One) -> anyhow::Result<()> {
 }
 
 async fn update(args: &ConnectionArgs, update: Update) -> anyhow::Result<()> {
-    let policy = update.policy.as_deref().map(read_policy).transpose()?;
+    let policy = policy::read(update.policy.as_deref())?;
     let expires_at = update.expires.map(Time::future);
     let request = v1::UpdateKey {
         key: update.one.key,
@@ -221,20 +210,6 @@ async fn change(args: &ConnectionArgs, one: One, change: AccessKeyChange) -> any
         .map(drop)
 }
 
-fn read_policy(path: &Path) -> anyhow::Result<Map<String, Value>> {
-    let (source, text) = if path == Path::new("-") {
-        ("standard input".to_owned(), read_text_from(stdin()))
-    } else {
-        (path.display().to_string(), read_text(path))
-    };
-    let text = text.with_context(|| format!("cannot read the policy from {source}"))?;
-    let policy = serde_json::from_str(&text)
-        .with_context(|| format!("the policy in {source} is not a JSON object"))?;
-    serde_json::from_str::<DistinctKeys>(&text)
-        .with_context(|| format!("the policy in {source} is ambiguous"))?;
-    Ok(policy)
-}
-
 fn state(key: &v1::AccessKey) -> &'static str {
     match key.state {
         v1::KeyState::Active => "active",
@@ -251,30 +226,6 @@ fn last_used(key: &v1::AccessKey) -> String {
         .unwrap_or_default()
 }
 
-/// `full` without a policy, the shortcuts if they generate exactly this policy, and otherwise `policy`.
-fn scope(key: &v1::AccessKey) -> String {
-    let Some(policy) = &key.policy else {
-        return "full".to_owned();
-    };
-    let prefix = format!("arn:aws:sqs:*:{}:", key.tenant);
-    let shortcut = |statement: &Value| {
-        let resource = statement["Resource"].as_str()?;
-        let generates = |actions| {
-            *statement == json!({ "Effect": "Allow", "Action": actions, "Resource": resource })
-        };
-        let shortcuts = [("send", SEND_ACTIONS), ("consume", CONSUME_ACTIONS)];
-        let (name, _) = shortcuts
-            .into_iter()
-            .find(|(_, actions)| generates(*actions))?;
-        Some(format!("{name}:{}", resource.strip_prefix(&prefix)?))
-    };
-    let statements = policy.get("Statement").and_then(Value::as_array);
-    let shortcuts: Option<Vec<String>> =
-        statements.and_then(|it| it.iter().map(shortcut).collect());
-    let shortcuts = shortcuts.filter(|it| !it.is_empty());
-    shortcuts.map_or_else(|| "policy".to_owned(), |it| it.join(" "))
-}
-
 fn page(key: &v1::AccessKey) -> Table {
     let mut page = Table::page().about(&key.id);
     let mut line = |name: &str, text: &str| page.row([name, text]);
@@ -282,7 +233,7 @@ fn page(key: &v1::AccessKey) -> Table {
     line("tenant", &key.tenant);
     line("state", state(key));
     line("description", &key.description);
-    line("scope", &scope(key));
+    line("scope", &policy::scope(&key.tenant, key.policy.as_ref()));
     line("created", &to_second(&key.created_at));
     line("expires", &or_never(key.expires_at.as_deref()));
     line("last used", &last_used(key));

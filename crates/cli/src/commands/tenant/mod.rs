@@ -1,8 +1,10 @@
 //! `hikyaku tenant`: tenants, which own queues and access keys.
 
+pub mod iam_role;
 pub mod key;
 mod limits;
 pub mod plan;
+mod policy;
 mod provisioning;
 mod storage;
 pub mod usage;
