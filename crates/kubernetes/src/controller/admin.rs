@@ -1,5 +1,6 @@
 //! Reads and changes the cluster's membership through the admin port of any node that has a current view of it.
 
+use super::identity_store::IdentityStore;
 use super::membership::Membership;
 use anyhow::{bail, ensure};
 use hikyaku_net::tcp;
@@ -13,7 +14,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The calls of the admin API that the controller needs.
 pub trait AdminClient {
     /// A connection to one admin port.
-    type Connection;
+    type Connection: IdentityStore;
 
     /// The admin ports of the release, that of pod 0 first.
     fn addresses(&self) -> &[String];
@@ -40,7 +41,7 @@ pub struct Admin<C> {
 
 /// A connection, and the membership at the time it was opened.
 pub struct Session<C: AdminClient> {
-    connection: C::Connection,
+    pub connection: C::Connection,
     pub membership: Membership,
 }
 

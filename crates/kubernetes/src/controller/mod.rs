@@ -1,7 +1,9 @@
-//! The controller of a release: it maintains the generated Secrets and the certificates, decommissions removed nodes that
-//! are down, and deletes the volume claims of decommissioned ones. Requests never depend on it.
+//! The controller of a release: it maintains the generated Secrets, the certificates and the declared IAM roles,
+//! decommissions removed nodes that are down, and deletes the volume claims of decommissioned ones. Requests never depend on it.
 
 mod admin;
+mod identity;
+mod identity_store;
 pub mod jobs;
 mod membership;
 pub mod pre_stop;
@@ -12,6 +14,8 @@ use crate::generate::Content;
 use crate::{Claim, PeerRotation, Release, SecretSync};
 pub use admin::{Admin, AdminClient};
 use anyhow::ensure;
+use identity::IdentitySync;
+pub use identity_store::{IdentityStore, RecordKey};
 use membership::ClaimAction;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -37,11 +41,13 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut failed_checks = 0;
+    let mut identities = IdentitySync::default();
     let certificates = secrets.certificates();
     // Separate loops, so that nodes that wait for their Secrets cannot delay them.
     tokio::select! {
         () = repeat(release, "SecretsIncomplete", async || require_secrets(release, &mut secrets).await) => {}
         () = repeat(release, SCALE_IN_BLOCKED, async || sync_nodes(release, admin, delete_when_scaled, &mut failed_checks).await) => {}
+        () = repeat(release, "WebIdentityNotApplied", async || identities.poll(release, admin).await) => {}
         () = renew_certificates(release, &certificates) => {}
         () = rotate_peers(release, peers) => {}
         () = keep(release, kept_paths) => {}

@@ -1,5 +1,6 @@
 //! `hikyaku kubernetes`: the commands that the Helm chart runs in its pods. `docs/kubernetes.md` describes their effect.
 
+mod identity_store;
 mod smoke_test;
 
 use super::block_on;
