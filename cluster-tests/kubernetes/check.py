@@ -67,6 +67,12 @@ REFUSED = {
     "backup.keep=0": "keep",
     "encryption.transit.address=vault:8200": "address",
     "encryption.transit.address=https://vault": "needs a token",
+    "webIdentity.trustCluster=true,image.tag=0.12.0": "needs Hikyaku 0.13.0 or later",
+    "webIdentity.issuers.a.tenant=b": "needs a url",
+    "webIdentity.roles.a.b.send=c": "needs an issuer",
+    "webIdentity.roles.a.b.issuer=c": "needs exactly one of",
+    "webIdentity.trustCluster=true,webIdentity.roles.a.b.send=c": "needs serviceAccounts or subjects",
+    "webIdentity.roles.a.b.serviceAccounts={orders}": "serviceAccounts",
 }
 
 
@@ -247,6 +253,23 @@ class Check:
             raise BrokenError(message)
         return "Transit configured"
 
+    def web_identity(self) -> str:
+        """Issuers and roles reach the controller without restarting a pod, except during a restore."""
+        named = {(name, item["kind"]): item for name, item in self.objects() if item["metadata"]["name"] == "queues"}
+        declaring, restoring, default = (named[name, "StatefulSet"] for name in ("web-identity", "restore", "default"))
+        annotation = "hikyaku/web-identity"
+        declared = json.loads(declaring["metadata"]["annotations"][annotation])
+        self.derived(HERE / "golden/web-identity.json", json.dumps(declared, indent=2) + "\n")
+        holds = {
+            "the pods": declaring["spec"] == default["spec"],
+            "the port": {"ports": [{"port": 8444}]} in named["web-identity", "NetworkPolicy"]["spec"]["egress"],
+            "a restore": json.loads(restoring["metadata"]["annotations"][annotation]) == {"paused": True},
+        }
+        if wrong := [what for what, is_right in holds.items() if not is_right]:
+            message = f"wrong with web identity: {wrong}"
+            raise BrokenError(message)
+        return "issuers and roles declared"
+
     def secrets(self) -> str:
         """No render has secret values, and of the operator's Secrets a Role can only read the peer certificate."""
         rotation = [(["peers"], ["get"]), (["queues-peers-active"], ["get", "patch"])]
@@ -380,7 +403,7 @@ def main() -> int:
     failed = 0
     checks: list[Callable[[], str]] = [
         check.scripts, check.lint, check.refused, check.schemas, check.custom, check.policies,
-        check.secrets, check.config, check.network, check.backups, check.transit, check.rotation,
+        check.secrets, check.config, check.network, check.backups, check.transit, check.rotation, check.web_identity,
         check.golden, check.alerts, check.metrics, check.settings, check.table, check.runbooks,
     ]  # fmt: skip
     for one in checks:

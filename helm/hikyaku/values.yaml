@@ -33,6 +33,17 @@ buses: {}
 #   hourly: {ScheduleExpression: rate(1 hour), Target: orders}. Removing one here does not delete it.
 schedules: {}
 
+# Lets pods authenticate with their service account; docs/web-identity.md lists the fields. Removing an issuer or role here deletes it.
+webIdentity:
+  # Declare the issuer `kubernetes`, for this cluster's service account tokens with the audience `hikyaku`.
+  trustCluster: false
+  # OpenID Connect issuers by name, such as
+  #   github: {url: "https://token.actions.githubusercontent.com"}
+  issuers: {}
+  # IAM roles by tenant and name, such as
+  #   default: {orders: {serviceAccounts: [shop/orders], consume: "orders*"}}
+  roles: {}
+
 # Nodes store the messages.
 nodes:
   # Number of nodes: 1, 3, 5 or 7. On scale-in, the highest-numbered nodes are decommissioned before they stop.
@@ -89,7 +100,7 @@ routers:
   podLabels: {}
   podSpec: {}
 
-# The controller maintains generated Secrets and the volumes of removed nodes. These values also apply to Jobs and the test.
+# The controller maintains generated Secrets, IAM roles and the volumes of removed nodes. These values also apply to Jobs and the test.
 controller:
   # If empty, requests of 50m and 64Mi, and limits of 1 CPU and 256Mi.
   resources: {}
@@ -234,7 +245,7 @@ backup:
   # Fields to set in the pod spec, after those of controller.podSpec.
   podSpec: {}
   restore:
-    # Run a Job that restores from the location. Meanwhile no backups are taken, and `queues`, `topics`, `buses` and `schedules` are not applied.
+    # Run a Job that restores from the location. Meanwhile no backups are taken, and `queues`, `topics`, `buses`, `schedules` and `webIdentity` are not applied.
     enabled: false
     # Flags for `hikyaku backup restore`, such as [--backup=ID].
     args: []
@@ -255,6 +266,8 @@ networkPolicy:
   backup: []
   # Egress rules that let the pods reach Transit. If empty, the port of encryption.transit.address at any address.
   transit: []
+  # Egress rules that let the pods fetch the keys of issuers. If empty, the ports of webIdentity.issuers at any address.
+  issuers: []
 
 # Objects for the Prometheus Operator and the Grafana sidecar.
 monitoring:

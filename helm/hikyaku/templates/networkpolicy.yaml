@@ -32,6 +32,7 @@ spec:
       from: {{- toYaml . | nindent 8 }}
     {{- end }}
   egress: {{- include "hikyaku.egress" . | nindent 4 }}
+    {{- with include "hikyaku.issuerEgress" . }}{{ nindent 4 . }}{{ end }}
     {{- with .Values.networkPolicy.webhooks }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

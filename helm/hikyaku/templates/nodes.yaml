@@ -16,6 +16,9 @@ metadata:
   labels: {{- include "hikyaku.labels" $pod | nindent 4 }}
   annotations:
     checkov.io/skip1: CKV_K8S_38=the preStop hook reads the size of this StatefulSet
+    {{- with include "hikyaku.webIdentity" . }}
+    hikyaku/web-identity: {{ quote . }}
+    {{- end }}
 spec:
   replicas: {{ .Values.nodes.replicas }}
   serviceName: {{ include "hikyaku.name" . }}-nodes
