@@ -27,9 +27,12 @@ metric_is() {
 
 broken_worker_has_tried() { in_namespace logs --selector app=shop-worker --tail 100 | grep "No module named 'missing'"; }
 
-test_deployments() {
+load_shop_image() {
     quietly "$here/shop/image" "$work/next.tar" "$work/shop.tar"
     $LOAD_IMAGE "$work/shop.tar"
+}
+
+test_deployments() {
     quietly in_namespace apply --filename "$here/shop/database.yaml"
     quietly in_namespace wait pod/shop-database --for condition=Ready --timeout 3m
     quietly sql < <(in_node 0 outbox --print-schema)
