@@ -28,6 +28,7 @@ mod snapshots;
 mod sns_corpus;
 mod sns_requests;
 mod usage;
+mod web_identity;
 mod wire;
 
 use crate::target::Target;
@@ -45,6 +46,11 @@ pub const TARGETS: &[Target] = &[
     schedules::REQUESTS,
     sigv4::HEADER,
     sigv4::PRESIGNED,
+    web_identity::TOKENS,
+    web_identity::CLAIMS,
+    web_identity::KEY_SETS,
+    web_identity::SESSION_TOKENS,
+    web_identity::SESSION_STATES,
     names::NAMES,
     policies::POLICIES,
     handles::RECEIPT_HANDLES,
