@@ -9,4 +9,5 @@ pub mod operator;
 pub mod owner_calls;
 pub mod process;
 pub mod replay;
+pub mod web_identity;
 pub mod workload;

@@ -344,9 +344,14 @@ impl Server {
         self.folder.path().join(format!("log.{}", self.starts))
     }
 
+    /// The log of the last start.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.log_path()).unwrap_or_default()
+    }
+
     /// The last lines of the last start's log.
     pub fn log_tail(&self) -> String {
-        let text = fs::read_to_string(self.log_path()).unwrap_or_default();
+        let text = self.log();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(SHOWN_LOG_LINES)..].join("\n")
     }

@@ -11,7 +11,7 @@ mod interruptions;
 mod lineage;
 mod listing;
 mod model;
-mod node;
+pub mod node;
 mod order;
 mod schedules;
 mod selection;

@@ -34,3 +34,4 @@ mod traces;
 mod usage;
 mod version;
 mod volume;
+mod web_identity;
