@@ -308,6 +308,7 @@ impl Machine {
             observer: Some(Arc::new(self.site.applied.clone())),
         };
         let node = Node::start(settings, parts).await.context("the node")?;
+        node.start_issuer_fetcher(Arc::clone(&self.site.issuer) as _);
         self.founded.store(true, Ordering::Relaxed);
         let (jobs, submitted) = mpsc::channel(1);
         *lock(&self.running) = Some(Running {
@@ -382,10 +383,13 @@ impl Machine {
             topics: self.site.endpoints.config(self.number),
             ..GatewayConfig::default()
         };
-        let access = match self.site.topology.requires_signatures {
+        let mut access = match self.site.topology.requires_signatures {
             true => access_keys::access(Arc::new(NodeClock::new(&self.clocks))),
             false => Access::anyone(),
         };
+        if let Some(sealing) = node.wrapping_keys().sealing.clone() {
+            access = access.with_sealing_keys(sealing);
+        }
         let gateway = Arc::new(Gateway::new(Arc::clone(node), config, access));
         let (close, closed) = watch::channel(false);
         let serving = Arc::clone(&gateway).serve(listener, closed);

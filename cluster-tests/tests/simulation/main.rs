@@ -37,6 +37,7 @@ mod endpoints;
 mod events;
 mod fake_server;
 mod faults;
+mod issuer;
 mod links;
 mod machine;
 mod operator;
@@ -58,6 +59,7 @@ use queues::Kind;
 use runner::{Case, Expected, Outcome};
 use scenarios::{
     connectivity, flow_control, large_state, limits, outage, power, recovery, relay, slowness,
+    web_identity,
 };
 use site::Topology;
 
@@ -229,6 +231,11 @@ const CASES: &[Case] = &[
     Case {
         name: "scenario_caps_and_rates_wake_long_polls_and_outlast_a_leader",
         run: flow_control::run,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_sessions_outlast_outages_and_end_when_revoked_or_expired",
+        run: web_identity::run,
         expected: Expected::Kept,
     },
     Case {

@@ -1,12 +1,13 @@
 //! The topology of a simulated cluster, and what its machines share.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hikyaku_cluster_tests::applied_entries::AppliedEntries;
 use turmoil::Sim;
 
 use super::endpoints::Endpoints;
+use super::issuer::Issuer;
 use super::links::Links;
 use super::operator::Operator;
 use super::tenants::Tenants;
@@ -46,6 +47,7 @@ pub struct Site {
     pub topology: Topology,
     pub links: Links,
     pub endpoints: Endpoints,
+    pub issuer: Arc<Issuer>,
     pub tenants: Tenants,
     pub operator: Operator,
     /// What replicas have applied.
@@ -99,6 +101,7 @@ impl Site {
             topology,
             links: Links::default(),
             endpoints: Endpoints::default(),
+            issuer: Arc::default(),
             tenants: Tenants::default(),
             operator: Operator::new(),
             applied: AppliedEntries::default(),

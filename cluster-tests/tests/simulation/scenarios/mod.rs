@@ -16,3 +16,4 @@ pub mod power;
 pub mod recovery;
 pub mod relay;
 pub mod slowness;
+pub mod web_identity;
