@@ -115,9 +115,7 @@ pub(crate) async fn list(
             let after = after.as_ref().map(|key| key.name.as_str());
             node.catalogue().iam_roles_after(tenant, after, size + 1)
         }
-        None => node
-            .catalogue()
-            .all_iam_roles_after(after, size + 1, |_| true),
+        None => node.catalogue().all_iam_roles_after(after, size + 1),
     };
     let roles = roles.iter().map(|role| to_json(role)).collect();
     let cursor = |last: &v1::IamRole| format!("{}-{}", last.tenant, last.name);

@@ -65,19 +65,14 @@ impl Catalogue {
         roles.take(limit).cloned().collect()
     }
 
-    /// Up to `limit` of the wanted roles, by tenant and name. `is_wanted` runs under the catalogue's lock.
+    /// Up to `limit` roles, by tenant and name.
     pub fn all_iam_roles_after(
         &self,
         after: Option<IamRoleKey>,
         limit: usize,
-        is_wanted: impl Fn(&IamRoleRecord) -> bool,
     ) -> Vec<Arc<IamRoleRecord>> {
         let state = self.read();
         let roles = values_after(state.records.iam_roles.by_key(), after);
-        roles
-            .filter(|role| is_wanted(role))
-            .take(limit)
-            .cloned()
-            .collect()
+        roles.take(limit).cloned().collect()
     }
 }
