@@ -58,7 +58,7 @@ impl Record for v1::AuditRecord {
         for record in records {
             table.row([
                 &*to_second(&record.time),
-                record.actor.name.as_ref().unwrap_or(&record.actor.kind),
+                &actor(&record.actor),
                 record.source.as_deref().unwrap_or_default(),
                 &record.action,
                 record.tenant.as_deref().unwrap_or_default(),
@@ -67,5 +67,13 @@ impl Record for v1::AuditRecord {
             ]);
         }
         table
+    }
+}
+
+fn actor(actor: &v1::AuditActor) -> String {
+    let name = actor.name.as_ref().unwrap_or(&actor.kind);
+    match &actor.role {
+        Some(role) if actor.kind == "web_identity" => format!("{name} as {role}"),
+        _ => name.clone(),
     }
 }
