@@ -27,7 +27,7 @@ const ROLE: &str = "arn:aws:iam::000000000000:role/orders";
 /// The issuer's keys, in the order of their publication.
 const KEYS: [SigningKey; 3] = [SigningKey(1), SigningKey(2), SigningKey(3)];
 
-const INVALID_TOKEN: &str = "400 InvalidIdentityToken";
+const UNKNOWN_KEY: &str = "400 IDPCommunicationError";
 const REJECTED: &str = "403 InvalidClientTokenId";
 const UNAVAILABLE: &str = "503 ServiceUnavailable";
 
@@ -86,10 +86,10 @@ fn rotate_keys_under_a_flood(cluster: &mut Driver) {
     let (all, flood) = (cluster.running(), Request::ExchangeWithUnknownKey);
     assert_eq!(
         outcomes(cluster, &all, &flood, REFRESH_INTERVAL + SECOND),
-        [INVALID_TOKEN]
+        [UNKNOWN_KEY]
     );
     assert_eq!(cluster.site.issuer.take_fetches(), 1);
-    expect(cluster, &Request::Exchange(KEYS[0]), INVALID_TOKEN);
+    expect(cluster, &Request::Exchange(KEYS[0]), UNKNOWN_KEY);
 }
 
 fn fail_over_during_an_outage(cluster: &mut Driver, session: &Request) {
@@ -114,10 +114,8 @@ fn fail_over_during_an_outage(cluster: &mut Driver, session: &Request) {
     for request in &requests {
         expect(cluster, request, OK);
     }
-    // The other processes may still reuse their last refresh, which preceded the outage.
     for key in [KEYS[0], KEYS[2]] {
-        let unknown = outcomes(cluster, &[leader, router], &Request::Exchange(key), PAUSE);
-        assert_eq!(unknown, ["400 IDPCommunicationError"]);
+        expect(cluster, &Request::Exchange(key), UNKNOWN_KEY);
     }
     cluster.site.issuer.publish(&KEYS[1..]);
     await_outage_condition(cluster, false);

@@ -48,7 +48,7 @@ pub async fn invalid_ones_are_rejected_whatever_the_role(fixture: &Fixture) -> a
         (encode_token("HS256", "1", &claims, |signed| hmac::sign(&secret, signed)), INVALID, "algorithm"),
         (encode_token("EdDSA", "1", &claims, |_| ""), INVALID, "signature"),
         (SigningKey(2).sign_as("1", &claims), INVALID, "signature"),
-        (SigningKey(2).sign(&claims), INVALID, "unknown_key"),
+        (SigningKey(2).sign(&claims), "400 IDPCommunicationError", "unknown_key"),
         (fixture.token_with("aud", "sts.amazonaws.com"), INVALID, "audience"),
         (fixture.token_with("iss", format!("{url}/")), INVALID, "other_issuer"),
         (fixture.token_with("iss", format!("{url}/ci")), DENIED, "other_issuer"),

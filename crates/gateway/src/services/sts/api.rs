@@ -155,6 +155,14 @@ impl StsError {
         )
     }
 
+    /// The token's key may be newer than the last fetch, or than a cache or replica of the issuer. SDKs retry.
+    pub(super) fn key_not_fetched() -> Self {
+        Self::new(
+            "IDPCommunicationError",
+            "The token's key is not among those last retrieved from your identity provider",
+        )
+    }
+
     /// The one response to a valid token that may not assume the role.
     pub(super) fn access_denied() -> Self {
         let message = "Not authorized to perform sts:AssumeRoleWithWebIdentity";

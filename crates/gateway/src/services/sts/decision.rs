@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use hikyaku_cluster::Node;
 use hikyaku_identity::{Rejection, Token, check_issuer, check_subject};
-use hikyaku_metadata::{IamRoleKey, IamRoleRecord, IssuerRecord};
+use hikyaku_metadata::{IamRoleKey, IamRoleRecord, IssuerRecord, KeySource};
 
 use super::api::StsError;
 use crate::auth::sessions::{catch_up, is_active};
@@ -123,8 +123,12 @@ async fn verify<'t>(
     };
     verified.map_err(|rejection| {
         let mut denial = Denial::from(rejection);
-        if refreshed.is_err() && matches!(denial.rejection, Rejection::UnknownKey(_)) {
-            denial.error = StsError::issuer_unavailable();
+        let is_static = matches!(issuer.settings.source, KeySource::Static { .. });
+        if !is_static && matches!(denial.rejection, Rejection::UnknownKey(_)) {
+            denial.error = match refreshed {
+                Ok(()) => StsError::key_not_fetched(),
+                Err(_) => StsError::issuer_unavailable(),
+            };
         }
         denial
     })
