@@ -40,7 +40,7 @@ const OUTAGE_FAILURES: u32 = 2;
 
 /// The connection to issuers. Errors are messages for the operator. The caller sets the timeout.
 pub trait IssuerClient: Send + Sync + 'static {
-    /// The issuer's current keys, as a normalised JWKS.
+    /// The issuer's current keys, as a normalised JWKS. The text is empty if its key set has no usable key.
     fn fetch_keys<'a>(&'a self, issuer: &'a IssuerRecord) -> BoxFuture<'a, Result<String, String>>;
 
     /// The issuer URL of the Kubernetes cluster in which this process runs.
@@ -209,7 +209,7 @@ impl Fetcher {
                 name: issuer.name.clone(),
                 id: issuer.id,
                 revision: issuer.revision,
-                keys: keys.into(),
+                keys: keys.as_str().into(),
             };
             let request = Conditional {
                 changes: vec![Change::Identity(change)],
@@ -223,6 +223,11 @@ impl Fetcher {
                 .map_err(|error| error.to_string())?;
             reply.map_err(|error| format!("cannot store the keys: {error}"))?;
             tracing::info!(issuer = name, "stored new issuer keys");
+        }
+        if keys.is_empty() {
+            return Err(
+                "the key set has no supported signing key, so all tokens are rejected".to_owned(),
+            );
         }
         Ok(())
     }

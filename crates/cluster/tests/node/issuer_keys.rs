@@ -25,6 +25,7 @@ const URL: &str = "https://issuer.test";
 struct Server {
     keys: AtomicU32,
     is_down: AtomicBool,
+    has_no_keys: AtomicBool,
     fetches: AtomicU32,
 }
 
@@ -36,6 +37,7 @@ impl IssuerClient for Server {
         self.fetches.fetch_add(1, Relaxed);
         let result = match self.is_down.load(Relaxed) {
             true => Err("is\ndown".to_owned()),
+            false if self.has_no_keys.load(Relaxed) => Ok(String::new()),
             false => Ok(self.keys.load(Relaxed).to_string()),
         };
         Box::pin(async {
@@ -159,6 +161,18 @@ async fn an_outage_keeps_the_keys_and_is_reported_across_a_failover() {
     until("the keys arrive", || stored_keys(&router) == Some(1)).await;
     assert_eq!(last_error(&router, MAIN).await, None);
     assert!(!reports_outage(&nodes));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_key_set_withdraws_the_keys_and_is_reported() {
+    let (nodes, router, server) = start().await;
+    assert_eq!(refresh(&router).await, Ok(Some(0)));
+    server.has_no_keys.store(true, Relaxed);
+    assert_eq!(refresh(&router).await, Err(IssuerUnavailable));
+    assert_eq!(stored_keys(&router), None);
+    until("the leader reports it", || reports_outage(&nodes)).await;
+    server.has_no_keys.store(false, Relaxed);
+    until("the keys return", || stored_keys(&router) == Some(0)).await;
 }
 
 #[tokio::test(start_paused = true)]

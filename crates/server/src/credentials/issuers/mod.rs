@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::IssuerClient;
-use hikyaku_identity::KeySet;
+use hikyaku_identity::{KeySet, KeySetError};
 use hikyaku_metadata::{IssuerRecord, KeySource};
 use hikyaku_net::tls::{client_config, system_roots};
 use hikyaku_net::{HttpConnection, Stream, tcp};
@@ -186,6 +186,7 @@ impl Client {
     async fn keys(&self, url: &str) -> Result<String, String> {
         match KeySet::parse(self.get(url).await?.as_bytes()) {
             Ok(keys) => Ok(keys.to_json()),
+            Err(KeySetError::NoSigningKey) => Ok(String::new()),
             Err(error) => Err(format!("cannot use the response of {url}: {error}")),
         }
     }

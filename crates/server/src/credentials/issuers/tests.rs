@@ -119,6 +119,9 @@ async fn discovers_the_signing_keys_below_any_path() {
         );
         assert!(server.request(1).starts_with("GET /keys?app=1 "));
     }
+    server.respond_with(discovery(&server.url, &server.url), ok(r#"{"keys": []}"#));
+    let keys = outside_kubernetes().fetch(&server.url, &source).await;
+    assert_eq!(keys.unwrap(), "");
 }
 
 #[tokio::test]
@@ -141,7 +144,7 @@ async fn a_failure_names_its_cause() {
     let bad_keys = [
         (String::new(), "GET https://"),
         (ok(""), "cannot use"),
-        (ok(r#"{"keys": []}"#), "cannot use"),
+        (ok("{}"), "cannot use"),
         (ok(&" ".repeat(RESPONSE_BYTES_MAX + 1)), "exceeds"),
         (
             "HTTP/1.1 302 Found\r\nlocation: /login\r\n\r\n".to_owned(),
