@@ -34,7 +34,17 @@ fn a_role_is_declared_changed_and_explains_its_rejections() {
     assert!(created.notes.contains("audience \"queues\""), "{created:?}");
     assert_eq!(server.run(role.trim_end_matches(" --send out")).code, 2);
 
-    for subject in ["*", "*:*", "repo:*:ref:main", "system:serviceaccount:*:*"] {
+    server.ok(&format!(
+        "{role} --replace --subject repo:acme/* --subject system:serviceaccount:pr-*:web"
+    ));
+    server.ok(&format!("{role} --replace"));
+    for subject in [
+        "*",
+        "s*a*",
+        "repo:*:ref:main",
+        "repo:acme*",
+        "system:serviceaccount:*:default",
+    ] {
         server.fails(&format!("{role} --subject {subject}"), "is unrestricted");
     }
     for audience in ["sts.amazonaws.com", "https://kubernetes.default.svc", "own"] {

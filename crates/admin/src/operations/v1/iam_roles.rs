@@ -182,18 +182,22 @@ fn or_full_access(policy: Option<Arc<str>>, full_access: bool) -> Result<Option<
     Ok(policy.or_else(|| full_access.then(|| v1::full_access_policy().to_string().into())))
 }
 
-/// Rejects a pattern that any customer of a public issuer, or any pod, could match.
+/// Rejects a pattern that any customer of a public issuer, or a pod of any namespace, could match.
 fn restricted(subjects: Vec<String>) -> Result<BTreeSet<String>, Status> {
     for subject in &subjects {
         let Some((fixed, _)) = subject.split_once('*') else {
             continue;
         };
-        let mut public = PUBLIC_SUBJECT_PREFIXES.iter();
-        if public.any(|prefix| prefix.starts_with(fixed))
-            || "system:serviceaccount".starts_with(subject.trim_end_matches(['*', ':']))
+        // Anyone can register an owner that matches `repo:acme*`.
+        let lacks_owner = |prefix: &str| match fixed.strip_prefix(prefix) {
+            Some(path) => !path.contains(['/', '@']),
+            None => prefix.starts_with(fixed),
+        };
+        if PUBLIC_SUBJECT_PREFIXES.into_iter().any(lacks_owner)
+            || "system:serviceaccount:".starts_with(fixed)
         {
             let reason = format!(
-                "{subject:?} is unrestricted; name a namespace or an owner before the first `*`"
+                "{subject:?} is unrestricted; name a namespace, or an owner and `/`, before the first `*`"
             );
             return Err(invalid("subjects", reason));
         }
