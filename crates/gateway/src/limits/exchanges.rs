@@ -1,23 +1,30 @@
 //! The queue of token exchanges, which anyone can send and which each cost a signature verification.
 //!
-//! They start at a fixed rate, so a flood takes a fixed share of the CPU. The excess waits instead of being rejected:
-//! that slows a flood, and still serves the pods that share its address. One address holds a bounded part of the queue.
+//! They start one at a time, each after a pause that grows with their cost, so a flood cannot fill the runtime's run queue
+//! even on a slow CPU. The excess waits instead of being rejected: that slows a flood, and still serves the pods that
+//! share its address. One address holds a bounded part of the queue.
 
+use std::future::{Future, poll_fn};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hikyaku_aws::error::AwsError;
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::connections::ClientAddress;
 
-/// 500 exchanges per second take less than a tenth of a core.
-const INTERVAL: Duration = Duration::from_millis(2);
+/// The timer rounds this up, which gives about 500 exchanges per second.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
 
-/// So much time's worth of exchanges may start at once.
-const BURST: Duration = Duration::from_millis(20);
+/// Even the slowest node starts 500 pods within [`WAIT_MAX`].
+const PAUSE_MAX: Duration = Duration::from_millis(12);
+
+/// A pause is so many times as long as exchanges have run since the last one.
+const PAUSE_FACTOR: u32 = 5;
 
 /// Well below the read timeouts of the AWS SDKs.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -31,8 +38,9 @@ const PLACES_PER_BUCKET: usize = 128;
 /// The exchanges that wait on this node.
 pub(crate) struct ExchangeQueue {
     places: Box<[Semaphore]>,
-    /// When the exchanges so far would end at the fixed rate. The waiters for this fair lock are the queue.
-    busy_until: Mutex<Instant>,
+    /// Held during a pause. The waiters for this fair lock are the queue.
+    head: Mutex<()>,
+    run_time_us: AtomicU64,
 }
 
 impl ExchangeQueue {
@@ -41,8 +49,22 @@ impl ExchangeQueue {
             places: (0..BUCKETS)
                 .map(|_| Semaphore::new(PLACES_PER_BUCKET))
                 .collect(),
-            busy_until: Mutex::new(Instant::now()),
+            head: Mutex::default(),
+            run_time_us: AtomicU64::default(),
         }
+    }
+
+    /// Runs an exchange, and counts the time for which it occupies a thread towards the next pause.
+    pub(crate) async fn measure<F: Future>(&self, exchange: F) -> F::Output {
+        let mut exchange = pin!(exchange);
+        poll_fn(|context| {
+            let begun = Instant::now();
+            let polled = exchange.as_mut().poll(context);
+            self.run_time_us
+                .fetch_add(begun.elapsed().as_micros() as u64, Ordering::Relaxed);
+            polled
+        })
+        .await
     }
 
     /// Waits until an exchange may start. While memory is scarce, each address may have only one that waits.
@@ -58,12 +80,9 @@ impl ExchangeQueue {
         }
         let waiting = async {
             let _place = places.acquire().await;
-            let mut busy_until = self.busy_until.lock().await;
-            let now = Instant::now();
-            if *busy_until > now + BURST {
-                sleep_until(*busy_until - BURST).await;
-            }
-            *busy_until = now.max(*busy_until) + INTERVAL;
+            let _head = self.head.lock().await;
+            let run_time = Duration::from_micros(self.run_time_us.swap(0, Ordering::Relaxed));
+            sleep((run_time * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         };
         timeout(WAIT_MAX, waiting)
             .await
@@ -87,16 +106,28 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_flood_gets_the_fixed_rate_and_does_not_lock_out_another_address() {
+    async fn a_slow_node_pauses_longer_even_if_it_is_below_the_highest_rate() {
+        let queue = ExchangeQueue::new();
+        for (run_time_us, pause_ms) in [(50, 1), (2_000, 10), (900_000, 12)] {
+            sleep(WAIT_MAX).await;
+            queue.run_time_us.store(run_time_us, Ordering::Relaxed);
+            let begun = Instant::now();
+            queue.admit([10, 0, 0, 1].into(), false).await.unwrap();
+            assert_eq!(begun.elapsed().as_millis(), pause_ms);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_is_paced_and_does_not_lock_out_another_address() {
         let queue = Arc::new(ExchangeQueue::new());
-        let flood = start(&queue, 1, 6_000);
+        let flood = start(&queue, 1, 11_000);
         assert_eq!(start(&queue, 2, 500).join_all().await, [true; 500]);
         assert!(queue.admit([10, 0, 0, 1].into(), true).await.is_err());
         assert!(queue.admit([10, 0, 0, 2].into(), true).await.is_ok());
         let mut admitted = flood.join_all().await;
         admitted.retain(|is_admitted| *is_admitted);
         assert!(
-            (4_450..4_550).contains(&admitted.len()),
+            (9_450..9_550).contains(&admitted.len()),
             "{}",
             admitted.len()
         );

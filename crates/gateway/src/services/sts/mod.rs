@@ -52,9 +52,13 @@ impl Service for Sts {
         context: &'a ContextOf<'a, Self>,
     ) -> Running<'a, Self::Error> {
         Box::pin(async move {
-            match exchange {
-                Some(exchange) => assume_role::run(context, &exchange).await,
-                None => Ok(caller_identity(&context.tenant.principal)),
+            let Some(exchange) = exchange else {
+                return Ok(caller_identity(&context.tenant.principal));
+            };
+            let running = assume_role::run(context, &exchange);
+            match context.limiter {
+                Some(limiter) => limiter.exchanges.measure(running).await,
+                None => running.await,
             }
         })
     }
