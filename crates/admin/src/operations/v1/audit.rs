@@ -17,6 +17,7 @@ const DEFAULT_RANGE_MS: u64 = 24 * 60 * 60 * 1_000;
 fn is_action(name: &str) -> bool {
     let mut prefixed = hikyaku_events::action::known_actions().into_iter();
     OPERATION_NAMES.contains(&name)
+        || name == "AssumeRoleWithWebIdentity"
         || SnsAction::ALL.map(SnsAction::label).contains(&name)
         || prefixed.any(|action| name.split_once(':') == Some((action.service, action.name)))
 }
@@ -28,7 +29,7 @@ pub(crate) async fn list(
     let limit = page_size(request.limit)?;
     if let Some(name) = request.action.as_deref().filter(|it| !is_action(it)) {
         let reason = format!(
-            "{name:?} is not an admin operation, SQS action or SNS action, nor events:ACTION or scheduler:ACTION; names are case-sensitive"
+            "{name:?} is not an admin operation or an action of SQS, SNS or STS, nor events:ACTION or scheduler:ACTION; names are case-sensitive"
         );
         return Err(invalid("action", reason));
     }
