@@ -38,6 +38,8 @@ pub enum Fault {
     Restart,
     /// Kill all nodes at once.
     KillAll,
+    /// Restart the router, abruptly or gracefully.
+    Router,
     /// Delete a leader's pod.
     Delete,
     /// Run the command of `--inject`.

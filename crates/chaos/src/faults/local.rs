@@ -56,6 +56,7 @@ pub struct LocalCluster {
     victims: Vec<usize>,
     leader: Option<Leader>,
     direction: Direction,
+    router_signal: Signal,
     /// The ids of wiped nodes that are not being decommissioned yet.
     lost: Vec<String>,
     wipes: usize,
@@ -157,6 +158,7 @@ impl LocalCluster {
             victims: Vec::new(),
             leader: None,
             direction: Direction::Both,
+            router_signal: Signal::KILL,
             lost: Vec::new(),
             wipes: 0,
             directory,
@@ -248,6 +250,21 @@ impl LocalCluster {
         Ok(())
     }
 
+    fn choose_router_signal(&mut self, rng: &mut fastrand::Rng) -> &'static str {
+        let (signal, name) = if rng.bool() {
+            (Signal::KILL, "SIGKILL")
+        } else {
+            (Signal::TERM, "SIGTERM")
+        };
+        self.router_signal = signal;
+        name
+    }
+
+    async fn restart_router(&mut self) -> anyhow::Result<()> {
+        self.router.stop(self.router_signal).await?;
+        self.router.start().map(drop)
+    }
+
     /// Does at once what the cluster does by itself after minutes. It fails until the replacements have joined.
     async fn decommission_lost(&mut self) -> anyhow::Result<()> {
         while let Some(node) = self.lost.last() {
@@ -314,6 +331,9 @@ impl Injector for LocalCluster {
             self.victims = all.filter(|_| fault == Fault::KillAll).collect();
             return Ok("all nodes".to_owned());
         }
+        if fault == Fault::Router {
+            return Ok(format!("the router ({})", self.choose_router_signal(rng)));
+        }
         let leader = status::choose_leader(self, self.nodes.len(), rng).await?;
         let first = self
             .nodes
@@ -372,6 +392,7 @@ impl Injector for LocalCluster {
             Fault::Pause => self.signal_victims(Signal::STOP)?,
             Fault::Partition => self.partition(),
             Fault::Restart => self.restart_in_turn().await?,
+            Fault::Router => self.restart_router().await?,
             Fault::Delete | Fault::Command | Fault::External | Fault::None => {
                 anyhow::bail!("a local cluster does not support it")
             }
@@ -391,6 +412,7 @@ impl Injector for LocalCluster {
         self.links.heal();
         self.signal_victims(Signal::CONT)?;
         self.victims.clear();
+        self.router.start()?;
         self.start_nodes()
     }
 }
