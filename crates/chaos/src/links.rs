@@ -1,27 +1,31 @@
-//! The links between the nodes of a cluster, each of which can be cut in either direction.
+//! The links between the nodes of a cluster, each of which can be slowed, or cut in either direction.
 //!
 //! Every node advertises the address of a proxy here, so that all that others say to it, and all
 //! that it answers, passes through. A cut link is silent as a network is: bytes wait, without an error.
-//! Which node opened a connection is looked up only once a link is cut.
+//! Which node opened a connection is looked up only once a link is cut or slow.
 
 mod openers;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::{OnceCell, mpsc, watch};
 use tokio::task::JoinSet;
 
 use openers::{Accepted, Openers};
 
 /// What passes a proxy in one piece.
 const PIECE_BYTES: usize = 64 * 1024;
+
+/// How many pieces may be in transit in one direction of a connection.
+const PIECES_IN_TRANSIT: usize = 256;
 
 /// The links of one cluster. They end with this value.
 #[derive(Debug)]
@@ -36,7 +40,17 @@ struct State {
     pids: Vec<Option<u32>>,
     /// Where the first node's bytes do not reach the second.
     cuts: BTreeSet<(usize, usize)>,
+    /// The latency that is added to each direction of a node's connections.
+    delays: BTreeMap<usize, Duration>,
+    has_delayed: AtomicBool,
     openers: Arc<Openers>,
+}
+
+/// Bytes in transit.
+struct Piece {
+    bytes: Vec<u8>,
+    /// When a slow link delivers them.
+    due: Option<Instant>,
 }
 
 /// A connection through the proxy of `node`.
@@ -90,9 +104,25 @@ impl Links {
         self.state.send_modify(|state| state.cuts.extend(cuts));
     }
 
+    /// Delays all traffic from and to the node, including that of routers.
+    pub fn delay(&self, node: usize, delay: Duration) {
+        self.state.send_modify(|state| {
+            state.delays.insert(node, delay);
+        });
+    }
+
+    /// Whether any traffic was delayed since the links were last healed.
+    pub fn has_delayed(&self) -> bool {
+        self.state.borrow().has_delayed.load(Ordering::Relaxed)
+    }
+
     /// All links are whole again.
     pub fn heal(&self) {
-        self.state.send_modify(|state| state.cuts.clear());
+        self.state.send_modify(|state| {
+            state.cuts.clear();
+            state.delays.clear();
+            *state.has_delayed.get_mut() = false;
+        });
     }
 }
 
@@ -137,8 +167,30 @@ impl Proxied {
     /// Carries bytes in one direction while its link is whole. Ends with the connection.
     async fn pump(
         &self,
-        mut source: OwnedReadHalf,
+        source: OwnedReadHalf,
         mut sink: OwnedWriteHalf,
+        link: impl Fn(usize) -> (usize, usize),
+    ) -> io::Result<()> {
+        // Reading continues while a piece waits, so that delays do not add up.
+        let (transit, mut arrivals) = mpsc::channel::<Piece>(PIECES_IN_TRANSIT);
+        let deliver = async {
+            while let Some(piece) = arrivals.recv().await {
+                if let Some(due) = piece.due {
+                    tokio::time::sleep_until(due.into()).await;
+                }
+                sink.write_all(&piece.bytes).await?;
+            }
+            io::Result::Ok(())
+        };
+        // A read error must not overtake the pieces in transit.
+        let read = async { Ok(self.read(source, transit, link).await) };
+        tokio::try_join!(read, deliver)?.0
+    }
+
+    async fn read(
+        &self,
+        mut source: OwnedReadHalf,
+        transit: mpsc::Sender<Piece>,
         link: impl Fn(usize) -> (usize, usize),
     ) -> io::Result<()> {
         let mut state = self.state.clone();
@@ -153,8 +205,25 @@ impl Proxied {
             if read == 0 {
                 return Ok(());
             }
-            sink.write_all(&piece[..read]).await?;
+            let (bytes, due) = (piece[..read].to_vec(), self.due().await);
+            transit
+                .send(Piece { bytes, due })
+                .await
+                .map_err(io::Error::other)?;
         }
+    }
+
+    /// When bytes that are read now arrive, if either end of the connection is slow.
+    async fn due(&self) -> Option<Instant> {
+        if self.state.borrow().delays.is_empty() {
+            return None;
+        }
+        let now = Instant::now();
+        let ends = self.opener().await.into_iter().chain([self.node]);
+        let state = self.state.borrow();
+        let delay = ends.filter_map(|node| state.delays.get(&node)).max()?;
+        state.has_delayed.store(true, Ordering::Relaxed);
+        Some(now + *delay)
     }
 
     async fn opener(&self) -> Option<usize> {
@@ -197,12 +266,44 @@ mod tests {
         far.read_exact(&mut byte).await?;
         assert_eq!(&byte, b"b", "only the other direction is cut");
         far.write_all(b"c").await?;
-        let silent = std::time::Duration::from_millis(200);
+        let silent = Duration::from_millis(200);
         let heard = tokio::time::timeout(silent, near.read_exact(&mut byte)).await;
         assert!(heard.is_err(), "the link is cut");
         links.heal();
         near.read_exact(&mut byte).await?;
         assert_eq!(&byte, b"c");
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn a_slow_link_delivers_late_and_in_order_before_it_closes() -> io::Result<()> {
+        let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
+        let (proxy, node) = (bind().await?, bind().await?);
+        let front = proxy.local_addr()?;
+        let links = Links::open(vec![(proxy, node.local_addr()?)]);
+        let mut near = TcpStream::connect(front).await?;
+        let (mut far, _) = node.accept().await?;
+
+        let (began, delay) = (Instant::now(), Duration::from_millis(200));
+        links.delay(0, delay);
+        assert!(!links.has_delayed());
+        near.write_all(b"slow").await?;
+        while !links.has_delayed() {
+            assert!(
+                began.elapsed() < Duration::from_mins(1),
+                "nothing is delayed"
+            );
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        links.heal();
+        near.write_all(b", fast").await?;
+        drop(near);
+
+        let mut received = String::new();
+        far.read_to_string(&mut received).await?;
+        assert_eq!(received, "slow, fast");
+        assert!(began.elapsed() >= delay);
+        assert!(!links.has_delayed());
         Ok(())
     }
 }

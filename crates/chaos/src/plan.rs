@@ -40,6 +40,8 @@ pub enum Fault {
     KillAll,
     /// Restart the router, abruptly or gracefully.
     Router,
+    /// Delay a leader's network traffic.
+    SlowLink,
     /// Delete a leader's pod.
     Delete,
     /// Run the command of `--inject`.

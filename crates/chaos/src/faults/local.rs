@@ -25,6 +25,9 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(30);
 /// A cluster remembers at most 4,096 nodes, including decommissioned ones.
 const WIPES_MAX: usize = 4_000;
 
+/// The latency of a slow link in each direction, in ms.
+const DELAY_MS: std::ops::RangeInclusive<u64> = 50..=400;
+
 /// The tenants and the ids of their access keys.
 const TENANTS: [(&str, &str); 2] = [
     ("111111111111", "AKIDCHAOS1"),
@@ -56,6 +59,7 @@ pub struct LocalCluster {
     victims: Vec<usize>,
     leader: Option<Leader>,
     direction: Direction,
+    delay: Duration,
     router_signal: Signal,
     /// The ids of wiped nodes that are not being decommissioned yet.
     lost: Vec<String>,
@@ -158,6 +162,7 @@ impl LocalCluster {
             victims: Vec::new(),
             leader: None,
             direction: Direction::Both,
+            delay: Duration::ZERO,
             router_signal: Signal::KILL,
             lost: Vec::new(),
             wipes: 0,
@@ -248,6 +253,11 @@ impl LocalCluster {
             self.start_nodes()?;
         }
         Ok(())
+    }
+
+    fn choose_delay(&mut self, rng: &mut fastrand::Rng) -> String {
+        self.delay = Duration::from_millis(rng.u64(DELAY_MS));
+        format!("{} ms each way", self.delay.as_millis())
     }
 
     fn choose_router_signal(&mut self, rng: &mut fastrand::Rng) -> &'static str {
@@ -377,6 +387,9 @@ impl Injector for LocalCluster {
             self.direction = direction;
             text += suffix;
         }
+        if fault == Fault::SlowLink {
+            text += &format!(" ({})", self.choose_delay(rng));
+        }
         Ok(text)
     }
 
@@ -393,6 +406,11 @@ impl Injector for LocalCluster {
             Fault::Partition => self.partition(),
             Fault::Restart => self.restart_in_turn().await?,
             Fault::Router => self.restart_router().await?,
+            Fault::SlowLink => {
+                for victim in &self.victims {
+                    self.links.delay(*victim, self.delay);
+                }
+            }
             Fault::Delete | Fault::Command | Fault::External | Fault::None => {
                 anyhow::bail!("a local cluster does not support it")
             }
@@ -404,6 +422,7 @@ impl Injector for LocalCluster {
         // Signals cannot miss. A proxy can, if it does not recognize a node's connections.
         Ok(Some(match (fault, &self.leader) {
             (Fault::Partition, Some(leader)) => status::is_replaced(self, leader).await,
+            (Fault::SlowLink, _) => self.links.has_delayed(),
             _ => true,
         }))
     }

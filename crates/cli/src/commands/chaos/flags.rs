@@ -164,7 +164,17 @@ impl Flags {
                 others,
             )
         } else if cfg!(target_os = "linux") {
-            ("a local cluster", &[Kill, Pause, Partition, Wipe], others)
+            (
+                "a local cluster",
+                &[Kill, Pause, Partition, Wipe],
+                &[
+                    Restart,
+                    KillAll,
+                    Fault::Router,
+                    Fault::SlowLink,
+                    Fault::None,
+                ],
+            )
         } else {
             (
                 "a local cluster on this system",
