@@ -42,6 +42,8 @@ pub enum Fault {
     Router,
     /// Delay a leader's network traffic.
     SlowLink,
+    /// Drop either a leader's incoming or its outgoing peer traffic.
+    OneWay,
     /// Delete a leader's pod.
     Delete,
     /// Run the command of `--inject`.

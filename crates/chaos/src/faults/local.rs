@@ -378,8 +378,9 @@ impl Injector for LocalCluster {
                 .map(|it| it.node)
                 .collect();
         }
-        if fault == Fault::Partition {
-            let (direction, suffix) = match rng.u8(..4) {
+        if matches!(fault, Fault::Partition | Fault::OneWay) {
+            let choices = if fault == Fault::OneWay { 2 } else { 4 };
+            let (direction, suffix) = match rng.u8(..choices) {
                 0 => (Direction::Outgoing, " (outgoing traffic only)"),
                 1 => (Direction::Incoming, " (incoming traffic only)"),
                 _ => (Direction::Both, ""),
@@ -403,7 +404,7 @@ impl Injector for LocalCluster {
                     .try_for_each(|it| self.nodes[*it].server.wipe())?;
             }
             Fault::Pause => self.signal_victims(Signal::STOP)?,
-            Fault::Partition => self.partition(),
+            Fault::Partition | Fault::OneWay => self.partition(),
             Fault::Restart => self.restart_in_turn().await?,
             Fault::Router => self.restart_router().await?,
             Fault::SlowLink => {
@@ -421,7 +422,9 @@ impl Injector for LocalCluster {
     async fn took_effect(&mut self, fault: Fault) -> anyhow::Result<Option<bool>> {
         // Signals cannot miss. A proxy can, if it does not recognize a node's connections.
         Ok(Some(match (fault, &self.leader) {
-            (Fault::Partition, Some(leader)) => status::is_replaced(self, leader).await,
+            (Fault::Partition | Fault::OneWay, Some(leader)) => {
+                status::is_replaced(self, leader).await
+            }
             (Fault::SlowLink, _) => self.links.has_delayed(),
             _ => true,
         }))

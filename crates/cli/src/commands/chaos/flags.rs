@@ -172,6 +172,7 @@ impl Flags {
                     KillAll,
                     Fault::Router,
                     Fault::SlowLink,
+                    Fault::OneWay,
                     Fault::None,
                 ],
             )
