@@ -44,6 +44,8 @@ pub enum Fault {
     SlowLink,
     /// Drop either a leader's incoming or its outgoing peer traffic.
     OneWay,
+    /// Starve a leader or all nodes of CPU time.
+    Starve,
     /// Delete a leader's pod.
     Delete,
     /// Run the command of `--inject`.

@@ -337,8 +337,10 @@ impl Injector for LocalCluster {
 
     async fn choose(&mut self, fault: Fault, rng: &mut fastrand::Rng) -> anyhow::Result<String> {
         let all = 0..self.nodes.len();
-        if matches!(fault, Fault::Restart | Fault::KillAll) {
-            self.victims = all.filter(|_| fault == Fault::KillAll).collect();
+        if matches!(fault, Fault::Restart | Fault::KillAll)
+            || (fault == Fault::Starve && rng.bool())
+        {
+            self.victims = all.filter(|_| fault != Fault::Restart).collect();
             return Ok("all nodes".to_owned());
         }
         if fault == Fault::Router {
@@ -412,6 +414,11 @@ impl Injector for LocalCluster {
                     self.links.delay(*victim, self.delay);
                 }
             }
+            Fault::Starve => {
+                for victim in &self.victims {
+                    self.nodes[*victim].server.starve()?;
+                }
+            }
             Fault::Delete | Fault::Command | Fault::External | Fault::None => {
                 anyhow::bail!("a local cluster does not support it")
             }
@@ -432,7 +439,9 @@ impl Injector for LocalCluster {
 
     async fn undo(&mut self, _: Fault) -> anyhow::Result<()> {
         self.links.heal();
-        self.signal_victims(Signal::CONT)?;
+        for node in &mut self.nodes {
+            node.server.resume().await?;
+        }
         self.victims.clear();
         self.router.start()?;
         self.start_nodes()

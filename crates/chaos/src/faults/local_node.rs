@@ -9,11 +9,17 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use super::process::tail;
 
 /// How long a graceful shutdown may take.
 const STOP_LIMIT: Duration = Duration::from_secs(90);
+
+/// A starved process alternates between a stop of this many ms and a time slice.
+const STARVED_MS: std::ops::RangeInclusive<u64> = 50..=400;
+const TIME_SLICE: Duration = Duration::from_millis(10);
 
 /// A node or a router. Its process is killed when this is dropped.
 pub struct Server {
@@ -22,6 +28,8 @@ pub struct Server {
     command: Command,
     data_dir: PathBuf,
     log: PathBuf,
+    /// The task that starves the process.
+    throttle: JoinSet<rustix::io::Result<()>>,
     child: Option<Child>,
 }
 
@@ -40,6 +48,7 @@ impl Server {
             command,
             log: path.with_extension("log"),
             data_dir: path,
+            throttle: JoinSet::new(),
             child: None,
         }
     }
@@ -72,13 +81,38 @@ impl Server {
         Ok(())
     }
 
+    fn pid(&self) -> Option<Pid> {
+        Pid::from_raw(self.child.as_ref()?.id()?.cast_signed())
+    }
+
     /// Sends a signal, if the process runs.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
-        let id = self.child.as_ref().and_then(Child::id);
-        if let Some(pid) = id.and_then(|id| Pid::from_raw(id.cast_signed())) {
+        if let Some(pid) = self.pid() {
             kill_process(pid, signal)?;
         }
         Ok(())
+    }
+
+    /// Starves the process of CPU time until [`Self::resume`]. Unlike a cgroup, signals need no privileges.
+    pub fn starve(&mut self) -> anyhow::Result<()> {
+        let pid = self
+            .pid()
+            .with_context(|| format!("{} is not running", self.name))?;
+        self.throttle.spawn(async move {
+            loop {
+                kill_process(pid, Signal::STOP)?;
+                sleep(Duration::from_millis(fastrand::u64(STARVED_MS))).await;
+                kill_process(pid, Signal::CONT)?;
+                sleep(TIME_SLICE).await;
+            }
+        });
+        Ok(())
+    }
+
+    /// Ends a pause or starvation.
+    pub async fn resume(&mut self) -> anyhow::Result<()> {
+        self.throttle.shutdown().await;
+        self.signal(Signal::CONT)
     }
 
     /// Sends a signal that ends the process, and waits for that.

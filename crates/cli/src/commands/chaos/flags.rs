@@ -146,7 +146,7 @@ impl Flags {
     /// The target in words, its default faults, and the others that it supports.
     fn repertoire(&self) -> (&'static str, &'static [Fault], &'static [Fault]) {
         use Fault::{Command, Delete, External, Kill, KillAll, Partition, Pause, Restart, Wipe};
-        let others = &[Restart, KillAll, Fault::Router, Fault::None];
+        let others = &[Restart, KillAll, Fault::Router, Fault::Starve, Fault::None];
         if self.helm_release.is_some() {
             ("a Helm release", &[Delete, Kill, Partition, Restart], &[])
         } else if self.inject.is_some() {
@@ -173,6 +173,7 @@ impl Flags {
                     Fault::Router,
                     Fault::SlowLink,
                     Fault::OneWay,
+                    Fault::Starve,
                     Fault::None,
                 ],
             )
