@@ -46,6 +46,8 @@ pub enum Fault {
     OneWay,
     /// Starve a leader or all nodes of CPU time.
     Starve,
+    /// Fail a leader while another node is slow or the router restarts.
+    Combined,
     /// Delete a leader's pod.
     Delete,
     /// Run the command of `--inject`.

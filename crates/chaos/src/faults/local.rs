@@ -61,6 +61,7 @@ pub struct LocalCluster {
     direction: Direction,
     delay: Duration,
     router_signal: Signal,
+    combination: Option<Combination>,
     /// The ids of wiped nodes that are not being decommissioned yet.
     lost: Vec<String>,
     wipes: usize,
@@ -80,6 +81,22 @@ enum Direction {
     Both,
     Outgoing,
     Incoming,
+}
+
+/// Two faults at once.
+#[derive(Clone, Copy)]
+struct Combination {
+    /// The fault of the victims.
+    failure: Fault,
+    handicap: Handicap,
+}
+
+/// A fault that hampers a failover, but leaves a quorum. The number is that of a surviving node.
+#[derive(Clone, Copy)]
+enum Handicap {
+    SlowLink(usize),
+    Starve(usize),
+    Router,
 }
 
 impl LocalCluster {
@@ -164,6 +181,7 @@ impl LocalCluster {
             direction: Direction::Both,
             delay: Duration::ZERO,
             router_signal: Signal::KILL,
+            combination: None,
             lost: Vec::new(),
             wipes: 0,
             directory,
@@ -251,6 +269,42 @@ impl LocalCluster {
             wait_for_recovery(self).await?;
             self.nodes[node].server.stop(Signal::TERM).await?;
             self.start_nodes()?;
+        }
+        Ok(())
+    }
+
+    async fn choose_combination(&mut self, rng: &mut fastrand::Rng) -> anyhow::Result<String> {
+        let failures = [Fault::Kill, Fault::Pause, Fault::Partition];
+        // Both are drawn first, because the choice of victims uses a varying part of the generator.
+        let (failure, kind) = (failures[rng.usize(..failures.len())], rng.u8(..3));
+        let victims = Box::pin(self.choose(failure, rng)).await?;
+        let survivors: Vec<_> = (0..self.nodes.len())
+            .filter(|node| !self.victims.contains(node))
+            .collect();
+        let node = rng.choice(survivors).context("no node would survive")?;
+        let name = self.nodes[node].server.name.clone();
+        let (handicap, text) = match kind {
+            0 => (
+                Handicap::SlowLink(node),
+                format!("slow-link to {name} ({})", self.choose_delay(rng)),
+            ),
+            1 => (Handicap::Starve(node), format!("starve {name}")),
+            _ => (
+                Handicap::Router,
+                format!("restart the router ({})", self.choose_router_signal(rng)),
+            ),
+        };
+        self.combination = Some(Combination { failure, handicap });
+        Ok(format!("{} {victims}; {text}", failure.name()))
+    }
+
+    async fn inject_combination(&mut self) -> anyhow::Result<()> {
+        let combination = self.combination.context("no faults were chosen")?;
+        Box::pin(self.inject(combination.failure)).await?;
+        match combination.handicap {
+            Handicap::SlowLink(node) => self.links.delay(node, self.delay),
+            Handicap::Starve(node) => self.nodes[node].server.starve()?,
+            Handicap::Router => self.restart_router().await?,
         }
         Ok(())
     }
@@ -343,6 +397,9 @@ impl Injector for LocalCluster {
             self.victims = all.filter(|_| fault != Fault::Restart).collect();
             return Ok("all nodes".to_owned());
         }
+        if fault == Fault::Combined {
+            return self.choose_combination(rng).await;
+        }
         if fault == Fault::Router {
             return Ok(format!("the router ({})", self.choose_router_signal(rng)));
         }
@@ -419,6 +476,7 @@ impl Injector for LocalCluster {
                     self.nodes[*victim].server.starve()?;
                 }
             }
+            Fault::Combined => self.inject_combination().await?,
             Fault::Delete | Fault::Command | Fault::External | Fault::None => {
                 anyhow::bail!("a local cluster does not support it")
             }
@@ -427,6 +485,14 @@ impl Injector for LocalCluster {
     }
 
     async fn took_effect(&mut self, fault: Fault) -> anyhow::Result<Option<bool>> {
+        let fault = match self.combination {
+            Some(Combination {
+                handicap: Handicap::SlowLink(_),
+                ..
+            }) if !self.links.has_delayed() => return Ok(Some(false)),
+            Some(combination) => combination.failure,
+            None => fault,
+        };
         // Signals cannot miss. A proxy can, if it does not recognize a node's connections.
         Ok(Some(match (fault, &self.leader) {
             (Fault::Partition | Fault::OneWay, Some(leader)) => {
@@ -443,6 +509,7 @@ impl Injector for LocalCluster {
             node.server.resume().await?;
         }
         self.victims.clear();
+        self.combination = None;
         self.router.start()?;
         self.start_nodes()
     }

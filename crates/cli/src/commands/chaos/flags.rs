@@ -174,6 +174,7 @@ impl Flags {
                     Fault::SlowLink,
                     Fault::OneWay,
                     Fault::Starve,
+                    Fault::Combined,
                     Fault::None,
                 ],
             )
