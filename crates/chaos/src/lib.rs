@@ -13,6 +13,7 @@ mod load;
 mod meter;
 mod plan;
 pub mod ports;
+mod promises;
 pub mod recorder;
 pub mod report;
 mod run;

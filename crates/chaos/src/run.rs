@@ -15,6 +15,7 @@ use crate::faults::local::LocalCluster;
 use crate::faults::{Injector, observe, schedule, wait_until_ready};
 use crate::load::Load;
 use crate::plan::{Fault, Plan, Rules};
+use crate::promises::SideLoads;
 use crate::report::{FaultLog, Findings, Report, Verdict};
 use crate::session::{Event, Session};
 use crate::target::{Injection, Target};
@@ -145,9 +146,20 @@ async fn exercise_local(
     } else {
         Duration::ZERO
     };
-    let tenants = cluster.tenants()?;
+    let (tenants, access) = (cluster.tenants()?, cluster.access()?);
+    let side_loads =
+        session.unless_stopped(async { SideLoads::create(session, access, tolerance).await });
+    let side_loads = Box::pin(side_loads).await.context(INTERRUPTED)?;
+    let side_loads = side_loads.context("cannot set up the side loads")?;
     let injector = (!faults.is_empty()).then_some(&mut *cluster);
-    let (findings, mut log) = exercise(session, tenants, injector, tolerance).await?;
+    let ((mut findings, mut log), (tallies, doubt)) = tokio::try_join!(
+        exercise(session, tenants, injector, tolerance),
+        Box::pin(async { Ok(side_loads.run().await) }),
+    )?;
+    findings.doubts.extend(doubt);
+    for tally in tallies {
+        tally.add_to(&mut findings);
+    }
     if let Err(error) = cluster.check_processes() {
         log.unrecovered.get_or_insert(format!("{error:#}"));
     }

@@ -68,6 +68,15 @@ pub struct LocalCluster {
     directory: TempDir,
 }
 
+/// How to reach a local cluster while its faults are injected.
+pub struct Access {
+    pub connector: SqsConnector,
+    pub tenant: &'static str,
+    pub program: PathBuf,
+    pub directory: PathBuf,
+    pub admins: Vec<SocketAddr>,
+}
+
 struct Node {
     server: Server,
     /// The address of its proxy in [`Links`].
@@ -217,6 +226,17 @@ impl LocalCluster {
                 .collect(),
             None => Ok(vec![connector("any", "any")?]),
         }
+    }
+
+    /// Access as the last tenant.
+    pub fn access(&self) -> anyhow::Result<Access> {
+        Ok(Access {
+            connector: self.tenants()?.pop().context("there is no tenant")?,
+            tenant: self.secrets.as_ref().map_or("default", |_| TENANTS[1].0),
+            program: self.program.clone(),
+            directory: self.directory.path().to_owned(),
+            admins: self.nodes.iter().map(|node| node.admin).collect(),
+        })
     }
 
     /// Fails if a process has exited by itself.

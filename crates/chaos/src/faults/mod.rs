@@ -6,7 +6,7 @@ mod injector;
 pub mod local;
 mod local_node;
 pub mod observe;
-mod process;
+pub mod process;
 pub mod schedule;
 mod status;
 

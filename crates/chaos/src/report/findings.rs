@@ -15,7 +15,7 @@ use crate::history_checker::{Rule, check};
 use crate::plan::Rules;
 
 /// The violations of one rule that are kept with their evidence, and the operations of each.
-const EXAMPLES_MAX: u64 = 5;
+pub(super) const EXAMPLES_MAX: u64 = 5;
 const EVIDENCE_MAX: usize = 10;
 
 /// The result for one rule.

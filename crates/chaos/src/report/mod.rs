@@ -8,6 +8,7 @@ mod html;
 mod page;
 mod rules;
 mod summary;
+mod tally;
 mod timeline;
 
 pub(crate) use findings::Findings;
@@ -16,4 +17,5 @@ pub(crate) use gaps::FaultLog;
 pub use gaps::{FaultRecord, Gaps, Percentiles};
 pub use page::page;
 pub use summary::{Report, Verdict};
+pub(crate) use tally::Tally;
 pub use timeline::{Point, Timeline};

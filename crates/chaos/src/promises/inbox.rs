@@ -1,0 +1,106 @@
+//! The queue that numbered messages arrive in, its consumer, and their ledgers.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use anyhow::ensure;
+use tokio::time::{Instant, sleep};
+
+use super::context::{Context, PERIOD, Queue, parse};
+use super::ledger::Ledger;
+use super::timers::check_expiry;
+use crate::client::Incoming;
+use crate::report::Tally;
+use crate::session::OUTAGE_LIMIT;
+
+pub const INBOX: &str = "hikyaku-chaos-inbox";
+
+/// How long the drain waits for duplicates, and for missing messages while its receives succeed.
+const DRAIN_MIN: Duration = Duration::from_secs(5);
+const DRAIN_MAX: Duration = Duration::from_secs(120);
+
+/// How long the receives of the drain may keep failing.
+const FAILURE_LIMIT: Duration = Duration::from_secs(45);
+
+pub struct Inbox {
+    expiries: RefCell<Tally>,
+    pub delays: RefCell<Ledger>,
+}
+
+pub async fn create(context: &Context<'_>) -> anyhow::Result<Queue> {
+    let attributes = [
+        ("Hikyaku.OnExpiry", "Drop"),
+        ("VisibilityTimeout", "1"),
+        ("ReceiveMessageWaitTimeSeconds", "1"),
+    ];
+    context.create_queue(INBOX, &attributes).await
+}
+
+impl Inbox {
+    pub fn new() -> Self {
+        let ledger = |rule, guarantee| RefCell::new(Ledger::new(rule, guarantee));
+        Self {
+            expiries: Tally::new("time-to-live", "an expired message is never delivered").into(),
+            delays: ledger("delay", "a delayed message arrives once, and not early"),
+        }
+    }
+
+    /// Consumes until the run is halted and the missing messages have had their time.
+    pub async fn consume(&self, context: &Context<'_>, mut queue: Queue) -> anyhow::Result<()> {
+        let [mut running_at, mut failed_at, mut succeeded_at] = [Instant::now(); 3];
+        loop {
+            if let Ok(mut messages) = queue.receive(10).await {
+                messages.retain(|message| self.record(message, context.now()));
+                queue.delete(messages).await;
+                succeeded_at = Instant::now();
+            } else {
+                sleep(PERIOD).await;
+                failed_at = Instant::now();
+            }
+            if !*context.session.halt.borrow() {
+                running_at = Instant::now();
+            }
+            let needed = if self.is_complete() {
+                DRAIN_MIN
+            } else {
+                DRAIN_MAX
+            };
+            if running_at.max(failed_at).elapsed() >= needed {
+                return Ok(());
+            }
+            let is_down = running_at.max(succeeded_at).elapsed() >= FAILURE_LIMIT;
+            ensure!(
+                !is_down && running_at.elapsed() < OUTAGE_LIMIT,
+                "receives keep failing"
+            );
+        }
+    }
+
+    /// Returns whether to delete the message.
+    fn record(&self, message: &Incoming, now: Duration) -> bool {
+        let (ledger, number) = match parse(&message.body) {
+            Some(("ttl", number)) => {
+                let tally = &mut self.expiries.borrow_mut();
+                return check_expiry(tally, &self.delays.borrow(), number, now);
+            }
+            Some(("delay", number)) => (&self.delays, number),
+            // A corrupted message stays missing in its ledger.
+            _ => return true,
+        };
+        ledger
+            .borrow_mut()
+            .deliver(number, &message.message_id, message.receive_count, now);
+        true
+    }
+
+    fn is_complete(&self) -> bool {
+        let ledgers = [&self.delays];
+        ledgers.iter().all(|ledger| ledger.borrow().is_complete())
+    }
+
+    pub fn finish(self, is_drained: bool) -> impl Iterator<Item = Tally> {
+        let ledgers = [self.delays];
+        let tallies = ledgers.map(|ledger| ledger.into_inner().finish(is_drained));
+        [self.expiries.into_inner()].into_iter().chain(tallies)
+    }
+}

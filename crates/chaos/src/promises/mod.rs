@@ -1,0 +1,13 @@
+//! Light side loads on a local cluster, for the promises that the recorded history does not cover.
+//!
+//! Each checks its responses as they arrive, in bounded memory. A request takes effect between its start and its response,
+//! or without a response at any later time, so every check uses the bound that favours the server.
+
+mod context;
+mod inbox;
+mod ledger;
+mod priorities;
+mod side_loads;
+mod timers;
+
+pub use side_loads::SideLoads;

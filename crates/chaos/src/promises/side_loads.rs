@@ -1,0 +1,73 @@
+//! Sets up the side loads, and runs them together.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::context::{Context, PERIOD, Queue};
+use super::inbox::{self, Inbox};
+use super::{priorities, timers};
+use crate::faults::local::Access;
+use crate::report::Tally;
+use crate::session::Session;
+
+/// Covers the rounding and the drift of log time.
+const TOLERANCE_MIN: Duration = Duration::from_millis(50);
+
+/// Their resources are deleted with the cluster.
+pub struct SideLoads<'a> {
+    inbox: Queue,
+    priorities: Queue,
+    context: Context<'a>,
+}
+
+impl<'a> SideLoads<'a> {
+    pub async fn create(
+        session: &'a Session<'a>,
+        access: Access,
+        outage_tolerance: Duration,
+    ) -> anyhow::Result<Self> {
+        // A check can span two outages.
+        let tolerance = TOLERANCE_MIN + 2 * outage_tolerance;
+        let context = Context {
+            session,
+            access,
+            tolerance,
+        };
+        let inbox = inbox::create(&context).await?;
+        let (priorities, ..) = tokio::try_join!(priorities::create(&context),)?;
+        Ok(Self {
+            inbox,
+            priorities,
+            context,
+        })
+    }
+
+    /// Runs until the run is halted. Returns the results, and why they are incomplete.
+    pub async fn run(self) -> (Vec<Tally>, Option<String>) {
+        let (context, inbox) = (&self.context, Inbox::new());
+        // The start of the main load has a short time limit, so nothing competes with it.
+        while context.session.meter.acknowledged() == 0 && !*context.session.halt.borrow() {
+            sleep(PERIOD).await;
+        }
+        let producer = Queue {
+            url: self.inbox.url.clone(),
+            connection: context.connection(),
+        };
+        let consume = async {
+            tokio::select! {
+                drained = inbox.consume(context, self.inbox) => drained,
+                () = context.session.interrupted(2) => Err(anyhow::anyhow!("the drain was interrupted")),
+            }
+        };
+        let (drained, priority, ..) = tokio::join!(
+            consume,
+            priorities::run(context, self.priorities),
+            timers::send(context, producer, &inbox.delays),
+        );
+        let mut tallies = vec![priority];
+        tallies.extend(inbox.finish(drained.is_ok()));
+        let doubt = |cause| format!("the side loads were not checked for losses: {cause}");
+        (tallies, drained.err().map(doubt))
+    }
+}
