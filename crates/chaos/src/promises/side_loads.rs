@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::context::{Context, PERIOD, Queue};
+use super::flow_control::Limit;
 use super::inbox::{self, Inbox};
 use super::{priorities, timers};
 use crate::faults::local::Access;
@@ -18,6 +19,8 @@ const TOLERANCE_MIN: Duration = Duration::from_millis(50);
 pub struct SideLoads<'a> {
     inbox: Queue,
     priorities: Queue,
+    cap: Queue,
+    rate: Queue,
     context: Context<'a>,
 }
 
@@ -35,10 +38,16 @@ impl<'a> SideLoads<'a> {
             tolerance,
         };
         let inbox = inbox::create(&context).await?;
-        let (priorities, ..) = tokio::try_join!(priorities::create(&context),)?;
+        let (priorities, cap, rate, ..) = tokio::try_join!(
+            priorities::create(&context),
+            Limit::Cap.create(&context),
+            Limit::Rate.create(&context),
+        )?;
         Ok(Self {
             inbox,
             priorities,
+            cap,
+            rate,
             context,
         })
     }
@@ -60,12 +69,14 @@ impl<'a> SideLoads<'a> {
                 () = context.session.interrupted(2) => Err(anyhow::anyhow!("the drain was interrupted")),
             }
         };
-        let (drained, priority, ..) = tokio::join!(
+        let (drained, priority, cap, rate, ..) = tokio::join!(
             consume,
             priorities::run(context, self.priorities),
+            Limit::Cap.run(context, self.cap),
+            Limit::Rate.run(context, self.rate),
             timers::send(context, producer, &inbox.delays),
         );
-        let mut tallies = vec![priority];
+        let mut tallies = vec![priority, cap, rate];
         tallies.extend(inbox.finish(drained.is_ok()));
         let doubt = |cause| format!("the side loads were not checked for losses: {cause}");
         (tallies, drained.err().map(doubt))
