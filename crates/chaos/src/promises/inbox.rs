@@ -25,6 +25,7 @@ const FAILURE_LIMIT: Duration = Duration::from_secs(45);
 pub struct Inbox {
     expiries: RefCell<Tally>,
     pub delays: RefCell<Ledger>,
+    pub ticks: RefCell<Ledger>,
 }
 
 pub async fn create(context: &Context<'_>) -> anyhow::Result<Queue> {
@@ -42,6 +43,7 @@ impl Inbox {
         Self {
             expiries: Tally::new("time-to-live", "an expired message is never delivered").into(),
             delays: ledger("delay", "a delayed message arrives once, and not early"),
+            ticks: ledger("schedule", "a tick arrives once, and not early"),
         }
     }
 
@@ -84,6 +86,7 @@ impl Inbox {
                 return check_expiry(tally, &self.delays.borrow(), number, now);
             }
             Some(("delay", number)) => (&self.delays, number),
+            Some(("tick", number)) => (&self.ticks, number),
             // A corrupted message stays missing in its ledger.
             _ => return true,
         };
@@ -94,12 +97,12 @@ impl Inbox {
     }
 
     fn is_complete(&self) -> bool {
-        let ledgers = [&self.delays];
+        let ledgers = [&self.delays, &self.ticks];
         ledgers.iter().all(|ledger| ledger.borrow().is_complete())
     }
 
     pub fn finish(self, is_drained: bool) -> impl Iterator<Item = Tally> {
-        let ledgers = [self.delays];
+        let ledgers = [self.delays, self.ticks];
         let tallies = ledgers.map(|ledger| ledger.into_inner().finish(is_drained));
         [self.expiries.into_inner()].into_iter().chain(tallies)
     }

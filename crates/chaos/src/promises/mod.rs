@@ -8,6 +8,7 @@ mod flow_control;
 mod inbox;
 mod ledger;
 mod priorities;
+mod schedules;
 mod side_loads;
 mod timers;
 

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use super::context::{Context, PERIOD, Queue};
 use super::flow_control::Limit;
 use super::inbox::{self, Inbox};
-use super::{priorities, timers};
+use super::{priorities, schedules, timers};
 use crate::faults::local::Access;
 use crate::report::Tally;
 use crate::session::Session;
@@ -75,6 +75,7 @@ impl<'a> SideLoads<'a> {
             Limit::Cap.run(context, self.cap),
             Limit::Rate.run(context, self.rate),
             timers::send(context, producer, &inbox.delays),
+            schedules::send(context, &inbox.ticks),
         );
         let mut tallies = vec![priority, cap, rate];
         tallies.extend(inbox.finish(drained.is_ok()));
