@@ -26,6 +26,7 @@ pub struct Inbox {
     expiries: RefCell<Tally>,
     pub delays: RefCell<Ledger>,
     pub ticks: RefCell<Ledger>,
+    pub events: RefCell<Ledger>,
 }
 
 pub async fn create(context: &Context<'_>) -> anyhow::Result<Queue> {
@@ -44,6 +45,7 @@ impl Inbox {
             expiries: Tally::new("time-to-live", "an expired message is never delivered").into(),
             delays: ledger("delay", "a delayed message arrives once, and not early"),
             ticks: ledger("schedule", "a tick arrives once, and not early"),
+            events: ledger("event", "an event reaches its rule's target once"),
         }
     }
 
@@ -87,6 +89,7 @@ impl Inbox {
             }
             Some(("delay", number)) => (&self.delays, number),
             Some(("tick", number)) => (&self.ticks, number),
+            Some(("event", number)) => (&self.events, number),
             // A corrupted message stays missing in its ledger.
             _ => return true,
         };
@@ -97,12 +100,12 @@ impl Inbox {
     }
 
     fn is_complete(&self) -> bool {
-        let ledgers = [&self.delays, &self.ticks];
+        let ledgers = [&self.delays, &self.ticks, &self.events];
         ledgers.iter().all(|ledger| ledger.borrow().is_complete())
     }
 
     pub fn finish(self, is_drained: bool) -> impl Iterator<Item = Tally> {
-        let ledgers = [self.delays, self.ticks];
+        let ledgers = [self.delays, self.ticks, self.events];
         let tallies = ledgers.map(|ledger| ledger.into_inner().finish(is_drained));
         [self.expiries.into_inner()].into_iter().chain(tallies)
     }

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use super::context::{Context, PERIOD, Queue};
 use super::flow_control::Limit;
 use super::inbox::{self, Inbox};
-use super::{priorities, schedules, timers};
+use super::{events, priorities, schedules, timers};
 use crate::faults::local::Access;
 use crate::report::Tally;
 use crate::session::Session;
@@ -42,6 +42,7 @@ impl<'a> SideLoads<'a> {
             priorities::create(&context),
             Limit::Cap.create(&context),
             Limit::Rate.create(&context),
+            events::create(&context),
         )?;
         Ok(Self {
             inbox,
@@ -76,6 +77,7 @@ impl<'a> SideLoads<'a> {
             Limit::Rate.run(context, self.rate),
             timers::send(context, producer, &inbox.delays),
             schedules::send(context, &inbox.ticks),
+            events::send(context, &inbox.events),
         );
         let mut tallies = vec![priority, cap, rate];
         tallies.extend(inbox.finish(drained.is_ok()));
