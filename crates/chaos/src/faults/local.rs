@@ -50,6 +50,7 @@ pub struct LocalCluster {
     nodes: Vec<Node>,
     router: Server,
     endpoint: SocketAddr,
+    webhook_host: Ipv4Addr,
     /// The secret of each tenant; `None` if any credentials are accepted.
     secrets: Option<[String; 2]>,
     links: Links,
@@ -75,6 +76,8 @@ pub struct Access {
     pub program: PathBuf,
     pub directory: PathBuf,
     pub admins: Vec<SocketAddr>,
+    /// The only internal address that subscriptions may connect to.
+    pub webhook_host: Ipv4Addr,
 }
 
 struct Node {
@@ -127,6 +130,7 @@ impl LocalCluster {
                 .collect::<String>()
         };
         let secrets = listen.is_none().then(|| TENANTS.map(secret));
+        let webhook_host = loopback_address();
         let free_port = || hold_port(host)?.local_addr();
         let mut proxies = Vec::new();
         for _ in 0..nodes {
@@ -148,6 +152,7 @@ impl LocalCluster {
                 &list(&advertised),
             ]);
             command.args(["--cluster-replication", &replication.to_string()]);
+            command.args(["--topics-allowed-networks", &webhook_host.to_string()]);
             match &secrets {
                 Some(secrets) => command.env("HIKYAKU_AUTH_KEYS", keys(secrets)),
                 None => command.args(["--auth-accept-any-credentials", "true"]),
@@ -182,6 +187,7 @@ impl LocalCluster {
                 directory.path().join("router"),
             ),
             endpoint,
+            webhook_host,
             secrets,
             links: Links::open(proxies),
             tolerance: (nodes.min(replication) - 1) / 2,
@@ -236,6 +242,7 @@ impl LocalCluster {
             program: self.program.clone(),
             directory: self.directory.path().to_owned(),
             admins: self.nodes.iter().map(|node| node.admin).collect(),
+            webhook_host: self.webhook_host,
         })
     }
 

@@ -27,6 +27,7 @@ pub struct Inbox {
     pub delays: RefCell<Ledger>,
     pub ticks: RefCell<Ledger>,
     pub events: RefCell<Ledger>,
+    pub webhooks: RefCell<Ledger>,
 }
 
 pub async fn create(context: &Context<'_>) -> anyhow::Result<Queue> {
@@ -46,6 +47,7 @@ impl Inbox {
             delays: ledger("delay", "a delayed message arrives once, and not early"),
             ticks: ledger("schedule", "a tick arrives once, and not early"),
             events: ledger("event", "an event reaches its rule's target once"),
+            webhooks: ledger("webhook", "a webhook gets each message at least once"),
         }
     }
 
@@ -100,12 +102,12 @@ impl Inbox {
     }
 
     fn is_complete(&self) -> bool {
-        let ledgers = [&self.delays, &self.ticks, &self.events];
+        let ledgers = [&self.delays, &self.ticks, &self.events, &self.webhooks];
         ledgers.iter().all(|ledger| ledger.borrow().is_complete())
     }
 
     pub fn finish(self, is_drained: bool) -> impl Iterator<Item = Tally> {
-        let ledgers = [self.delays, self.ticks, self.events];
+        let ledgers = [self.delays, self.ticks, self.events, self.webhooks];
         let tallies = ledgers.map(|ledger| ledger.into_inner().finish(is_drained));
         [self.expiries.into_inner()].into_iter().chain(tallies)
     }

@@ -12,5 +12,6 @@ mod priorities;
 mod schedules;
 mod side_loads;
 mod timers;
+mod webhooks;
 
 pub use side_loads::SideLoads;

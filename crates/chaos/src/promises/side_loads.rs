@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use super::context::{Context, PERIOD, Queue};
 use super::flow_control::Limit;
 use super::inbox::{self, Inbox};
+use super::webhooks::Webhook;
 use super::{events, priorities, schedules, timers};
 use crate::faults::local::Access;
 use crate::report::Tally;
@@ -21,6 +22,7 @@ pub struct SideLoads<'a> {
     priorities: Queue,
     cap: Queue,
     rate: Queue,
+    webhook: Webhook,
     context: Context<'a>,
 }
 
@@ -38,10 +40,11 @@ impl<'a> SideLoads<'a> {
             tolerance,
         };
         let inbox = inbox::create(&context).await?;
-        let (priorities, cap, rate, ..) = tokio::try_join!(
+        let (priorities, cap, rate, webhook, ..) = tokio::try_join!(
             priorities::create(&context),
             Limit::Cap.create(&context),
             Limit::Rate.create(&context),
+            Webhook::create(&context),
             events::create(&context),
         )?;
         Ok(Self {
@@ -49,6 +52,7 @@ impl<'a> SideLoads<'a> {
             priorities,
             cap,
             rate,
+            webhook,
             context,
         })
     }
@@ -68,6 +72,7 @@ impl<'a> SideLoads<'a> {
             tokio::select! {
                 drained = inbox.consume(context, self.inbox) => drained,
                 () = context.session.interrupted(2) => Err(anyhow::anyhow!("the drain was interrupted")),
+                never = self.webhook.receive(context, &inbox.webhooks) => match never {},
             }
         };
         let (drained, priority, cap, rate, ..) = tokio::join!(
@@ -78,6 +83,7 @@ impl<'a> SideLoads<'a> {
             timers::send(context, producer, &inbox.delays),
             schedules::send(context, &inbox.ticks),
             events::send(context, &inbox.events),
+            self.webhook.send(context, &inbox.webhooks),
         );
         let mut tallies = vec![priority, cap, rate];
         tallies.extend(inbox.finish(drained.is_ok()));
