@@ -15,7 +15,7 @@ use crate::faults::local::LocalCluster;
 use crate::faults::{Injector, observe, schedule, wait_until_ready};
 use crate::load::Load;
 use crate::plan::{Fault, Plan, Rules};
-use crate::promises::SideLoads;
+use crate::promises::{SideLoads, encryption};
 use crate::report::{FaultLog, Findings, Report, Verdict};
 use crate::session::{Event, Session};
 use crate::target::{Injection, Target};
@@ -147,8 +147,11 @@ async fn exercise_local(
         Duration::ZERO
     };
     let (tenants, access) = (cluster.tenants()?, cluster.access()?);
-    let side_loads =
-        session.unless_stopped(async { SideLoads::create(session, access, tolerance).await });
+    let scanned = access.directory.clone();
+    let side_loads = session.unless_stopped(async {
+        encryption::wait_until_enabled(cluster).await?;
+        SideLoads::create(session, access, tolerance).await
+    });
     let side_loads = Box::pin(side_loads).await.context(INTERRUPTED)?;
     let side_loads = side_loads.context("cannot set up the side loads")?;
     let injector = (!faults.is_empty()).then_some(&mut *cluster);
@@ -160,6 +163,8 @@ async fn exercise_local(
     for tally in tallies {
         tally.add_to(&mut findings);
     }
+    let plaintext = tokio::task::spawn_blocking(|| encryption::scan(scanned));
+    plaintext.await?.add_to(&mut findings);
     if let Err(error) = cluster.check_processes() {
         log.unrecovered.get_or_insert(format!("{error:#}"));
     }

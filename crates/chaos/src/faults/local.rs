@@ -131,6 +131,9 @@ impl LocalCluster {
         };
         let secrets = listen.is_none().then(|| TENANTS.map(secret));
         let webhook_host = loopback_address();
+        let sealing_key = directory.path().join("sealing-key");
+        let sealing_digits: String = (0..128).map(|_| fastrand::digit(16)).collect();
+        std::fs::write(&sealing_key, sealing_digits)?;
         let free_port = || hold_port(host)?.local_addr();
         let mut proxies = Vec::new();
         for _ in 0..nodes {
@@ -153,6 +156,7 @@ impl LocalCluster {
             ]);
             command.args(["--cluster-replication", &replication.to_string()]);
             command.args(["--topics-allowed-networks", &webhook_host.to_string()]);
+            command.arg("--auth-sealing-key-file").arg(&sealing_key);
             match &secrets {
                 Some(secrets) => command.env("HIKYAKU_AUTH_KEYS", keys(secrets)),
                 None => command.args(["--auth-accept-any-credentials", "true"]),

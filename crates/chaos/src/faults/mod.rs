@@ -8,6 +8,6 @@ mod local_node;
 pub mod observe;
 pub mod process;
 pub mod schedule;
-mod status;
+pub mod status;
 
 pub use injector::{Injector, wait_until_ready};

@@ -4,6 +4,7 @@
 //! or without a response at any later time, so every check uses the bound that favours the server.
 
 mod context;
+pub mod encryption;
 mod events;
 mod flow_control;
 mod inbox;
