@@ -54,6 +54,8 @@ pub enum Fault {
     Command,
     /// Observe faults that another tool or a person injects.
     External,
+    /// Every fault that the target supports.
+    All,
     /// Run the load without faults.
     None,
 }

@@ -508,7 +508,7 @@ impl Injector for LocalCluster {
                 }
             }
             Fault::Combined => self.inject_combination().await?,
-            Fault::Delete | Fault::Command | Fault::External | Fault::None => {
+            Fault::Delete | Fault::Command | Fault::External | Fault::All | Fault::None => {
                 anyhow::bail!("a local cluster does not support it")
             }
         }

@@ -195,6 +195,10 @@ impl Flags {
         } else {
             self.faults.clone()
         };
+        if faults.contains(&Fault::All) {
+            faults.retain(|fault| *fault != Fault::All);
+            faults.extend(supported.iter().filter(|fault| **fault != Fault::None));
+        }
         faults.sort_unstable();
         faults.dedup();
         if let Some(fault) = faults.iter().find(|it| !supported.contains(it)) {
@@ -268,6 +272,10 @@ mod tests {
     fn each_target_has_its_default_faults() {
         for (line, expected) in [
             ("--nodes 1", "kill, pause"),
+            (
+                "--nodes 1 --faults all,kill",
+                "kill, pause, restart, kill-all, router, starve",
+            ),
             ("--faults wipe,kill,kill", "kill, wipe"),
             ("--endpoint-url u", ""),
             ("--endpoint-url u --inject c", "command"),
@@ -284,6 +292,8 @@ mod tests {
     fn contradictions_are_rejected_with_their_cause() {
         for (line, cause) in [
             ("--nodes 2 --faults wipe", "fewer than three nodes"),
+            ("--nodes 2 --faults all,combined", "fewer than three nodes"),
+            ("--faults none,all", "cannot be combined"),
             ("--faults none,kill", "cannot be combined"),
             ("--endpoint-url u --faults kill", "without --helm-release"),
             ("--helm-release r", "--endpoint-url"),
