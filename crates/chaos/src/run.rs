@@ -132,13 +132,6 @@ async fn exercise_local(
     ready
         .context(INTERRUPTED)?
         .context("the local cluster did not start")?;
-    session.epoch = Instant::now();
-    if is_shared {
-        session.note(&format!(
-            "the SQS endpoint is {}, and accepts any credentials",
-            cluster.url()
-        ));
-    }
     let faults = &session.plan.faults;
     let has_outages = nodes < 3 || faults.contains(&Fault::KillAll);
     let tolerance = if has_outages {
@@ -154,10 +147,17 @@ async fn exercise_local(
     });
     let side_loads = Box::pin(side_loads).await.context(INTERRUPTED)?;
     let side_loads = side_loads.context("cannot set up the side loads")?;
+    session.epoch = Instant::now();
+    if is_shared {
+        session.note(&format!(
+            "the SQS endpoint is {}, and accepts any credentials",
+            cluster.url()
+        ));
+    }
     let injector = (!faults.is_empty()).then_some(&mut *cluster);
     let ((mut findings, mut log), (tallies, doubt)) = tokio::try_join!(
         exercise(session, tenants, injector, tolerance),
-        Box::pin(async { Ok(side_loads.run().await) }),
+        Box::pin(async { Ok(side_loads.run(session).await) }),
     )?;
     findings.doubts.extend(doubt);
     for tally in tallies {

@@ -17,18 +17,19 @@ use crate::session::Session;
 const TOLERANCE_MIN: Duration = Duration::from_millis(50);
 
 /// Their resources are deleted with the cluster.
-pub struct SideLoads<'a> {
+pub struct SideLoads {
     inbox: Queue,
     priorities: Queue,
     cap: Queue,
     rate: Queue,
     webhook: Webhook,
-    context: Context<'a>,
+    access: Access,
+    tolerance: Duration,
 }
 
-impl<'a> SideLoads<'a> {
+impl SideLoads {
     pub async fn create(
-        session: &'a Session<'a>,
+        session: &Session<'_>,
         access: Access,
         outage_tolerance: Duration,
     ) -> anyhow::Result<Self> {
@@ -53,13 +54,19 @@ impl<'a> SideLoads<'a> {
             cap,
             rate,
             webhook,
-            context,
+            access: context.access,
+            tolerance,
         })
     }
 
     /// Runs until the run is halted. Returns the results, and why they are incomplete.
-    pub async fn run(self) -> (Vec<Tally>, Option<String>) {
-        let (context, inbox) = (&self.context, Inbox::new());
+    pub async fn run(self, session: &Session<'_>) -> (Vec<Tally>, Option<String>) {
+        let context = &Context {
+            session,
+            access: self.access,
+            tolerance: self.tolerance,
+        };
+        let inbox = Inbox::new();
         // The start of the main load has a short time limit, so nothing competes with it.
         while context.session.meter.acknowledged() == 0 && !*context.session.halt.borrow() {
             sleep(PERIOD).await;
