@@ -128,12 +128,9 @@ pub fn body(kind: &str, number: u64) -> String {
     format!("{MARKER} {kind} {number}")
 }
 
-/// The kind and the number of a [`body`], which may be a JSON string.
+/// The kind and the number of a [`body`].
 pub fn parse(body: &str) -> Option<(&str, u64)> {
-    let mut words = body
-        .trim_matches('"')
-        .strip_prefix(MARKER)?
-        .split_whitespace();
+    let mut words = body.strip_prefix(MARKER)?.split_whitespace();
     Some((words.next()?, words.next()?.parse().ok()?))
 }
 

@@ -15,8 +15,7 @@ pub async fn create(context: &Context<'_>) -> anyhow::Result<()> {
     let pattern = format!("EventPattern={}", json!({ "source": [NAME] }));
     let rule = ["bus", "put-rule", "default", NAME, &pattern];
     retry(async || context.hikyaku(&rule).await).await?;
-    let path = "InputPath=$.detail.body";
-    let target = ["bus", "put-target", "default", NAME, INBOX, path];
+    let target = ["bus", "put-target", "default", NAME, INBOX];
     retry(async || context.hikyaku(&target).await.map(drop)).await
 }
 

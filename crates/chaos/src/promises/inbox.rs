@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use anyhow::ensure;
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::context::{Context, PERIOD, Queue, parse};
@@ -84,14 +85,22 @@ impl Inbox {
 
     /// Returns whether to delete the message.
     fn record(&self, message: &Incoming, now: Duration) -> bool {
-        let (ledger, number) = match parse(&message.body) {
+        let event: Value = serde_json::from_str(&message.body).unwrap_or_default();
+        let body = event["detail"]["body"].as_str().unwrap_or(&message.body);
+        let (ledger, number) = match parse(body) {
             Some(("ttl", number)) => {
                 let tally = &mut self.expiries.borrow_mut();
                 return check_expiry(tally, &self.delays.borrow(), number, now);
             }
             Some(("delay", number)) => (&self.delays, number),
             Some(("tick", number)) => (&self.ticks, number),
-            Some(("event", number)) => (&self.events, number),
+            Some(("event", number)) => {
+                let event_id = event["id"].as_str().unwrap_or_default();
+                if self.events.borrow_mut().is_resent(number, event_id) {
+                    return true;
+                }
+                (&self.events, number)
+            }
             // A corrupted message stays missing in its ledger.
             _ => return true,
         };

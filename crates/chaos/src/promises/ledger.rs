@@ -19,6 +19,8 @@ struct Entry {
     due: Duration,
     is_acknowledged: bool,
     has_arrived: bool,
+    /// The id of the first event that carried it.
+    event_id: Option<String>,
     /// The message id and the receive count of its last delivery from a queue.
     delivery: Option<(String, u32)>,
 }
@@ -87,6 +89,13 @@ impl Ledger {
         }
     }
 
+    /// Whether another event has carried the message before: the CLI retries some failures, which makes a new event.
+    pub fn is_resent(&mut self, number: u64, event_id: &str) -> bool {
+        self.entries.get_mut(&number).is_some_and(|entry| {
+            entry.event_id.get_or_insert_with(|| event_id.to_owned()) != event_id
+        })
+    }
+
     pub fn has_arrived(&self, number: u64) -> bool {
         self.entries
             .get(&number)
@@ -147,6 +156,14 @@ mod tests {
             let check = ledger.finish(true).check;
             assert_eq!((check.checked, check.violations), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn only_another_event_id_counts_as_resent() {
+        let mut ledger = Ledger::new("rule", "");
+        let number = ledger.begin(Duration::ZERO);
+        let resent = ["a", "b", "a"].map(|event_id| ledger.is_resent(number, event_id));
+        assert_eq!(resent, [false, true, false]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! One-time schedules that send to the inbox, and delete themselves.
+//! One-time schedules that send to the inbox. They are kept afterwards, so that a retried creation adds no tick.
 
 use std::cell::RefCell;
 use std::time::{Duration, UNIX_EPOCH};
@@ -23,8 +23,7 @@ pub async fn send(context: &Context<'_>, ticks: &RefCell<Ledger>) {
         let name = format!("hikyaku-chaos-{number}");
         let at = time.format("at(%FT%T)").to_string();
         let input = format!("Input={}", body("tick", number));
-        let cleanup = "ActionAfterCompletion=DELETE";
-        let command = ["schedule", "create", &name, &at, INBOX, &input, cleanup];
+        let command = ["schedule", "create", &name, &at, INBOX, &input];
         if context.hikyaku(&command).await.is_ok() {
             ticks.borrow_mut().acknowledge(number);
         }
