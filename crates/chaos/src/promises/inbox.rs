@@ -55,6 +55,7 @@ impl Inbox {
     /// Consumes until the run is halted and the missing messages have had their time.
     pub async fn consume(&self, context: &Context<'_>, mut queue: Queue) -> anyhow::Result<()> {
         let [mut running_at, mut failed_at, mut succeeded_at] = [Instant::now(); 3];
+        let mut has_noted_wait = false;
         loop {
             if let Ok(mut messages) = queue.receive(10).await {
                 messages.retain(|message| self.record(message, context.now()));
@@ -75,6 +76,12 @@ impl Inbox {
             if running_at.max(failed_at).elapsed() >= needed {
                 return Ok(());
             }
+            if !has_noted_wait && running_at.elapsed() > 2 * DRAIN_MIN {
+                has_noted_wait = true;
+                context
+                    .session
+                    .note("waiting for the last messages of the side loads");
+            }
             let is_down = running_at.max(succeeded_at).elapsed() >= FAILURE_LIMIT;
             ensure!(
                 !is_down && running_at.elapsed() < OUTAGE_LIMIT,
@@ -92,7 +99,11 @@ impl Inbox {
                 let tally = &mut self.expiries.borrow_mut();
                 return check_expiry(tally, &self.delays.borrow(), number, now);
             }
-            Some(("delay", number)) => (&self.delays, number),
+            Some(("delay", number)) => {
+                // From now on, the other message of its batch must stay away.
+                self.expiries.borrow_mut().count_case();
+                (&self.delays, number)
+            }
             Some(("tick", number)) => (&self.ticks, number),
             Some(("event", number)) => {
                 let event_id = event["id"].as_str().unwrap_or_default();

@@ -30,7 +30,6 @@ pub async fn send(context: &Context<'_>, mut queue: Queue, delays: &RefCell<Ledg
 
 /// Checks a delivery of an expiring message, and returns whether it is a violation.
 pub fn check_expiry(tally: &mut Tally, delays: &Ledger, number: u64, now: Duration) -> bool {
-    tally.count_case();
     let has_expired = delays.has_arrived(number);
     if has_expired {
         tally.violate(format!("message {number} was delivered at {now:.3?}, after a longer delay in its batch had ended"));
