@@ -98,6 +98,7 @@ macro_rules! admin_operations {
             ResumeSubscription -> (), ManageQueues, Change, Buffered, [SubscriptionArn];
             Unsubscribe -> (), ManageQueues, Change, Always, [SubscriptionArn];
             Publish -> Published, ManageQueues, Change, Buffered, [Topic, MessageGroupId];
+            TestFilter -> TestedFilter, View, Repeatable, Buffered, [];
             ListSchedules -> SchedulePage, View, Repeatable, Buffered, [];
             DescribeSchedule -> ScheduleDescription, View, Repeatable, Buffered, [];
             CreateSchedule -> (), ManageQueues, Change, Buffered, [ScheduleName, Attributes, Targets];
