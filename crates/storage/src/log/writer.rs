@@ -138,6 +138,7 @@ impl Writer {
             },
         };
         if let Some(batch) = &composed.batch {
+            let begun = tokio::time::Instant::now();
             match batch.write(&*self.file) {
                 Ok(()) => {}
                 Err(error) if is_full(&error) => {
@@ -158,6 +159,8 @@ impl Writer {
             self.marked = false;
             shared.counters.syncs.add(1);
             shared.counters.batches.add(1);
+            let flush_us = begun.elapsed().as_micros() as u64;
+            shared.counters.flush_us.add(flush_us);
             shared.counters.bytes_appended.add(batch.len());
         }
         shared.counters.operations.add(composed.operations);
