@@ -335,6 +335,12 @@ impl NodeCalls for PeerRequestHandler {
         Box::pin(std::future::ready(self.demand.respond(&request)))
     }
 
+    fn report_samples(&self, _: wire::SamplesRequest) -> BoxFuture<'_, wire::SamplesResponse> {
+        Box::pin(async { wire::SamplesResponse::default() })
+    }
+    fn time_series(&self, _: wire::TimeSeriesRequest) -> BoxFuture<'_, wire::TimeSeriesResponse> {
+        Box::pin(async { wire::TimeSeriesResponse::default() })
+    }
     fn tenant_load(
         &self,
         request: wire::TenantLoadRequest,
