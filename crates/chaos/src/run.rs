@@ -143,7 +143,7 @@ async fn exercise_local(
     let scanned = access.directory.clone();
     let side_loads = session.unless_stopped(async {
         encryption::wait_until_enabled(cluster).await?;
-        SideLoads::create(session, access, tolerance).await
+        SideLoads::create(session, access, &tenants, tolerance).await
     });
     let side_loads = Box::pin(side_loads).await.context(INTERRUPTED)?;
     let side_loads = side_loads.context("cannot set up the side loads")?;
@@ -155,14 +155,8 @@ async fn exercise_local(
         ));
     }
     let injector = (!faults.is_empty()).then_some(&mut *cluster);
-    let ((mut findings, mut log), (tallies, doubt)) = tokio::try_join!(
-        exercise(session, tenants, injector, tolerance),
-        Box::pin(async { Ok(side_loads.run(session).await) }),
-    )?;
-    findings.doubts.extend(doubt);
-    for tally in tallies {
-        tally.add_to(&mut findings);
-    }
+    let main = Box::pin(exercise(session, tenants, injector, tolerance));
+    let (mut findings, mut log) = side_loads.run(session, main).await?;
     let plaintext = tokio::task::spawn_blocking(|| encryption::scan(scanned));
     plaintext.await?.add_to(&mut findings);
     if let Err(error) = cluster.check_processes() {

@@ -29,10 +29,12 @@ const WIPES_MAX: usize = 4_000;
 const DELAY_MS: std::ops::RangeInclusive<u64> = 50..=400;
 
 /// The tenants and the ids of their access keys.
-const TENANTS: [(&str, &str); 2] = [
+pub(super) const TENANTS: [(&str, &str); 2] = [
     ("111111111111", "AKIDCHAOS1"),
     ("222222222222", "AKIDCHAOS2"),
 ];
+
+const SEALING_KEY: &str = "sealing-key";
 
 /// Few partitions, so that a wiped node is rebuilt within seconds; a small log; and frequent checkpoints, so that a short
 /// run also recovers from them.
@@ -75,9 +77,20 @@ pub struct Access {
     pub tenant: &'static str,
     pub program: PathBuf,
     pub directory: PathBuf,
+    pub sealing_key: PathBuf,
     pub admins: Vec<SocketAddr>,
     /// The only internal address that subscriptions may connect to.
     pub webhook_host: Ipv4Addr,
+}
+
+impl Access {
+    /// A command of the CLI, without the user's contexts and variables.
+    pub fn command(&self, arguments: &[&str], admins: &[SocketAddr]) -> Command {
+        let mut command = Command::new(&self.program);
+        command.env_clear().env("HOME", &self.directory);
+        command.args(arguments).args(["--admin", &list(admins)]);
+        command
+    }
 }
 
 struct Node {
@@ -131,7 +144,7 @@ impl LocalCluster {
         };
         let secrets = listen.is_none().then(|| TENANTS.map(secret));
         let webhook_host = loopback_address();
-        let sealing_key = directory.path().join("sealing-key");
+        let sealing_key = directory.path().join(SEALING_KEY);
         let sealing_digits: String = (0..128).map(|_| fastrand::digit(16)).collect();
         std::fs::write(&sealing_key, sealing_digits)?;
         let free_port = || hold_port(host)?.local_addr();
@@ -245,6 +258,7 @@ impl LocalCluster {
             tenant: self.secrets.as_ref().map_or("default", |_| TENANTS[1].0),
             program: self.program.clone(),
             directory: self.directory.path().to_owned(),
+            sealing_key: self.directory.path().join(SEALING_KEY),
             admins: self.nodes.iter().map(|node| node.admin).collect(),
             webhook_host: self.webhook_host,
         })
@@ -568,7 +582,7 @@ fn list(addresses: &[SocketAddr]) -> String {
 }
 
 /// The value of `auth.keys`.
-fn keys(secrets: &[String; 2]) -> String {
+pub(super) fn keys(secrets: &[String; 2]) -> String {
     let keys = TENANTS
         .iter()
         .zip(secrets)

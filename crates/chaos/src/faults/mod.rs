@@ -8,6 +8,7 @@ mod local_node;
 pub mod observe;
 pub mod process;
 pub mod schedule;
+pub mod spare;
 pub mod status;
 
 pub use injector::{Injector, wait_until_ready};
