@@ -13,6 +13,7 @@ use crate::credentials::sealing_keys::SealingFile;
 use crate::credentials::tls::Certificate;
 use crate::credentials::transit::Transit;
 use crate::error::RunError;
+use crate::fault_layer;
 use crate::listeners::clients::{ClientListener, Tls};
 use crate::listeners::operators::OperatorListener;
 use crate::listeners::peers::PeerNetwork;
@@ -61,7 +62,7 @@ pub async fn run_reloading(
     reloads: watch::Receiver<u64>,
     hook: Option<StartupHook>,
 ) -> Result<(), RunError> {
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+    let clock = fault_layer::wrap_clock(Arc::new(SystemClock::new()));
     let every = Duration::from_millis(config.tls.reload_ms);
     let mut reloader = Reloader::new(every, reloads);
     let sealing_file = config.auth.sealing_key_file.as_deref();
@@ -211,7 +212,7 @@ async fn run_storage(
 ) -> Result<(), RunError> {
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
     warn_without_zone(&config);
-    let disk = open_volume(&config.data_dir)?;
+    let disk = fault_layer::wrap_disk(open_volume(&config.data_dir)?);
     let id = node_id::of_volume(&*disk, &*entropy)?;
     let traces = Exporter::start(&config, id, &clients)?;
     let membership = Arc::new(Membership::new(Arc::clone(&disk)));
