@@ -10,5 +10,6 @@ pub mod process;
 pub mod schedule;
 pub mod spare;
 pub mod status;
+pub mod volume;
 
 pub use injector::{Injector, wait_until_ready};

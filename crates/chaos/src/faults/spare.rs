@@ -53,7 +53,8 @@ impl<'a> Spare<'a> {
             tenants.push(SqsConnector::new(&url, None, credentials, LIMIT)?);
         }
         let path = access.directory.join("restored");
-        let mut server = Server::new("the restored node".to_owned(), command, path);
+        let log = path.with_extension("log");
+        let mut server = Server::new("the restored node".to_owned(), command, path, log);
         server.start()?;
         Ok(Self {
             access,

@@ -73,11 +73,12 @@ fn header(report: &Report) -> String {
         Rules::Sqs => "Amazon SQS",
     };
     format!(
-        "<h1>Hikyaku chaos report</h1>\n<p class=\"hint\">Target: {}. Guarantees of {rules}. Seed {}. Topics: {}.</p>\n\
+        "<h1>Hikyaku chaos report</h1>\n<p class=\"hint\">Target: {}. Guarantees of {rules}. Seed {}. Topics: {}. Power loss: {}.</p>\n\
          <section class=\"verdict {}\"><strong>{label}</strong><div>{reasons}</div></section>\n<dl>{}</dl>\n",
         escape(&report.target),
         report.seed,
         escape(&report.topics()),
+        escape(&report.power_loss()),
         label.to_lowercase(),
         figures.concat()
     )
