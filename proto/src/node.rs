@@ -658,8 +658,11 @@ pub struct TenantLoadRequest {
     /// twelve digits
     #[prost(string, tag = "1")]
     pub tenant: ::prost::alloc::string::String,
+    /// further tenants, which releases before 0.14.0 ignore
+    #[prost(string, repeated, tag = "2")]
+    pub others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TenantLoadResponse {
     #[prost(bool, tag = "1")]
     pub is_leader: bool,
@@ -669,6 +672,9 @@ pub struct TenantLoadResponse {
     pub bytes_per_second: f64,
     #[prost(uint64, tag = "4")]
     pub connections: u64,
+    /// in the order of the request
+    #[prost(message, repeated, tag = "5")]
+    pub others: ::prost::alloc::vec::Vec<TenantLoadResponse>,
 }
 /// A control-plane command for the metadata leader. `command` is the machine's own versioned encoding.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

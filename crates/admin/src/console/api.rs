@@ -1,8 +1,12 @@
 //! The JSON API of the console. It runs the same operations as the gRPC service.
 
+use std::collections::BTreeMap;
+
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
+use hikyaku_cluster::LimitUsage;
+use hikyaku_metadata::TenantId;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::{Value, json};
@@ -76,17 +80,32 @@ async fn cluster(service: &AdminService, caller: Caller) -> Result<Value, Status
     }))
 }
 
-/// All tenants, with the bytes that they have stored.
+/// All tenants, with their stored bytes and the limit of which each uses the largest share.
 async fn tenants(service: &AdminService, caller: Caller) -> Result<Value, Status> {
     let tenants = service
         .run(caller, wire::ListTenantsRequest {})
         .await?
         .tenants;
-    let stored = service.stored_bytes().await?;
-    let tenants = tenants.iter().map(|tenant| {
-        let mut shown = status::json::tenant(tenant);
-        shown["stored_bytes"] = json!(stored.get(&tenant.tenant).copied().unwrap_or(0));
-        shown
+    let node = service.node()?;
+    let id_of = |tenant: &wire::Tenant| TenantId::parse(&tenant.tenant).ok();
+    let ids: Vec<_> = tenants.iter().filter_map(id_of).collect();
+    let stored = node.stored_bytes_by_tenant().await;
+    let mut limits = node.limit_usage_of(ids, &stored).await;
+    limits.retain(|usage| usage.used > 0.0);
+    let share = |usage: &LimitUsage| usage.used / usage.value as f64;
+    limits.sort_by(|one, other| share(one).total_cmp(&share(other)));
+    let nearest: BTreeMap<_, _> = limits
+        .into_iter()
+        .map(|usage| (usage.tenant, usage))
+        .collect();
+    let tenants = tenants.iter().filter_map(|tenant| {
+        let (id, mut shown) = (id_of(tenant)?, status::json::tenant(tenant));
+        shown["stored_bytes"] = json!(stored.get(&id).copied().unwrap_or(0));
+        if let Some(usage) = nearest.get(&id) {
+            shown["nearest_limit"] =
+                json!({ "name": usage.limit.name(), "used": usage.used, "value": usage.value });
+        }
+        Some(shown)
     });
     Ok(json!({ "tenants": tenants.collect::<Vec<_>>() }))
 }
