@@ -72,6 +72,30 @@ async function call(path, options) {
 export const readCluster = (signal) => call("api/cluster", { signal });
 
 /**
+ * @param {AbortSignal} signal
+ * @returns {Promise<{ processes: import("./types.js").Process[] }>}
+ */
+export const readProcesses = (signal) =>
+  call("api/processes", { signal }).catch((error) => {
+    if (isUnknownRoute(error)) return { processes: [] };
+    throw error;
+  });
+
+/**
+ * @param {string[]} path after `series/`
+ * @param {AbortSignal} signal
+ * @returns {Promise<import("./types.js").TimeSeries>}
+ */
+export const readSeries = (path, signal) =>
+  call(`api/series/${path.map(encodeURIComponent).join("/")}`, { signal }).catch((error) => {
+    throw isUnknownRoute(error) ? new Error("Charts need a node of version 0.14 or later.") : error;
+  });
+
+/** During an upgrade, a load balancer may pick an older node. @param {unknown} error */
+const isUnknownRoute = (error) =>
+  error instanceof ApiError && error.message.startsWith("unknown path");
+
+/**
  * The stored bytes by tenant id.
  *
  * @param {AbortSignal} [signal]

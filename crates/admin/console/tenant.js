@@ -1,6 +1,7 @@
 // One tenant: its state, plan and labels, above the sections for limits, usage, keys and audit records.
 
 import { identity, may } from "./access.js";
+import { TRAFFIC_CHARTS, activityPanel } from "./activity.js";
 import { queuesAddress, topicsAddress } from "./address.js";
 import { ApiError, read } from "./api.js";
 import { element, setText } from "./dom.js";
@@ -37,7 +38,16 @@ export function tenantView({ tenant: idOrName, options }) {
   function show(tenant) {
     const { id, name, plan, created_at: createdAt } = tenant;
     if (panels.length === 0) {
-      panels = [limitsPanel(id), usagePanel(id, options), keysPanel(id), auditPanel(id, options)];
+      panels = [
+        limitsPanel(id),
+        activityPanel(
+          { path: ["tenants", id], permission: "ReadUsage", charts: TRAFFIC_CHARTS },
+          options,
+        ),
+        usagePanel(id, options),
+        keysPanel(id),
+        auditPanel(id, options),
+      ];
       sections.append(...panels.map((it) => it.element));
     }
     // Unchanged elements keep the user's selection.

@@ -12,7 +12,7 @@ import { poll } from "./polling.js";
 const INTERVAL_MS = 3_000;
 
 /** The share of a limit from which it is marked. */
-const NEAR = 0.8;
+export const NEAR = 0.8;
 
 /**
  * @typedef {object} Meter

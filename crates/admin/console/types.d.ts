@@ -151,6 +151,38 @@ export interface ClusterNode {
   lags: { partition: number | null; entries: number }[];
   free_bytes: number | null;
   refuses_sends: boolean;
+  release?: string | null;
+}
+
+/** The latest report of a node or router. */
+export interface Process {
+  node: string;
+  router: boolean;
+  host: string;
+  release: string;
+  age_ms: number;
+  uptime_ms: number;
+  cpu_cores: number | null;
+  cpu_cores_max: number | null;
+  resident_bytes: number | null;
+  resident_bytes_max: number | null;
+  state_bytes: number | null;
+  state_bytes_max: number | null;
+  connections: number | null;
+  connections_max: number | null;
+  descriptors: number | null;
+  descriptors_max: number | null;
+  flush_ms: number | null;
+  disk_used_bytes: number | null;
+  disk_free_bytes: number | null;
+}
+
+/** Evenly spaced samples; `null` is a gap. */
+export interface TimeSeries {
+  start_ms: number;
+  step_ms: number;
+  series: Record<string, (number | null)[]>;
+  events: { at_ms: number; kind: string; node: string }[];
 }
 
 export interface ClusterGroup {
@@ -175,6 +207,7 @@ export interface Cluster {
   };
   nodes: ClusterNode[];
   groups: ClusterGroup[];
+  last_backup_ms?: number | null;
   version: string;
 }
 
