@@ -6,6 +6,7 @@ pub mod fast_failover;
 pub mod fetch;
 pub mod first_entry;
 pub mod heartbeats;
+pub mod leader_contact;
 pub mod maintenance;
 pub mod only_voter;
 pub mod open;
@@ -34,9 +35,9 @@ use crate::consensus::Raft;
 use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::state_machine::{AnyMachine, AppliedPoint, HostedMachine};
 use crate::consensus::types::{AnyReply, EntryData, Placement, TypeConfig};
-use crate::group::election_timer::LeaderContact;
 use crate::group::fetch::BodyFetcher;
 use crate::group::first_entry::FirstEntry;
+use crate::group::leader_contact::LeaderContact;
 use crate::group::only_voter::AloneOrder;
 use crate::machine::{GroupClock, Machine};
 use crate::members::space::GroupSpace;
@@ -214,9 +215,8 @@ impl GroupCore {
     }
 }
 
-/// Lets a replica campaign when it hears from no leader; at once when it is the only voter.
+/// Elects a replica that is the only voter. Any other waits for its election timer.
 pub async fn begin_to_campaign(raft: &Raft, replica: u64) -> Result<(), Fatal<TypeConfig>> {
-    raft.runtime_config().elect(true);
     if raft.voter_ids().eq([replica]) {
         raft.trigger().elect(false).await?;
     }
