@@ -91,7 +91,7 @@ impl RaftNetworkFactory<TypeConfig> for Links {
 impl Link {
     /// The deadline of a request that needs no flush.
     fn control_timeout(&self) -> Duration {
-        self.rpc_timeout + 2 * self.session.control.latency().estimate()
+        self.rpc_timeout + 4 * self.session.control.latency().estimate()
     }
 
     /// One request over the control stream and its answer.

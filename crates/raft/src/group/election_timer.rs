@@ -48,7 +48,9 @@ impl Elections {
                 Some(group) = timers.next() => { running.remove(&group); }
                 () = sleep_until(next_check) => {
                     next_check = Instant::now() + until_tick(self.settings.heartbeat());
+                    let allowance_ms = self.allowance().as_millis() as u64;
                     for core in self.directory.all() {
+                        core.allowance_ms.store(allowance_ms, Ordering::Relaxed);
                         let group = core.id;
                         let is_led = core.leader_contact.is_within(self.overdue_after()) || core.leads();
                         if !is_led && running.insert(group) {
@@ -58,6 +60,11 @@ impl Elections {
                 }
             }
         }
+    }
+
+    /// A heartbeat waits for the response to the previous one, so a leader's knowledge can be two round trips old.
+    fn allowance(&self) -> Duration {
+        2 * self.sessions.highest_latency()
     }
 
     /// The silence after which a heartbeat counts as missed.
@@ -84,7 +91,7 @@ impl Elections {
             let is_unchanged = Arc::ptr_eq(&self.directory.group(core.id)?, &core)
                 && (vote_of(&core), core.leader_contact.last()) == (vote, contact)
                 && !core.leads();
-            is_unchanged.then(|| 2 * self.sessions.highest_latency())
+            is_unchanged.then(|| self.allowance())
         };
         let shortest = Duration::from_millis(self.settings.election_min_ms);
         let longest = Duration::from_millis(self.settings.election_max_ms);

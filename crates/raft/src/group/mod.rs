@@ -15,6 +15,7 @@ pub mod repair;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, RwLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -157,6 +158,8 @@ pub struct GroupCore {
     pub work: Work,
     /// A follower that was not heard for longer is not thought to be alive.
     pub silence_max: Duration,
+    /// How much older the last response of a working member can be at the observed latency, in ms.
+    pub allowance_ms: AtomicU64,
     pub clock: Arc<dyn GroupClock>,
     pub machine: Arc<dyn AnyMachine>,
     pub leadership: watch::Sender<Leadership>,

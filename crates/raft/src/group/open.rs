@@ -301,6 +301,7 @@ impl Opener {
             log: parts.log.clone(),
             work: self.work,
             silence_max: self.settings.silence_max(),
+            allowance_ms: 0.into(),
             clock: Arc::clone(&parts.spec.clock),
             machine: Arc::clone(&parts.machine),
             leadership: watch::Sender::default(),

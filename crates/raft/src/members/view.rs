@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
@@ -66,7 +67,7 @@ impl GroupCore {
         let raft = self.raft();
         let metrics = raft.metrics();
         let seen = metrics.borrow_watched();
-        View::of(&seen, self.silence_max)
+        View::of(&seen, self.with_allowance(self.silence_max))
     }
 
     /// Whether this replica leads, and has heard from a majority lately to which `replica` does not belong.
@@ -74,7 +75,9 @@ impl GroupCore {
         let raft = self.raft();
         let metrics = raft.metrics();
         let seen = metrics.borrow_watched();
-        let heard = |it: &&u64| **it != replica && is_heard(&seen, **it, self.silence_max);
+        let heard = |it: &&u64| {
+            **it != replica && is_heard(&seen, **it, self.with_allowance(self.silence_max))
+        };
         let membership = seen.membership_config.membership();
         let mut sets = membership.get_joint_config().iter();
         seen.state == ServerState::Leader
@@ -83,6 +86,7 @@ impl GroupCore {
 
     /// Whether this replica leads, and has heard from no majority for as long as `silence`.
     pub fn is_cut_off(&self, silence: Duration) -> bool {
+        let silence = self.with_allowance(silence);
         let raft = self.raft();
         let metrics = raft.metrics();
         let seen = metrics.borrow_watched();
@@ -94,6 +98,10 @@ impl GroupCore {
             .iter();
         seen.state == ServerState::Leader
             && sets.any(|set| 2 * set.iter().filter(heard).count() <= set.len())
+    }
+
+    fn with_allowance(&self, silence: Duration) -> Duration {
+        silence + Duration::from_millis(self.allowance_ms.load(Ordering::Relaxed))
     }
 }
 
