@@ -21,8 +21,8 @@ pub fn page(report: &Report) -> String {
         ),
         gaps(report),
         checks(report),
-        faults(report),
         errors(report),
+        faults(report),
     ];
     format!(
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\
@@ -142,7 +142,11 @@ fn gaps(report: &Report) -> String {
 
 fn checks(report: &Report) -> String {
     let rows = report.checks.iter().map(|check| {
-        let class = if check.violations > 0 { "fail" } else { "" };
+        let class = match (check.violations, check.checked) {
+            (1.., _) => "fail",
+            (0, 0) => "inconclusive",
+            (0, _) => "",
+        };
         (
             class,
             [
