@@ -7,6 +7,7 @@ import { ApiError, read } from "./api.js";
 import { element, setText } from "./dom.js";
 import { counted, moment } from "./format.js";
 import { poll } from "./polling.js";
+import { tenantActions } from "./tenant_actions.js";
 import { auditPanel } from "./tenant_audit.js";
 import { keysPanel } from "./tenant_keys.js";
 import { limitsPanel } from "./tenant_limits.js";
@@ -28,6 +29,7 @@ export function tenantView({ tenant: idOrName, options }) {
   const labels = element("ul", { class: "label-list", "aria-label": "Labels" });
   const queues = element("a", { href: queuesAddress(idOrName), hidden: !may("View") }, "Queues");
   const topics = element("a", { href: topicsAddress(idOrName), hidden: !may("View") }, "Topics");
+  const actions = tenantActions(() => polling.now());
   const missing = element("p", { class: "warning", role: "status", hidden: true });
   const sections = element("div", { class: "panels" });
   /** @type {{ element: HTMLElement, close: () => void }[]} */
@@ -53,6 +55,7 @@ export function tenantView({ tenant: idOrName, options }) {
     // Unchanged elements keep the user's selection.
     if (shown === JSON.stringify(tenant)) return;
     shown = JSON.stringify(tenant);
+    actions.show(tenant);
     setText(heading, name || id);
     document.title = `${name || id} · Hikyaku`;
     state.className = stateClass(tenant);
@@ -86,7 +89,16 @@ export function tenantView({ tenant: idOrName, options }) {
       "section",
       { class: "view view-tenant" },
       !identity.tenant && element("a", { class: "back", href: "#/tenants" }, "All tenants"),
-      element("header", { class: "view-head" }, heading, state, facts, queues, topics),
+      element(
+        "header",
+        { class: "view-head" },
+        heading,
+        state,
+        facts,
+        queues,
+        topics,
+        actions.element,
+      ),
       missing,
       labels,
       sections,

@@ -8,6 +8,7 @@ import { Grid, compare } from "./grid.js";
 import { listSearch } from "./list_search.js";
 import { PAGE_SIZE, followList } from "./listing.js";
 import { poll } from "./polling.js";
+import { createTenantButton } from "./tenant_actions.js";
 
 /** @typedef {import("./types.js").Tenant} Tenant */
 
@@ -97,7 +98,13 @@ export function tenantsView({ options }) {
     element: element(
       "section",
       { class: "view view-tenants" },
-      element("header", { class: "view-head" }, element("h1", {}, "Tenants"), total),
+      element(
+        "header",
+        { class: "view-head" },
+        element("h1", {}, "Tenants"),
+        total,
+        createTenantButton(),
+      ),
       element("div", { class: "tools" }, search.element, listing.status),
       grid.element,
     ),

@@ -10,6 +10,7 @@ import { Grid, compare } from "./grid.js";
 import { listSearch } from "./list_search.js";
 import { allPages } from "./paging.js";
 import { poll } from "./polling.js";
+import { createTopicButton } from "./topic_actions.js";
 
 /** @typedef {import("./types.js").TopicSummary} TopicSummary */
 
@@ -82,7 +83,13 @@ export function topicsView({ tenant, options }) {
       "section",
       { class: "view view-topics" },
       !identity.tenant && element("a", { class: "back", href: "#/tenants" }, "Other tenants"),
-      element("header", { class: "view-head" }, element("h1", {}, "Topics"), totals),
+      element(
+        "header",
+        { class: "view-head" },
+        element("h1", {}, "Topics"),
+        totals,
+        createTopicButton(tenant),
+      ),
       element(
         "div",
         { class: "tools" },

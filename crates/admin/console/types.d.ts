@@ -94,6 +94,7 @@ export interface MoveTask {
 
 /** The latest replay in the response of `DescribeReplay`. */
 export interface Replay {
+  Id: string;
   Status: "Running" | "Completed" | "Cancelled" | "Failed";
   /** Absent if the queue was deleted. */
   Destination?: string;
@@ -127,6 +128,8 @@ export interface Subscription {
   Protocol: "sqs" | "http" | "https";
   /** A queue's ARN, or a URL. */
   Endpoint: string;
+  /** The tenant that made it, if that is not the topic's owner. */
+  OtherOwner?: string;
   State: "Confirmed" | "PendingConfirmation" | "Deleted";
   Paused?: boolean;
   Attributes: Record<string, string>;
