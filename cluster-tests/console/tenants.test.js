@@ -218,3 +218,48 @@ test("a read-only token sees the settings of a queue, without messages or action
   assert.equal(await page.locator("main").getByRole("button").count(), 0);
   assert.ok(await page.locator("#trouble").isHidden());
 });
+
+test("topics and schedules are listed across tenants", async () => {
+  const Attributes = { ScheduleExpression: "at(2190-01-01T00:00:00)", Target: "orders" };
+  for (const [tenant, Name] of [
+    [ACME, "news"],
+    [GLOBEX, "reports"],
+  ]) {
+    await server.run("CreateTopic", { Name }, tenant);
+    await server.run("CreateSchedule", { Name, Attributes }, tenant);
+  }
+  for (const list of ["topics", "schedules"]) {
+    await open(list);
+    await page.getByRole("row", { name: /news\s*acme/ }).waitFor();
+    await page.getByRole("searchbox").fill("rep");
+    await page.getByRole("link", { name: "news" }).waitFor({ state: "hidden" });
+    await page.getByRole("link", { name: "reports" }).click();
+    await page.getByRole("link", { name: "Tenant globex" }).waitFor();
+  }
+});
+
+test("a tenant's token lists only its own topics and schedules", async () => {
+  const own = await server.api("POST", "tokens", { name: "lists", role: "tenant", tenant: GLOBEX });
+  for (const list of ["topics", "schedules"]) {
+    await open(list, own.secret);
+    await page.getByRole("link", { name: "reports" }).waitFor();
+    assert.equal(await page.getByRole("link", { name: "news" }).count(), 0);
+  }
+});
+
+test("the list of tenants shows traffic and the nearest limit, and sorts by them", async () => {
+  const { id } = await server.api("POST", "tenants", {
+    name: "umbrella",
+    limits: { queues: 4, stored_bytes: 2 ** 20 },
+  });
+  await server.run("CreateTopic", { Name: "news" }, id);
+  const tenants = { [GLOBEX]: { requests: 1234, throttled: 2 } };
+  await intercept(page, "**/api/traffic", (route) =>
+    route.fulfill({ json: { known: true, tenants } }),
+  );
+  await open("tenants");
+  const mark = page.getByRole("row", { name: "umbrella" }).getByText("Queues 25%");
+  assert.equal(await mark.getAttribute("title"), "1 of 4 with topics and HTTP subscriptions");
+  await page.getByRole("button", { name: "Requests/s" }).press("Enter");
+  assert.match(await page.locator('[aria-rowindex="2"]').innerText(), /globex.*1,234\s+Throttled/s);
+});

@@ -105,15 +105,27 @@ const isUnknownRoute = (error) =>
   error instanceof ApiError && error.message.startsWith("unknown path");
 
 /**
- * The stored bytes by tenant id.
+ * The stored bytes and the nearest limit by tenant id.
  *
  * @param {AbortSignal} [signal]
  */
-export async function readStoredBytes(signal) {
-  /** @type {{ tenants: { tenant: string, stored_bytes: number }[] }} */
+export async function readTenantUse(signal) {
+  /** @type {{ tenants: import("./types.js").TenantUse[] }} */
   const { tenants } = await call("api/tenants", { signal });
-  return new Map(tenants.map((it) => [it.tenant, it.stored_bytes]));
+  return new Map(tenants.map((use) => [use.tenant, use]));
 }
+
+/**
+ * Unknown for a role that cannot read usage, and on an older node.
+ *
+ * @param {AbortSignal} signal
+ * @returns {Promise<import("./types.js").Traffic>}
+ */
+export const readTraffic = (signal) =>
+  call("api/traffic", { signal }).catch((error) => {
+    if ([403, 404].includes(error.status)) return { known: false, tenants: {} };
+    throw error;
+  });
 
 /**
  * Reads a resource of the admin API.

@@ -62,3 +62,6 @@ export function followList(path, pageIntervalMs, show) {
 
   return { status, stop: polling.stop };
 }
+
+/** @param {import("./types.js").Owned} item */
+export const ownerName = (item) => item.tenant_name ?? item.tenant;

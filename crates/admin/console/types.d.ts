@@ -104,6 +104,42 @@ export interface Replay {
   DelayReason?: string;
 }
 
+/** The tenant of an item in a list across tenants. */
+export interface Owned {
+  tenant: string;
+  tenant_name?: string | null;
+}
+
+/** An item of `/v1/topics`. Only the list of one tenant has ARNs. */
+export interface ListedTopic extends Owned {
+  name: string;
+  subscriptions: number;
+  arn?: string;
+}
+
+/** An item of `/v1/schedules`. */
+export interface ListedSchedule extends Owned {
+  name: string;
+  state: string;
+  expression: string;
+  timezone: string;
+  target: string;
+  last_tick: string | null;
+  next_tick: string | null;
+}
+
+export interface TenantUse {
+  tenant: string;
+  stored_bytes: number;
+  nearest_limit?: { name: string; used: number; value: number };
+}
+
+/** Rates per second in the last minute. If they are known, an absent tenant had no requests. */
+export interface Traffic {
+  known: boolean;
+  tenants: Record<string, { requests: number; throttled: number } | undefined>;
+}
+
 /** A topic in the response of `ListTopics`. */
 export interface TopicSummary {
   Name: string;
