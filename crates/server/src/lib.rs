@@ -13,6 +13,7 @@ mod fault_signals;
 mod listeners;
 mod memory_limit;
 mod open_files;
+mod process_resources;
 pub mod run;
 mod serve;
 mod shutdown;

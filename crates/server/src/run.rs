@@ -17,6 +17,7 @@ use crate::fault_layer;
 use crate::listeners::clients::{ClientListener, Tls};
 use crate::listeners::operators::OperatorListener;
 use crate::listeners::peers::PeerNetwork;
+use crate::process_resources::start_sampling;
 use crate::shutdown::{Shutdown, StopReason, stop_requested};
 use crate::startup::{self, LocalTenant, StartupHook};
 use crate::storage_metrics;
@@ -189,12 +190,13 @@ async fn run_router(
     let settings = node_settings(&config, id, found.cluster, false);
     let node = Node::start(settings, parts).await?;
     let metering = Metering::start(Arc::clone(&node));
+    let sampling = start_sampling(&node, &config, clients.gateway(), None);
     clients.set_node(&node);
     operators.set_node(&node);
     let reason = stop_requested(stop_signal, operators.stop_orders()).await;
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
-    metering.stop().await;
+    tokio::join!(metering.stop(), sampling.stop());
     shutdown.transfer_leaderships(&node).await;
     node.stop().await;
     traces.stop().await;
@@ -291,6 +293,7 @@ async fn run_storage(
     founding.set_node(&node);
     node.start_issuer_fetcher(Arc::new(HttpIssuers::from_environment()));
     let metering = Metering::start(Arc::clone(&node));
+    let sampling = start_sampling(&node, &config, clients.gateway(), Some(log.clone()));
     clients.set_node(&node);
     operators.set_node(&node);
     let groups_founded = async {
@@ -308,7 +311,7 @@ async fn run_storage(
     };
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
-    metering.stop().await;
+    tokio::join!(metering.stop(), sampling.stop());
     shutdown.transfer_leaderships(&node).await;
     node.stop().await;
     level_marker.update(&node).await;

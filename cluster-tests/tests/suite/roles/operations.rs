@@ -261,6 +261,14 @@ pub async fn check_pages(fixture: &Fixture) -> anyhow::Result<()> {
             ("GET /metrics/queues", "metrics read_only"),
             ("GET /metrics/tenants", "metrics read_only"),
             ("GET /console/api/cluster", "read_only"),
+            ("GET /console/api/processes", "read_only"),
+            ("GET /console/api/series/day/cluster", "read_only"),
+            ("GET /console/api/series/hour/tenants/TARGET", ALL_ROLES),
+            (
+                "GET /console/api/series/hour/queues/TARGET/orders",
+                "provisioning read_only tenant",
+            ),
+            ("GET /console/api/traffic", ALL_ROLES),
             ("GET /console/api/tenants", ALL_ROLES),
             (
                 "POST /console/api/sqs/TARGET/ListQueues",

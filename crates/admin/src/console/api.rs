@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::answer::Answer;
+use super::monitoring::Read;
 use crate::caller::Caller;
 use crate::http_error::HttpError;
 use crate::json_body::{self, JSON};
@@ -29,10 +30,10 @@ pub(super) async fn answer(
     body: Body,
 ) -> Result<Answer, HttpError> {
     let parts: Vec<&str> = path.split('/').collect();
-    let text = match (&*parts, &head.method) {
-        (["cluster"], &Method::GET) => cluster(service, caller).await?.to_string(),
-        (["tenants"], &Method::GET) => tenants(service, caller).await?.to_string(),
-        (["sqs", tenant, action], &Method::POST) => {
+    let text = match (&*parts, &head.method, Read::of_path(&parts)) {
+        (_, &Method::GET, Some(read)) => service.run(caller, read).await?.to_string(),
+        (["tenants"], &Method::GET, _) => tenants(service, caller).await?.to_string(),
+        (["sqs", tenant, action], &Method::POST, _) => {
             let request = wire::SqsRequest {
                 tenant: (*tenant).to_owned(),
                 action: (*action).to_owned(),
@@ -40,13 +41,13 @@ pub(super) async fn answer(
             };
             action_output(service.run(caller, request).await?)?
         }
-        (["cluster" | "tenants"] | ["sqs", _, _], _) => {
-            let text = "use GET for cluster and tenants, and POST for actions";
+        (["tenants"] | ["sqs", _, _], ..) | (.., Some(_)) => {
+            let text = "use POST for actions, and GET for everything else";
             let status = StatusCode::METHOD_NOT_ALLOWED;
             return Err(HttpError::new(status, "MethodNotAllowed", text));
         }
         _ => {
-            let text = "unknown path; expected cluster, tenants or sqs/TENANT/ACTION";
+            let text = "unknown path; expected cluster, processes, tenants, traffic, series/RANGE/SUBJECT or sqs/TENANT/ACTION";
             return Err(HttpError::new(StatusCode::NOT_FOUND, "NotFound", text));
         }
     };
@@ -55,29 +56,6 @@ pub(super) async fn answer(
         content_type: JSON,
         text,
     })
-}
-
-/// The cluster in short with its problems, its nodes, and its groups.
-async fn cluster(service: &AdminService, caller: Caller) -> Result<Value, Status> {
-    let survey = service.run(caller, wire::SurveyRequest {}).await?;
-    let problems = status::problems(&survey);
-    let nodes = survey.nodes.iter().map(|node| {
-        let mut shown = status::json::node(node);
-        let lags = node
-            .lags
-            .iter()
-            .map(|lag| json!({ "partition": lag.partition, "entries": lag.entries }));
-        shown["lags"] = lags.collect();
-        shown["free_bytes"] = json!(node.space.map(|space| space.free_bytes));
-        shown["refuses_sends"] = json!(node.space.is_some_and(|space| space.refuses_sends));
-        shown
-    });
-    Ok(json!({
-        "cluster": status::json::cluster(&survey, &problems),
-        "nodes": nodes.collect::<Vec<_>>(),
-        "groups": survey.groups.iter().map(status::json::group).collect::<Vec<_>>(),
-        "version": env!("CARGO_PKG_VERSION"),
-    }))
 }
 
 /// All tenants, with their stored bytes and the limit of which each uses the largest share.
