@@ -327,6 +327,14 @@ impl Writer {
 
     /// Seals the active segment and starts the next.
     fn rotate(&mut self, shared: &Shared) -> Step {
+        // An idle mark is not synced, but the sealed length includes it.
+        if self.durable < self.position {
+            if let Err(error) = self.file.sync_data() {
+                return dead(shared, "cannot sync the log", &error);
+            }
+            self.durable = self.position;
+            shared.counters.syncs.add(1);
+        }
         let previous = Some((self.tag.epoch, self.position));
         let next = self.carry.front();
         let next_bytes = next.map_or(0, |next| cost(next.group, &next.change));
