@@ -160,6 +160,8 @@ pub struct GroupCore {
     pub silence_max: Duration,
     /// How much older the last response of a working member can be at the observed latency, in ms.
     pub allowance_ms: AtomicU64,
+    /// The last term in which this replica began to transfer its leadership.
+    pub transfer_term: AtomicU64,
     pub clock: Arc<dyn GroupClock>,
     pub machine: Arc<dyn AnyMachine>,
     pub leadership: watch::Sender<Leadership>,

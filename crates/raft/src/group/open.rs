@@ -302,6 +302,7 @@ impl Opener {
             work: self.work,
             silence_max: self.settings.silence_max(),
             allowance_ms: 0.into(),
+            transfer_term: 0.into(),
             clock: Arc::clone(&parts.spec.clock),
             machine: Arc::clone(&parts.machine),
             leadership: watch::Sender::default(),

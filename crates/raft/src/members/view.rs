@@ -100,7 +100,13 @@ impl GroupCore {
             && sets.any(|set| 2 * set.iter().filter(heard).count() <= set.len())
     }
 
-    fn with_allowance(&self, silence: Duration) -> Duration {
+    /// Whether this replica still leads in `term`, long after it stopped its heartbeats for a transfer.
+    pub fn has_failed_transfer(&self, term: u64) -> bool {
+        self.transfer_term.load(Ordering::Relaxed) == term && self.is_cut_off(2 * self.silence_max)
+    }
+
+    /// Extends a timeout for the observed latency.
+    pub fn with_allowance(&self, silence: Duration) -> Duration {
         silence + Duration::from_millis(self.allowance_ms.load(Ordering::Relaxed))
     }
 }

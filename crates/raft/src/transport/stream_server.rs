@@ -372,7 +372,9 @@ async fn put_vote(
     // Safe, because no read relies on the lease.
     let overrides_lease = request.leadership_transfer
         || (!request.pre_vote && core.leader_contact.has_pre_voted(candidate.term));
-    if !overrides_lease && core.leader_contact.is_within(core.silence_max) {
+    // openraft's lease is no substitute: once ended, it is not renewed in that term.
+    let silence_max = core.with_allowance(core.silence_max);
+    if !overrides_lease && core.leader_contact.is_within(silence_max) {
         return Ok(refuse_vote(core));
     }
     if request.pre_vote && core.election_hold.is_active() {
@@ -391,16 +393,21 @@ async fn put_vote(
         return Err(Refusal::TooShort);
     }
     if core.leader_contact.is_suspected() {
-        // Only now, since each entry that still arrives renews the lease.
         end_lease(core, vote_of(core)).await;
     }
     let raft = core.raft();
-    let answer = if request.pre_vote {
+    let candidate_last = vote.last_log_id;
+    let mut answer = if request.pre_vote {
         raft.pre_vote(vote).await
     } else {
         raft.vote(vote).await
     }
     .map_err(stopped)?;
+    let term = answer.vote.leader_id.term;
+    if request.pre_vote && core.has_failed_transfer(term) {
+        // It serves nothing any more, but openraft would reject every candidate until its lease expires.
+        answer.vote_granted = candidate.term > term && candidate_last >= answer.last_log_id;
+    }
     if request.pre_vote && answer.vote_granted {
         core.leader_contact.note_pre_vote(candidate.term);
         if candidate.replica < core.replica {

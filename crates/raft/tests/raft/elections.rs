@@ -173,6 +173,32 @@ async fn leaders_keep_their_terms_and_commit_while_round_trips_grow_beyond_a_sec
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slow_follower_supports_a_leader_that_it_once_suspected() {
+    let cluster = Cluster::start(3).await;
+    let (before, wires) = (cluster.terms(), &cluster.setup.wires);
+    cluster.cut(1, [3]);
+    sleep(Duration::from_secs(3)).await;
+    for delay in [1, 100, 250, 500].map(Duration::from_millis) {
+        wires.between(1, 3, LinkState::Slow(delay));
+        sleep(Duration::from_secs(10)).await;
+    }
+    cluster.cut(1, [2]);
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(cluster.terms(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_successor_fails_is_replaced_before_its_lease_expires() {
+    let cluster = Cluster::start(3).await;
+    cluster.cut(2, [1, 3]);
+    for group in &cluster.members[0].groups {
+        group.transfer_leader(2).await.expect("requested");
+    }
+    let elapsed = cluster.failover().await;
+    assert!(elapsed.as_millis() < 3_000, "{elapsed:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_exits_is_replaced_in_one_term_without_an_election_timeout() {
     for (nodes, lagging) in [(3, None), (3, Some(2)), (3, Some(3)), (5, Some(2))] {
         let cluster = Cluster::start(nodes).await;
