@@ -75,9 +75,7 @@ impl GroupCore {
         let raft = self.raft();
         let metrics = raft.metrics();
         let seen = metrics.borrow_watched();
-        let heard = |it: &&u64| {
-            **it != replica && is_heard(&seen, **it, self.with_allowance(self.silence_max))
-        };
+        let heard = |it: &&u64| **it != replica && is_heard(&seen, **it, self.silence_max);
         let membership = seen.membership_config.membership();
         let mut sets = membership.get_joint_config().iter();
         seen.state == ServerState::Leader
