@@ -22,7 +22,7 @@ import { HOUR_MS, moment } from "./format.js";
 /** @typedef {{ at: number, kind: string, text: string }} Marker */
 /** @typedef {import("./types.js").TimeSeries & { markers: Marker[] }} ChartData */
 
-const MARGIN = { top: 16, right: 4, bottom: 22, left: 46 };
+const MARGIN = { top: 16, right: 4, bottom: 22, left: 54 };
 
 /** The least distance between two time labels, and how near the cursor must be to a marker, in pixels. */
 const TICK_GAP = 48;
@@ -50,11 +50,11 @@ const STOP_SYMBOL = "M-4,-4h8v8h-8z";
  * @param {string} kind
  * @param {number} x
  */
-export const markerSymbol = (kind, x) =>
+export const markerSymbol = (kind, x, y = 6) =>
   drawing("path", {
     class: `marker ${kind}`,
     d: SYMBOLS[kind] ?? STOP_SYMBOL,
-    transform: `translate(${x},6)`,
+    transform: `translate(${x},${y})`,
   });
 
 /**
@@ -227,9 +227,10 @@ function shapes({ unit, lines, gapsOf = lines[0][0] }, data, pointWidth, height)
   });
   const events = markers.flatMap(({ at, kind }) => {
     const position = x(Math.max(0, Math.min(points, (at - start) / step)));
+    // A failover usually coincides with a stop, so their symbols have separate rows.
     return [
       drawing("path", { class: "event", d: `M${position},10V${bottom}` }),
-      markerSymbol(kind, position),
+      markerSymbol(kind, position, kind === "failover" ? top : undefined),
     ];
   });
   const paths = lines.map(([name, , colour]) => {

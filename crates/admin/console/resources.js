@@ -32,8 +32,8 @@ export function resourceMeters(process) {
     meter("CPU cores", cores, process.cpu_cores, process.cpu_cores_max),
     meter("Memory", size, process.resident_bytes, process.resident_bytes_max),
     meter("Connections", count, process.connections, process.connections_max),
-    meter("Descriptors", count, process.descriptors, process.descriptors_max),
     !process.router && meter("Memory budget", size, process.state_bytes, process.state_bytes_max),
+    meter("Descriptors", count, process.descriptors, process.descriptors_max),
     !process.router &&
       meter("Disk", size, used, used === null || free === null ? null : used + free),
   );
