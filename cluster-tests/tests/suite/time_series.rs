@@ -87,7 +87,8 @@ async fn the_past_survives_the_leader_of_a_queue() -> anyhow::Result<()> {
         ["sent", "dead_lettered"].map(|name| total(&orders, name)),
         [4, 1]
     );
-    let tenant = read_when(&router, TENANT, |_| true).await?;
+    let has_resumed = |chart: &Value| latest(chart, "requests").is_some();
+    let tenant = read_when(&router, TENANT, has_resumed).await?;
     assert_eq!(
         ["sent", "received"].map(|name| total(&tenant, name)),
         [4, 1]
