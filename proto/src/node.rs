@@ -128,7 +128,17 @@ pub struct TimeSeriesRequest {
 }
 /// Nested message and enum types in `TimeSeriesRequest`.
 pub mod time_series_request {
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
     #[repr(i32)]
     pub enum Subject {
         Unspecified = 0,
@@ -858,7 +868,17 @@ pub struct DiskSpace {
 }
 /// Nested message and enum types in `DiskSpace`.
 pub mod disk_space {
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
     #[repr(i32)]
     pub enum Level {
         /// unknown: counts as enough
@@ -1058,7 +1078,17 @@ pub struct RecordName {
 }
 /// Nested message and enum types in `RecordName`.
 pub mod record_name {
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
     #[repr(i32)]
     pub enum Kind {
         Unspecified = 0,
@@ -1395,10 +1425,10 @@ pub mod node_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     #[derive(Debug, Clone)]
     pub struct NodeClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1429,18 +1459,22 @@ pub mod node_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> NodeClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NodeClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             NodeClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -1479,11 +1513,18 @@ pub mod node_client {
             &mut self,
             request: impl tonic::IntoRequest<super::CountsRequest>,
         ) -> std::result::Result<tonic::Response<super::CountsResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/QueueCounts");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/QueueCounts",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "QueueCounts"));
@@ -1493,26 +1534,41 @@ pub mod node_client {
             &mut self,
             request: impl tonic::IntoRequest<super::PeekRequest>,
         ) -> std::result::Result<tonic::Response<super::PeekResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/Peek");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/Peek",
+            );
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Peek"));
+            req.extensions_mut().insert(GrpcMethod::new("hikyaku.node.v1.Node", "Peek"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn queue_numbers(
             &mut self,
             request: impl tonic::IntoRequest<super::QueueNumbersRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueueNumbersResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::QueueNumbersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/QueueNumbers");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/QueueNumbers",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "QueueNumbers"));
@@ -1521,13 +1577,22 @@ pub mod node_client {
         pub async fn stored_bytes(
             &mut self,
             request: impl tonic::IntoRequest<super::StoredBytesRequest>,
-        ) -> std::result::Result<tonic::Response<super::StoredBytesResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::StoredBytesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/StoredBytes");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/StoredBytes",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "StoredBytes"));
@@ -1537,11 +1602,18 @@ pub mod node_client {
             &mut self,
             request: impl tonic::IntoRequest<super::DemandRequest>,
         ) -> std::result::Result<tonic::Response<super::DemandResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/ReportDemand");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/ReportDemand",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "ReportDemand"));
@@ -1550,13 +1622,22 @@ pub mod node_client {
         pub async fn tenant_load(
             &mut self,
             request: impl tonic::IntoRequest<super::TenantLoadRequest>,
-        ) -> std::result::Result<tonic::Response<super::TenantLoadResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::TenantLoadResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/TenantLoad");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/TenantLoad",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "TenantLoad"));
@@ -1565,12 +1646,22 @@ pub mod node_client {
         pub async fn report_samples(
             &mut self,
             request: impl tonic::IntoRequest<super::SamplesRequest>,
-        ) -> std::result::Result<tonic::Response<super::SamplesResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::SamplesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/ReportSamples");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/ReportSamples",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "ReportSamples"));
@@ -1579,13 +1670,22 @@ pub mod node_client {
         pub async fn time_series(
             &mut self,
             request: impl tonic::IntoRequest<super::TimeSeriesRequest>,
-        ) -> std::result::Result<tonic::Response<super::TimeSeriesResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::TimeSeriesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/TimeSeries");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/TimeSeries",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "TimeSeries"));
@@ -1594,12 +1694,22 @@ pub mod node_client {
         pub async fn control(
             &mut self,
             request: impl tonic::IntoRequest<super::ControlRequest>,
-        ) -> std::result::Result<tonic::Response<super::ControlResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ControlResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/Control");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/Control",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Control"));
@@ -1608,12 +1718,22 @@ pub mod node_client {
         pub async fn barrier(
             &mut self,
             request: impl tonic::IntoRequest<super::BarrierRequest>,
-        ) -> std::result::Result<tonic::Response<super::BarrierResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::BarrierResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/Barrier");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/Barrier",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Barrier"));
@@ -1623,11 +1743,18 @@ pub mod node_client {
             &mut self,
             request: impl tonic::IntoRequest<super::WatchRequest>,
         ) -> std::result::Result<tonic::Response<super::WatchResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/Watch");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/Watch",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Watch"));
@@ -1636,12 +1763,22 @@ pub mod node_client {
         pub async fn inventory(
             &mut self,
             request: impl tonic::IntoRequest<super::InventoryRequest>,
-        ) -> std::result::Result<tonic::Response<super::InventoryResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::InventoryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/Inventory");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/Inventory",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Inventory"));
@@ -1650,12 +1787,22 @@ pub mod node_client {
         pub async fn lost_queue(
             &mut self,
             request: impl tonic::IntoRequest<super::LostQueueRequest>,
-        ) -> std::result::Result<tonic::Response<super::LostQueueResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::LostQueueResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/LostQueue");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/LostQueue",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "LostQueue"));
@@ -1664,13 +1811,22 @@ pub mod node_client {
         pub async fn issuer_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::IssuerKeysRequest>,
-        ) -> std::result::Result<tonic::Response<super::IssuerKeysResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::IssuerKeysResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/IssuerKeys");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/IssuerKeys",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "IssuerKeys"));
@@ -1679,12 +1835,22 @@ pub mod node_client {
         pub async fn own_issuer(
             &mut self,
             request: impl tonic::IntoRequest<super::OwnIssuerRequest>,
-        ) -> std::result::Result<tonic::Response<super::OwnIssuerResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::OwnIssuerResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/OwnIssuer");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/OwnIssuer",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "OwnIssuer"));
@@ -1693,13 +1859,22 @@ pub mod node_client {
         pub async fn newer_records(
             &mut self,
             request: impl tonic::IntoRequest<super::NewerRecordsRequest>,
-        ) -> std::result::Result<tonic::Response<super::NewerRecordsResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::NewerRecordsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/NewerRecords");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/NewerRecords",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "NewerRecords"));
@@ -1708,13 +1883,22 @@ pub mod node_client {
         pub async fn read_snapshot(
             &mut self,
             request: impl tonic::IntoRequest<super::BackupSnapshotRequest>,
-        ) -> std::result::Result<tonic::Response<super::BackupSnapshotResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::BackupSnapshotResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/ReadSnapshot");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/ReadSnapshot",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "ReadSnapshot"));
@@ -1723,13 +1907,22 @@ pub mod node_client {
         pub async fn read_bodies(
             &mut self,
             request: impl tonic::IntoRequest<super::BackupBodiesRequest>,
-        ) -> std::result::Result<tonic::Response<super::BackupBodiesResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::BackupBodiesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/ReadBodies");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/ReadBodies",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "ReadBodies"));
@@ -1738,12 +1931,22 @@ pub mod node_client {
         pub async fn delivered(
             &mut self,
             request: impl tonic::IntoRequest<super::DeliveredRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeliveredResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::DeliveredResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/Delivered");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/Delivered",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Delivered"));
@@ -1752,12 +1955,22 @@ pub mod node_client {
         pub async fn describe(
             &mut self,
             request: impl tonic::IntoRequest<super::DescribeRequest>,
-        ) -> std::result::Result<tonic::Response<super::DescribeResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/Describe");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/Describe",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "Describe"));
@@ -1766,12 +1979,22 @@ pub mod node_client {
         pub async fn set_voters(
             &mut self,
             request: impl tonic::IntoRequest<super::SetVotersRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetVotersResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::SetVotersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/SetVoters");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/SetVoters",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "SetVoters"));
@@ -1780,13 +2003,22 @@ pub mod node_client {
         pub async fn transfer_leader(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferLeaderRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Node/TransferLeader");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/TransferLeader",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "TransferLeader"));
@@ -1801,7 +2033,7 @@ pub mod node_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeServer.
@@ -1818,11 +2050,17 @@ pub mod node_server {
         async fn queue_numbers(
             &self,
             request: tonic::Request<super::QueueNumbersRequest>,
-        ) -> std::result::Result<tonic::Response<super::QueueNumbersResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::QueueNumbersResponse>,
+            tonic::Status,
+        >;
         async fn stored_bytes(
             &self,
             request: tonic::Request<super::StoredBytesRequest>,
-        ) -> std::result::Result<tonic::Response<super::StoredBytesResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::StoredBytesResponse>,
+            tonic::Status,
+        >;
         async fn report_demand(
             &self,
             request: tonic::Request<super::DemandRequest>,
@@ -1830,7 +2068,10 @@ pub mod node_server {
         async fn tenant_load(
             &self,
             request: tonic::Request<super::TenantLoadRequest>,
-        ) -> std::result::Result<tonic::Response<super::TenantLoadResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::TenantLoadResponse>,
+            tonic::Status,
+        >;
         async fn report_samples(
             &self,
             request: tonic::Request<super::SamplesRequest>,
@@ -1838,7 +2079,10 @@ pub mod node_server {
         async fn time_series(
             &self,
             request: tonic::Request<super::TimeSeriesRequest>,
-        ) -> std::result::Result<tonic::Response<super::TimeSeriesResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::TimeSeriesResponse>,
+            tonic::Status,
+        >;
         async fn control(
             &self,
             request: tonic::Request<super::ControlRequest>,
@@ -1854,47 +2098,80 @@ pub mod node_server {
         async fn inventory(
             &self,
             request: tonic::Request<super::InventoryRequest>,
-        ) -> std::result::Result<tonic::Response<super::InventoryResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::InventoryResponse>,
+            tonic::Status,
+        >;
         async fn lost_queue(
             &self,
             request: tonic::Request<super::LostQueueRequest>,
-        ) -> std::result::Result<tonic::Response<super::LostQueueResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::LostQueueResponse>,
+            tonic::Status,
+        >;
         async fn issuer_keys(
             &self,
             request: tonic::Request<super::IssuerKeysRequest>,
-        ) -> std::result::Result<tonic::Response<super::IssuerKeysResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::IssuerKeysResponse>,
+            tonic::Status,
+        >;
         async fn own_issuer(
             &self,
             request: tonic::Request<super::OwnIssuerRequest>,
-        ) -> std::result::Result<tonic::Response<super::OwnIssuerResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::OwnIssuerResponse>,
+            tonic::Status,
+        >;
         async fn newer_records(
             &self,
             request: tonic::Request<super::NewerRecordsRequest>,
-        ) -> std::result::Result<tonic::Response<super::NewerRecordsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::NewerRecordsResponse>,
+            tonic::Status,
+        >;
         async fn read_snapshot(
             &self,
             request: tonic::Request<super::BackupSnapshotRequest>,
-        ) -> std::result::Result<tonic::Response<super::BackupSnapshotResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::BackupSnapshotResponse>,
+            tonic::Status,
+        >;
         async fn read_bodies(
             &self,
             request: tonic::Request<super::BackupBodiesRequest>,
-        ) -> std::result::Result<tonic::Response<super::BackupBodiesResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::BackupBodiesResponse>,
+            tonic::Status,
+        >;
         async fn delivered(
             &self,
             request: tonic::Request<super::DeliveredRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeliveredResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::DeliveredResponse>,
+            tonic::Status,
+        >;
         async fn describe(
             &self,
             request: tonic::Request<super::DescribeRequest>,
-        ) -> std::result::Result<tonic::Response<super::DescribeResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeResponse>,
+            tonic::Status,
+        >;
         async fn set_voters(
             &self,
             request: tonic::Request<super::SetVotersRequest>,
-        ) -> std::result::Result<tonic::Response<super::SetVotersResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::SetVotersResponse>,
+            tonic::Status,
+        >;
         async fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct NodeServer<T> {
@@ -1917,7 +2194,10 @@ pub mod node_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -1972,16 +2252,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/QueueCounts" => {
                     #[allow(non_camel_case_types)]
                     struct QueueCountsSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::CountsRequest> for QueueCountsSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::CountsRequest>
+                    for QueueCountsSvc<T> {
                         type Response = super::CountsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CountsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::queue_counts(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::queue_counts(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2010,15 +2295,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/Peek" => {
                     #[allow(non_camel_case_types)]
                     struct PeekSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::PeekRequest> for PeekSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::PeekRequest>
+                    for PeekSvc<T> {
                         type Response = super::PeekResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::PeekRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::peek(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::peek(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2047,16 +2338,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/QueueNumbers" => {
                     #[allow(non_camel_case_types)]
                     struct QueueNumbersSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::QueueNumbersRequest> for QueueNumbersSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::QueueNumbersRequest>
+                    for QueueNumbersSvc<T> {
                         type Response = super::QueueNumbersResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::QueueNumbersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::queue_numbers(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::queue_numbers(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2085,16 +2381,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/StoredBytes" => {
                     #[allow(non_camel_case_types)]
                     struct StoredBytesSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::StoredBytesRequest> for StoredBytesSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::StoredBytesRequest>
+                    for StoredBytesSvc<T> {
                         type Response = super::StoredBytesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StoredBytesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::stored_bytes(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::stored_bytes(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2123,16 +2424,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/ReportDemand" => {
                     #[allow(non_camel_case_types)]
                     struct ReportDemandSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::DemandRequest> for ReportDemandSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::DemandRequest>
+                    for ReportDemandSvc<T> {
                         type Response = super::DemandResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DemandRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::report_demand(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::report_demand(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2161,16 +2467,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/TenantLoad" => {
                     #[allow(non_camel_case_types)]
                     struct TenantLoadSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::TenantLoadRequest> for TenantLoadSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::TenantLoadRequest>
+                    for TenantLoadSvc<T> {
                         type Response = super::TenantLoadResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TenantLoadRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::tenant_load(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::tenant_load(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2199,16 +2510,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/ReportSamples" => {
                     #[allow(non_camel_case_types)]
                     struct ReportSamplesSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::SamplesRequest> for ReportSamplesSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::SamplesRequest>
+                    for ReportSamplesSvc<T> {
                         type Response = super::SamplesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SamplesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::report_samples(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::report_samples(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2237,16 +2553,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/TimeSeries" => {
                     #[allow(non_camel_case_types)]
                     struct TimeSeriesSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::TimeSeriesRequest> for TimeSeriesSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::TimeSeriesRequest>
+                    for TimeSeriesSvc<T> {
                         type Response = super::TimeSeriesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TimeSeriesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::time_series(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::time_series(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2275,15 +2596,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/Control" => {
                     #[allow(non_camel_case_types)]
                     struct ControlSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::ControlRequest> for ControlSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::ControlRequest>
+                    for ControlSvc<T> {
                         type Response = super::ControlResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ControlRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::control(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::control(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2312,15 +2639,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/Barrier" => {
                     #[allow(non_camel_case_types)]
                     struct BarrierSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::BarrierRequest> for BarrierSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::BarrierRequest>
+                    for BarrierSvc<T> {
                         type Response = super::BarrierResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BarrierRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::barrier(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::barrier(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2349,15 +2682,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/Watch" => {
                     #[allow(non_camel_case_types)]
                     struct WatchSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::WatchRequest> for WatchSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::WatchRequest>
+                    for WatchSvc<T> {
                         type Response = super::WatchResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::WatchRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::watch(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::watch(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2386,15 +2725,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/Inventory" => {
                     #[allow(non_camel_case_types)]
                     struct InventorySvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::InventoryRequest> for InventorySvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::InventoryRequest>
+                    for InventorySvc<T> {
                         type Response = super::InventoryResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InventoryRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::inventory(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::inventory(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2423,15 +2768,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/LostQueue" => {
                     #[allow(non_camel_case_types)]
                     struct LostQueueSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::LostQueueRequest> for LostQueueSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::LostQueueRequest>
+                    for LostQueueSvc<T> {
                         type Response = super::LostQueueResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LostQueueRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::lost_queue(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::lost_queue(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2460,16 +2811,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/IssuerKeys" => {
                     #[allow(non_camel_case_types)]
                     struct IssuerKeysSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::IssuerKeysRequest> for IssuerKeysSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::IssuerKeysRequest>
+                    for IssuerKeysSvc<T> {
                         type Response = super::IssuerKeysResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::IssuerKeysRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::issuer_keys(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::issuer_keys(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2498,15 +2854,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/OwnIssuer" => {
                     #[allow(non_camel_case_types)]
                     struct OwnIssuerSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::OwnIssuerRequest> for OwnIssuerSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::OwnIssuerRequest>
+                    for OwnIssuerSvc<T> {
                         type Response = super::OwnIssuerResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::OwnIssuerRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::own_issuer(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::own_issuer(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2535,16 +2897,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/NewerRecords" => {
                     #[allow(non_camel_case_types)]
                     struct NewerRecordsSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::NewerRecordsRequest> for NewerRecordsSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::NewerRecordsRequest>
+                    for NewerRecordsSvc<T> {
                         type Response = super::NewerRecordsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::NewerRecordsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::newer_records(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::newer_records(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2573,16 +2940,23 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/ReadSnapshot" => {
                     #[allow(non_camel_case_types)]
                     struct ReadSnapshotSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::BackupSnapshotRequest> for ReadSnapshotSvc<T> {
+                    impl<
+                        T: Node,
+                    > tonic::server::UnaryService<super::BackupSnapshotRequest>
+                    for ReadSnapshotSvc<T> {
                         type Response = super::BackupSnapshotResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BackupSnapshotRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::read_snapshot(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::read_snapshot(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2611,16 +2985,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/ReadBodies" => {
                     #[allow(non_camel_case_types)]
                     struct ReadBodiesSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::BackupBodiesRequest> for ReadBodiesSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::BackupBodiesRequest>
+                    for ReadBodiesSvc<T> {
                         type Response = super::BackupBodiesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BackupBodiesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::read_bodies(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::read_bodies(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2649,15 +3028,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/Delivered" => {
                     #[allow(non_camel_case_types)]
                     struct DeliveredSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::DeliveredRequest> for DeliveredSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::DeliveredRequest>
+                    for DeliveredSvc<T> {
                         type Response = super::DeliveredResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DeliveredRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::delivered(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::delivered(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2686,15 +3071,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/Describe" => {
                     #[allow(non_camel_case_types)]
                     struct DescribeSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::DescribeRequest> for DescribeSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::DescribeRequest>
+                    for DescribeSvc<T> {
                         type Response = super::DescribeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::DescribeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::describe(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::describe(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2723,15 +3114,21 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/SetVoters" => {
                     #[allow(non_camel_case_types)]
                     struct SetVotersSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::SetVotersRequest> for SetVotersSvc<T> {
+                    impl<T: Node> tonic::server::UnaryService<super::SetVotersRequest>
+                    for SetVotersSvc<T> {
                         type Response = super::SetVotersResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SetVotersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Node>::set_voters(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::set_voters(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2760,16 +3157,23 @@ pub mod node_server {
                 "/hikyaku.node.v1.Node/TransferLeader" => {
                     #[allow(non_camel_case_types)]
                     struct TransferLeaderSvc<T: Node>(pub Arc<T>);
-                    impl<T: Node> tonic::server::UnaryService<super::TransferLeaderRequest> for TransferLeaderSvc<T> {
+                    impl<
+                        T: Node,
+                    > tonic::server::UnaryService<super::TransferLeaderRequest>
+                    for TransferLeaderSvc<T> {
                         type Response = super::TransferLeaderResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TransferLeaderRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Node>::transfer_leader(&inner, request).await };
+                            let fut = async move {
+                                <T as Node>::transfer_leader(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2795,19 +3199,25 @@ pub mod node_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(
-                        http::header::CONTENT_TYPE,
-                        tonic::metadata::GRPC_CONTENT_TYPE,
-                    );
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -3003,7 +3413,17 @@ pub struct Failure {
 }
 /// Nested message and enum types in `Failure`.
 pub mod failure {
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
     #[repr(i32)]
     pub enum Reason {
         Unspecified = 0,
@@ -3372,7 +3792,17 @@ pub struct HostedReplica {
 }
 /// Nested message and enum types in `HostedReplica`.
 pub mod hosted_replica {
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
     #[repr(i32)]
     pub enum Standing {
         Unspecified = 0,
@@ -3486,10 +3916,10 @@ pub mod peer_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Streams from each node to each peer, and requests for what is damaged or remembered. The head of each
     /// request names cluster, sender and receiver, and is checked before anything else is read.
     #[derive(Debug, Clone)]
@@ -3522,18 +3952,22 @@ pub mod peer_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> PeerClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PeerClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             PeerClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -3576,11 +4010,18 @@ pub mod peer_client {
             tonic::Response<tonic::codec::Streaming<super::Answers>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Peer/Control");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/Control",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "Control"));
@@ -3594,11 +4035,18 @@ pub mod peer_client {
             tonic::Response<tonic::codec::Streaming<super::Answers>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Peer/Append");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/Append",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "Append"));
@@ -3612,11 +4060,18 @@ pub mod peer_client {
             tonic::Response<tonic::codec::Streaming<super::Answers>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Peer/Forward");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/Forward",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "Forward"));
@@ -3630,11 +4085,18 @@ pub mod peer_client {
             tonic::Response<tonic::codec::Streaming<super::SnapshotProgress>>,
             tonic::Status,
         > {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Peer/Snapshot");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/Snapshot",
+            );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "Snapshot"));
@@ -3645,11 +4107,18 @@ pub mod peer_client {
             &mut self,
             request: impl tonic::IntoRequest<super::BodiesRequest>,
         ) -> std::result::Result<tonic::Response<super::BodiesResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Peer/Bodies");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/Bodies",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "Bodies"));
@@ -3659,12 +4128,22 @@ pub mod peer_client {
         pub async fn progress(
             &mut self,
             request: impl tonic::IntoRequest<super::ProgressRequest>,
-        ) -> std::result::Result<tonic::Response<super::ProgressResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ProgressResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Peer/Progress");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/Progress",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "Progress"));
@@ -3674,12 +4153,22 @@ pub mod peer_client {
         pub async fn survivors(
             &mut self,
             request: impl tonic::IntoRequest<super::SurvivorsRequest>,
-        ) -> std::result::Result<tonic::Response<super::SurvivorsResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::SurvivorsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Peer/Survivors");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/Survivors",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "Survivors"));
@@ -3688,13 +4177,22 @@ pub mod peer_client {
         pub async fn continue_alone(
             &mut self,
             request: impl tonic::IntoRequest<super::ContinueAloneRequest>,
-        ) -> std::result::Result<tonic::Response<super::ContinueAloneResponse>, tonic::Status>
-        {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+        ) -> std::result::Result<
+            tonic::Response<super::ContinueAloneResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Peer/ContinueAlone");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/ContinueAlone",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "ContinueAlone"));
@@ -3709,7 +4207,7 @@ pub mod peer_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PeerServer.
@@ -3718,7 +4216,8 @@ pub mod peer_server {
         /// Server streaming response type for the Control method.
         type ControlStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Answers, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Votes, heartbeats of all groups, transfers of leadership.
         async fn control(
@@ -3728,7 +4227,8 @@ pub mod peer_server {
         /// Server streaming response type for the Append method.
         type AppendStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Answers, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Entries.
         async fn append(
@@ -3738,7 +4238,8 @@ pub mod peer_server {
         /// Server streaming response type for the Forward method.
         type ForwardStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Answers, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Commands of routers for partitions that the receiver leads.
         async fn forward(
@@ -3748,7 +4249,8 @@ pub mod peer_server {
         /// Server streaming response type for the Snapshot method.
         type SnapshotStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SnapshotProgress, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// One snapshot.
         async fn snapshot(
@@ -3764,16 +4266,25 @@ pub mod peer_server {
         async fn progress(
             &self,
             request: tonic::Request<super::ProgressRequest>,
-        ) -> std::result::Result<tonic::Response<super::ProgressResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ProgressResponse>,
+            tonic::Status,
+        >;
         /// Both for recovery by an operator. Unknown to nodes of earlier releases.
         async fn survivors(
             &self,
             request: tonic::Request<super::SurvivorsRequest>,
-        ) -> std::result::Result<tonic::Response<super::SurvivorsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::SurvivorsResponse>,
+            tonic::Status,
+        >;
         async fn continue_alone(
             &self,
             request: tonic::Request<super::ContinueAloneRequest>,
-        ) -> std::result::Result<tonic::Response<super::ContinueAloneResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ContinueAloneResponse>,
+            tonic::Status,
+        >;
     }
     /// Streams from each node to each peer, and requests for what is damaged or remembered. The head of each
     /// request names cluster, sender and receiver, and is checked before anything else is read.
@@ -3798,7 +4309,10 @@ pub mod peer_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -3853,17 +4367,22 @@ pub mod peer_server {
                 "/hikyaku.node.v1.Peer/Control" => {
                     #[allow(non_camel_case_types)]
                     struct ControlSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::StreamingService<super::Requests> for ControlSvc<T> {
+                    impl<T: Peer> tonic::server::StreamingService<super::Requests>
+                    for ControlSvc<T> {
                         type Response = super::Answers;
                         type ResponseStream = T::ControlStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::Requests>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Peer>::control(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::control(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3892,17 +4411,22 @@ pub mod peer_server {
                 "/hikyaku.node.v1.Peer/Append" => {
                     #[allow(non_camel_case_types)]
                     struct AppendSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::StreamingService<super::Requests> for AppendSvc<T> {
+                    impl<T: Peer> tonic::server::StreamingService<super::Requests>
+                    for AppendSvc<T> {
                         type Response = super::Answers;
                         type ResponseStream = T::AppendStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::Requests>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Peer>::append(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::append(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3931,17 +4455,22 @@ pub mod peer_server {
                 "/hikyaku.node.v1.Peer/Forward" => {
                     #[allow(non_camel_case_types)]
                     struct ForwardSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::StreamingService<super::Requests> for ForwardSvc<T> {
+                    impl<T: Peer> tonic::server::StreamingService<super::Requests>
+                    for ForwardSvc<T> {
                         type Response = super::Answers;
                         type ResponseStream = T::ForwardStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::Requests>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Peer>::forward(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::forward(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3970,17 +4499,24 @@ pub mod peer_server {
                 "/hikyaku.node.v1.Peer/Snapshot" => {
                     #[allow(non_camel_case_types)]
                     struct SnapshotSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::StreamingService<super::SnapshotChunk> for SnapshotSvc<T> {
+                    impl<T: Peer> tonic::server::StreamingService<super::SnapshotChunk>
+                    for SnapshotSvc<T> {
                         type Response = super::SnapshotProgress;
                         type ResponseStream = T::SnapshotStream;
-                        type Future =
-                            BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::SnapshotChunk>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::SnapshotChunk>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Peer>::snapshot(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::snapshot(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4009,15 +4545,21 @@ pub mod peer_server {
                 "/hikyaku.node.v1.Peer/Bodies" => {
                     #[allow(non_camel_case_types)]
                     struct BodiesSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::UnaryService<super::BodiesRequest> for BodiesSvc<T> {
+                    impl<T: Peer> tonic::server::UnaryService<super::BodiesRequest>
+                    for BodiesSvc<T> {
                         type Response = super::BodiesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BodiesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Peer>::bodies(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::bodies(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4046,15 +4588,21 @@ pub mod peer_server {
                 "/hikyaku.node.v1.Peer/Progress" => {
                     #[allow(non_camel_case_types)]
                     struct ProgressSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::UnaryService<super::ProgressRequest> for ProgressSvc<T> {
+                    impl<T: Peer> tonic::server::UnaryService<super::ProgressRequest>
+                    for ProgressSvc<T> {
                         type Response = super::ProgressResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ProgressRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Peer>::progress(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::progress(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4083,15 +4631,21 @@ pub mod peer_server {
                 "/hikyaku.node.v1.Peer/Survivors" => {
                     #[allow(non_camel_case_types)]
                     struct SurvivorsSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::UnaryService<super::SurvivorsRequest> for SurvivorsSvc<T> {
+                    impl<T: Peer> tonic::server::UnaryService<super::SurvivorsRequest>
+                    for SurvivorsSvc<T> {
                         type Response = super::SurvivorsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SurvivorsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Peer>::survivors(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::survivors(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4120,16 +4674,23 @@ pub mod peer_server {
                 "/hikyaku.node.v1.Peer/ContinueAlone" => {
                     #[allow(non_camel_case_types)]
                     struct ContinueAloneSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::UnaryService<super::ContinueAloneRequest> for ContinueAloneSvc<T> {
+                    impl<
+                        T: Peer,
+                    > tonic::server::UnaryService<super::ContinueAloneRequest>
+                    for ContinueAloneSvc<T> {
                         type Response = super::ContinueAloneResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ContinueAloneRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Peer>::continue_alone(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::continue_alone(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4155,19 +4716,25 @@ pub mod peer_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(
-                        http::header::CONTENT_TYPE,
-                        tonic::metadata::GRPC_CONTENT_TYPE,
-                    );
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -4196,10 +4763,10 @@ pub mod reachability_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Finds routes around broken links. Unknown to nodes of earlier releases.
     #[derive(Debug, Clone)]
     pub struct ReachabilityClient<T> {
@@ -4239,13 +4806,14 @@ pub mod reachability_client {
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             ReachabilityClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -4284,11 +4852,18 @@ pub mod reachability_client {
             &mut self,
             request: impl tonic::IntoRequest<super::ProbeRequest>,
         ) -> std::result::Result<tonic::Response<super::ProbeResponse>, tonic::Status> {
-            self.inner.ready().await.map_err(|e| {
-                tonic::Status::unknown(format!("Service was not ready: {}", e.into()))
-            })?;
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/hikyaku.node.v1.Reachability/Probe");
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Reachability/Probe",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Reachability", "Probe"));
@@ -4303,7 +4878,7 @@ pub mod reachability_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ReachabilityServer.
@@ -4336,7 +4911,10 @@ pub mod reachability_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -4391,16 +4969,22 @@ pub mod reachability_server {
                 "/hikyaku.node.v1.Reachability/Probe" => {
                     #[allow(non_camel_case_types)]
                     struct ProbeSvc<T: Reachability>(pub Arc<T>);
-                    impl<T: Reachability> tonic::server::UnaryService<super::ProbeRequest> for ProbeSvc<T> {
+                    impl<
+                        T: Reachability,
+                    > tonic::server::UnaryService<super::ProbeRequest> for ProbeSvc<T> {
                         type Response = super::ProbeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ProbeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as Reachability>::probe(&inner, request).await };
+                            let fut = async move {
+                                <T as Reachability>::probe(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4426,19 +5010,25 @@ pub mod reachability_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(
-                        http::header::CONTENT_TYPE,
-                        tonic::metadata::GRPC_CONTENT_TYPE,
-                    );
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
