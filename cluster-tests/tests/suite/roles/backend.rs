@@ -119,6 +119,9 @@ pub async fn check_last_invoice(fixture: &Fixture) -> anyhow::Result<()> {
             assert_eq!(text.contains("private-"), has_labels, "{text}");
         }
     }
+    let last = get(fixture, &usage).await?["items"][0].take();
+    assert_eq!(last["plan"], "large");
+    assert_ne!(last["plans"][1]["end"], last["end"], "deletion ends a plan");
     for (tenant, code) in [(&own.id, "Ok"), (&fixture.missing.id, "NotFound")] {
         let line = format!("GET /v1/usage?tenant={tenant}&month=2020-01");
         assert_eq!(fixture.admin(&line, &Value::Null).await?.code, code);

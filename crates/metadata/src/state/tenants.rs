@@ -77,9 +77,9 @@ impl ClusterState {
 
     pub(crate) fn put_tenant(&mut self, mut record: TenantRecord) {
         if self.formats.supports(Feature::PlanHistory) {
-            record
-                .plans
-                .record(record.settings.plan.as_deref(), self.time_of_day());
+            let is_billed = !record.state.is_gone();
+            let plan = record.settings.plan.as_deref().filter(|_| is_billed);
+            record.plans.record(plan, self.time_of_day());
         }
         record.revision = self.next_revision();
         self.tenants

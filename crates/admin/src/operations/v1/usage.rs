@@ -146,7 +146,15 @@ fn to_json(node: &Node, row: UsageRow, by_queue: bool) -> v1::UsageRecord {
     let plans = record
         .as_ref()
         .map_or_else(Vec::new, |record| plans(&record.plans, period_ms));
-    let last = plans.last().filter(|part| part.end == end);
+    // Deletion ends a plan, but the last invoice still needs it.
+    let deleted_at = record
+        .as_ref()
+        .filter(|record| record.state.is_gone() && record.settings.plan.is_some())
+        .and_then(|record| record.plans.during(0..u64::MAX).last())
+        .map(|(part, _)| time::format(part.end));
+    let last = plans
+        .last()
+        .filter(|part| part.end == end || Some(&part.end) == deleted_at.as_ref());
     v1::UsageRecord {
         plan: last.map(|part| part.plan.clone()),
         plans,
