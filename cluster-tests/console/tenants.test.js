@@ -263,3 +263,54 @@ test("the list of tenants shows traffic and the nearest limit, and sorts by them
   await page.getByRole("button", { name: "Requests/s" }).press("Enter");
   assert.match(await page.locator('[aria-rowindex="2"]').innerText(), /globex.*1,234\s+Throttled/s);
 });
+
+test("a long search of schedules shows its progress, and is repeated rarely", async () => {
+  const { items } = await server.api("GET", "schedules");
+  let [scans, isHeld] = [0, true];
+  await intercept(page, "**/v1/schedules?*", async (route) => {
+    const index = Number(new URL(route.request().url()).searchParams.get("cursor"));
+    if (index === 0) scans += 1;
+    if (index === 2) await until("the response is released", async () => !isHeld);
+    const next = index < 9 ? String(index + 1) : null;
+    return route.fulfill({ json: { items: items.slice(index, index + 1), next_cursor: next } });
+  });
+  await page.clock.install({ time: 0 });
+  await page.clock.pauseAt(3_600_000);
+  await open("schedules");
+  await page.getByText("Searching: 2 found in 2 pages").waitFor();
+  assert.ok(await page.getByRole("link", { name: "reports" }).isVisible());
+  isHeld = false;
+  await page.getByText(/^As of .*:00$/).waitFor();
+  await page.clock.runFor(45_000);
+  assert.equal(scans, 1);
+  await page.getByRole("button", { name: "Refresh" }).press("Enter");
+  await page.getByText(/^As of .*:45$/).waitFor();
+  assert.equal(scans, 2);
+});
+
+test("a visit to the buses does not limit other lists to the default tenant", async () => {
+  await open("buses");
+  await page.getByRole("link", { name: "Tenant default" }).waitFor();
+  await page.getByRole("link", { name: "Topics", exact: true }).click();
+  await page.getByRole("link", { name: "reports" }).waitFor();
+});
+
+test("a tenant's page does not follow its name to another tenant", async () => {
+  const { id } = await server.api("POST", "tenants", { name: "reused" });
+  await open("tenants/reused");
+  await page.getByText(`ID ${id}`).waitFor();
+  await server.api("DELETE", `tenants/${id}`);
+  await server.api("POST", "tenants", { name: "reused" });
+  await page.locator(".view-head .badge", { hasText: /^delet/ }).waitFor();
+  assert.ok(await page.getByRole("button", { name: "Suspend" }).isHidden());
+});
+
+test("a partly loaded list of topics reports neither totals nor a failed search", async () => {
+  const json = await server.api("GET", "topics?limit=1");
+  await intercept(page, "**/v1/topics?*", async (route) => {
+    if (!route.request().url().includes("cursor")) await route.fulfill({ json });
+  });
+  await open("topics?find=reports");
+  await page.getByText("Loading topics…").waitFor();
+  assert.equal(await page.locator(".totals").textContent(), "");
+});

@@ -86,11 +86,11 @@ function showAddress() {
   if (["", "#/"].includes(location.hash)) history.replaceState(null, "", homeAddress());
   const route = readAddress();
   const [create, section, permission] = VIEWS[route.view];
+  for (const name of TENANT_SECTIONS)
+    byId(`to-${name}`).setAttribute("href", `#/${name}/${encodeURIComponent(route.tenant)}`);
   if (["queues", "topics", "schedules"].includes(route.view))
     route.tenant ||= identity.tenant ?? "";
   else if (TENANT_SECTIONS.includes(section)) route.tenant ||= identity.tenant ?? DEFAULT_TENANT;
-  for (const name of TENANT_SECTIONS)
-    byId(`to-${name}`).setAttribute("href", `#/${name}/${encodeURIComponent(route.tenant)}`);
   const wanted = [route.view, route.tenant, route.name].join("/");
   if (wanted === shown) return;
   const isFirst = view === null;

@@ -5,10 +5,14 @@ import { scheduleAddress, schedulesAddress } from "./address.js";
 import { ApiError, read, run } from "./api.js";
 import { element } from "./dom.js";
 import { copier, destinationLink, liveTable, stateBadge, tick } from "./event_parts.js";
+import { counted } from "./format.js";
 import { listSearch } from "./list_search.js";
-import { ownerName } from "./listing.js";
+import { freshness, ownerName } from "./listing.js";
 import { poll } from "./polling.js";
 
+/** @typedef {import("./dom.js").Child[][]} Rows */
+
+/** For each page that a search reads. */
 const INTERVAL_MS = 5_000;
 const PAGE_SIZE = 100;
 const TITLES = ["State", "Expression", "Time zone", "Target", "Last tick", "Next tick"];
@@ -22,6 +26,10 @@ export function schedulesView({ tenant, options }) {
   const search = listSearch("Search by prefix, or group/prefix", options, null, () =>
     polling.now(),
   );
+  const status = freshness(() => polling.now());
+  let pages = 1;
+  /** The prefix whose complete result is shown; a refresh keeps those rows until it ends. @type {string | null} */
+  let shown = null;
 
   /**
    * @param {AbortSignal} signal
@@ -30,7 +38,22 @@ export function schedulesView({ tenant, options }) {
   async function load(signal) {
     const prefix = search.element.value.trim();
     const isOutdated = () => prefix !== search.element.value.trim();
-    const reading = tenant ? readOne(tenant, prefix, signal) : readAll(prefix, isOutdated, signal);
+    /** @param {Rows} rows */
+    const onProgress = (rows) => {
+      status.showProgress(`Searching: ${rows.length} found in ${counted(pages, "page")}…`);
+      pages += 1;
+      if (shown === prefix) return;
+      shown = null;
+      // The table takes the nodes that it is given, and these are needed again.
+      list.show(
+        rows.map((row) => row.map((cell) => (cell instanceof Node ? cell.cloneNode(true) : cell))),
+        "Searching more tenants…",
+      );
+    };
+    pages = 1;
+    const reading = tenant
+      ? readOne(tenant, prefix, signal)
+      : readAll(prefix, isOutdated, onProgress, signal);
     const { rows, hasMore } = await reading.catch((error) => {
       const isMistyped =
         error instanceof ApiError && /^(ResourceNotFound|Invalid)/.test(error.code);
@@ -38,6 +61,8 @@ export function schedulesView({ tenant, options }) {
       throw error;
     });
     if (isOutdated()) return load(signal);
+    shown = prefix;
+    status.showLoaded(pages);
     const none = prefix
       ? "No schedules match."
       : `${tenant ? "This tenant has" : "There are"} no schedules yet.`;
@@ -45,7 +70,7 @@ export function schedulesView({ tenant, options }) {
     else list.show(rows, rows.length === 0 ? none : "");
   }
 
-  const polling = poll(load, INTERVAL_MS);
+  const polling = poll(load, () => pages * INTERVAL_MS);
 
   return {
     title: "Schedules",
@@ -60,6 +85,7 @@ export function schedulesView({ tenant, options }) {
         "div",
         { class: "tools" },
         search.element,
+        status.element,
         copier(tenant, tenant ? "schedule list" : "schedule list --all-tenants"),
       ),
       element("div", { class: "panel" }, list.element),
@@ -87,15 +113,18 @@ async function readOne(tenant, Prefix, signal) {
  *
  * @param {string} prefix
  * @param {() => boolean} isOutdated
+ * @param {(rows: Rows) => void} onProgress called before each further request
  * @param {AbortSignal} signal
  */
-async function readAll(prefix, isOutdated, signal) {
+async function readAll(prefix, isOutdated, onProgress, signal) {
   /** @param {string | null} time */
   const parse = (time) => (time ? Date.parse(time) : undefined);
+  /** @type {Rows} */
   const rows = [];
   /** @type {string | null} */
   let cursor = null;
   do {
+    if (cursor) onProgress(rows);
     /** @type {import("./types.js").Page<import("./types.js").ListedSchedule>} */
     const page = await read(
       "schedules",

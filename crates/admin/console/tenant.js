@@ -40,6 +40,8 @@ export function tenantView({ tenant: idOrName, options }) {
   function show(tenant) {
     const { id, name, plan, created_at: createdAt } = tenant;
     if (panels.length === 0) {
+      // The name may pass to another tenant, which the buttons would then change.
+      idOrName = id;
       panels = [
         limitsPanel(id),
         activityPanel(

@@ -65,6 +65,7 @@ function followTopics(tenant, show) {
 export function topicsView({ tenant, options }) {
   /** Null until the first response. @type {ListedTopic[] | null} */
   let topics = null;
+  let list = { isLoading: true, isTruncated: false };
   let order = Object.keys(ORDERS).find((it) => it === options.get("sort")) ?? "name";
 
   const totals = element("p", { class: "totals" });
@@ -96,15 +97,20 @@ export function topicsView({ tenant, options }) {
         .sort(ORDERS[order]),
       topics.length === 0
         ? `${tenant ? "This tenant has" : "There are"} no topics yet.`
-        : "No topics match.",
+        : list.isLoading
+          ? "Loading topics…"
+          : "No topics match.",
     );
     const subscriptions = topics.reduce((sum, it) => sum + it.subscriptions, 0);
     const parts = [counted(topics.length, "topic"), counted(subscriptions, "subscription")];
-    setText(totals, parts.join(", "));
+    setText(
+      totals,
+      list.isLoading ? "" : `${list.isTruncated ? "the first " : ""}${parts.join(", ")}`,
+    );
   }
 
-  const source = followTopics(tenant, ({ items }) => {
-    topics = items;
+  const source = followTopics(tenant, ({ items, ...progress }) => {
+    [topics, list] = [items, progress];
     show();
   });
   const copyCommand = () =>
