@@ -11,8 +11,6 @@ const ROLES = {
   ViewCluster: ["read_only"],
   ReadMessages: ["tenant"],
   ManageQueues: ["tenant"],
-  ManageKeys: ["provisioning", "tenant"],
-  ManageTenants: ["provisioning"],
 };
 
 /** @typedef {keyof typeof ROLES} Permission */

@@ -22,15 +22,8 @@ export const COUNTS = /** @type {const} */ ([
 /** More of a filter policy than fits on a line. */
 const PREVIEW_CHARACTERS = 200;
 
-/** @typedef {(latest: () => Subscription) => HTMLElement} Buttons */
-
-/**
- * @param {Subscription} initial gives the parts that never change
- * @param {Buttons} buttons
- */
-export function subscriptionBranch(initial, buttons) {
-  const { Arn: arn, Protocol: protocol, Endpoint: endpoint } = initial;
-  let latest = initial;
+/** @param {Subscription} initial gives the parts that never change */
+export function subscriptionBranch({ Arn: arn, Protocol: protocol, Endpoint: endpoint }) {
   const filter = element("span", { class: "badge flight" }, "filter");
   const raw = element("span", { class: "badge flight" }, "raw");
   const state = element("span", { class: "badge ready" }, "confirmed");
@@ -70,7 +63,6 @@ export function subscriptionBranch(initial, buttons) {
       explanation,
       error,
       details,
-      buttons(() => latest),
     ),
     deadLetters,
   );
@@ -92,7 +84,6 @@ export function subscriptionBranch(initial, buttons) {
    * @param {import("./subscription_problem.js").Problem | null} problem
    */
   function show(subscription, problem) {
-    latest = subscription;
     attributes = subscription.Attributes;
     const isConfirmed = subscription.State === "Confirmed";
     branch.className = `branch ${problem?.severity ?? ""}`;

@@ -13,15 +13,12 @@ pub struct ListUsage {
     /// Only this tenant, by id or name.
     pub tenant: Option<String>,
     /// The start of the range, rounded down to an hour. Default: 24 hours before its end.
-    /// An RFC 3339 time, or a date in UTC.
+    #[param(format = DateTime)]
     pub from: Option<String>,
     /// The end of the range, exclusive, rounded up to an hour. Default: now.
-    /// An RFC 3339 time, or a date in UTC.
+    #[param(format = DateTime)]
     pub to: Option<String>,
-    /// A calendar month in UTC, such as `2027-01`, instead of `from` and `to`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub month: Option<String>,
-    /// The period of one record. Default: `total` with `month`, and otherwise `hour`.
+    /// The period of one record. Default: `hour`.
     #[param(inline)]
     pub granularity: Option<Granularity>,
     /// Whether each queue gets its own records. Default: one record per tenant and period.
@@ -92,22 +89,4 @@ pub struct UsageRecord {
     /// Bytes of those copies, with their envelopes.
     #[serde(default)]
     pub delivery_bytes: u64,
-    /// The plan that was assigned at the end of the period; null if there was none, or the cluster did not record plans yet.
-    pub plan: Option<String>,
-    /// Every plan that was assigned during the period, in order.
-    #[serde(default)]
-    pub plans: Vec<PlanPeriod>,
-}
-
-/// The part of a record's period in which a tenant had one plan.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct PlanPeriod {
-    /// The plan's name.
-    pub plan: String,
-    /// The start of the part.
-    #[schema(format = DateTime)]
-    pub start: String,
-    /// Its end, exclusive.
-    #[schema(format = DateTime)]
-    pub end: String,
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use serde_json::{Value, json};
+use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
 use crate::client::{CallError, Connection, Incoming, Wanted};
@@ -54,9 +55,12 @@ impl Context<'_> {
     /// Runs a command for the tenant on a random node.
     pub async fn hikyaku(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let access = &self.access;
-        let admin = access.admins[fastrand::usize(..access.admins.len())];
-        let mut command = access.command(arguments, &[admin]);
-        command.args(["--tenant", access.tenant]);
+        let admin = access.admins[fastrand::usize(..access.admins.len())].to_string();
+        let mut command = Command::new(&access.program);
+        command.env_clear().env("HOME", &access.directory);
+        command
+            .args(arguments)
+            .args(["--tenant", access.tenant, "--admin", &admin]);
         process::run(&mut command, "", REQUEST_TIMEOUT)
             .await?
             .success()

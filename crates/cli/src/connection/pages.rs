@@ -25,8 +25,6 @@ macro_rules! lists {
 }
 
 lists! {
-    ListAllSchedules of Schedule,
-    ListAllTopics of Topic,
     ListAudit of AuditRecord,
     ListIamRoles of IamRole,
     ListIssuers of Issuer,

@@ -1,7 +1,6 @@
 //! Commands for the metadata leader, and reads that see everything committed before. They work with or
 //! without a replica of the metadata here.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -269,8 +268,7 @@ impl ControlPlane {
             known_formats: FormatLevel::LATEST.0,
             budget_ms: millis(limit),
         };
-        let response = pin!(self.peers.control(leader, request, limit));
-        match self.route.unless_replaced(leader, response).await? {
+        match self.peers.control(leader, request, limit).await {
             Ok(response) => match response.result? {
                 wire::control_response::Result::Answer(answer) => {
                     let reply = Reply::decode(&answer.reply);
@@ -396,8 +394,7 @@ impl ControlPlane {
             let request = wire::BarrierRequest {
                 budget_ms: millis(ATTEMPT_LIMIT),
             };
-            let answer = pin!(peers.barrier(leader, request, ATTEMPT_LIMIT));
-            let answer = route.unless_replaced(leader, answer).await?;
+            let answer = peers.barrier(leader, request, ATTEMPT_LIMIT).await;
             match answer.ok()?.result? {
                 wire::barrier_response::Result::Index(index) => Some(index),
                 wire::barrier_response::Result::Retry(_) => None,
@@ -441,8 +438,7 @@ impl ControlPlane {
                 budget_ms: millis(limit),
             };
             if let Some(leader) = self.route.leader().node
-                && let delivery = Box::pin(self.peers.delivered(leader, request, limit))
-                && let Some(Ok(answer)) = self.route.unless_replaced(leader, delivery).await
+                && let Ok(answer) = self.peers.delivered(leader, request, limit).await
                 && answer.delivered
             {
                 return Ok(());
@@ -500,8 +496,7 @@ impl ControlPlane {
     async fn describe_there(&self, queue: QueueId) -> Option<Option<Descriptor>> {
         let leader = self.route.leader().node?;
         let request = wire::DescribeRequest { queue: queue.0 };
-        let answer = pin!(self.peers.describe(leader, request, ATTEMPT_LIMIT));
-        let answer = self.route.unless_replaced(leader, answer).await?;
+        let answer = self.peers.describe(leader, request, ATTEMPT_LIMIT).await;
         let wire::describe_response::Result::Described(described) = answer.ok()?.result? else {
             return None;
         };

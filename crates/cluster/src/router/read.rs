@@ -17,9 +17,7 @@ impl Router {
         let deadline = Instant::now() + self.budget;
         let mut backoff = BACKOFF;
         loop {
-            if let Some(leader) = route.leader().node
-                && let Some(Some(value)) = route.unless_replaced(leader, Box::pin(attempt())).await
-            {
+            if let Some(value) = attempt().await {
                 return Ok(value);
             }
             let pause = backoff.next_pause();

@@ -55,7 +55,6 @@ fn overview(report: &Report) -> Table {
         ),
     );
     line("topics", report.topics());
-    line("power loss", report.power_loss());
     line(
         "requests",
         format!(

@@ -10,7 +10,6 @@
 
 mod extensions;
 pub(crate) mod lineage;
-pub(crate) mod plan_history;
 
 use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
@@ -22,7 +21,6 @@ use crate::record::tenant_id::TenantId;
 use crate::record::tenant_settings::{KeyRestrictions, TenantSettings};
 use hikyaku_queue::{Extensions, Feature, FormatLevel};
 use lineage::Lineage;
-use plan_history::PlanHistory;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -85,10 +83,6 @@ pub struct TenantRecord {
     pub ring: KeyRing,
     /// Where it was restored from. This outlives its deletion.
     pub lineage: Lineage,
-    /// Its past plans and the current one.
-    pub plans: PlanHistory,
-    /// When its labels were erased after its deletion, in ms since the epoch.
-    pub labels_erased_at_ms: Option<u64>,
     /// Tagged fields that have no field of their own above.
     pub extensions: Extensions,
 }
@@ -205,8 +199,6 @@ impl TenantRecord {
             settings: TenantSettings::default(),
             ring: KeyRing::default(),
             lineage: Lineage::default(),
-            plans: PlanHistory::default(),
-            labels_erased_at_ms: None,
             extensions: Extensions::default(),
         }
     }
@@ -259,8 +251,6 @@ impl TenantRecord {
             settings: TenantSettings::default(),
             ring: KeyRing::default(),
             lineage: Lineage::default(),
-            plans: PlanHistory::default(),
-            labels_erased_at_ms: None,
             extensions: match extended {
                 true => Coded::read(reader)?,
                 false => Extensions::default(),
@@ -295,13 +285,6 @@ impl Fingerprint for TenantRecord {
 
     fn event_limits_fingerprint(&self) -> u64 {
         self.settings.limits.event_fingerprint(self.revision)
-    }
-
-    fn history_fingerprint(&self) -> u64 {
-        match self.plans == PlanHistory::default() && self.labels_erased_at_ms.is_none() {
-            true => 0,
-            false => Fnv::EMPTY.number(self.revision).0,
-        }
     }
 }
 
