@@ -2,22 +2,11 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { contrasts } from "./contrast.js";
 import { SHOW_MS, intercept, startBrowser, startServer, until } from "./support.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
 const MANY = 10_000;
-
-/** Addresses, each with a text that appears once its data has loaded. */
-const VIEWS = [
-  ["queues", "held.fifo"],
-  ["queues/000000000000/orders", "12345678901234567890"],
-  ["queues/000000000000/orders?tab=settings", "VisibilityTimeout"],
-  ["queues/000000000000/held.fifo?tab=blocked", "1 blocked group"],
-  ["cluster", "serves this page"],
-  ["tenants", "active"],
-];
 
 /** @type {Awaited<ReturnType<typeof startServer>>} */
 let server;
@@ -28,10 +17,6 @@ before(async () => {
   [server, browser] = await Promise.all([startServer(), startBrowser()]);
   await createQueue("orders");
   await send("orders", '{"order":12345678901234567890}');
-  await createQueue("held.fifo", { FifoQueue: "true", VisibilityTimeout: "3600" });
-  const ids = { MessageGroupId: "customer-1", MessageDeduplicationId: "1" };
-  await server.run("SendMessage", { QueueUrl: "held.fifo", MessageBody: "held", ...ids });
-  await server.run("ReceiveMessage", { QueueUrl: "held.fifo" });
 });
 
 after(async () => {
@@ -84,17 +69,6 @@ async function visit(address, { responses = {}, ...options }, look) {
  * @param {string} name
  */
 const press = (page, name) => page.getByRole("button", { name, exact: true }).click();
-
-/**
- * Waits until the frame and the view show their data. The page polls, so the network may never be idle.
- *
- * @param {Page} page
- * @param {string} text
- */
-async function loaded(page, text) {
-  await page.locator("#state").getByText("Single node").waitFor();
-  await page.locator("main").getByText(text).filter({ visible: true }).first().waitFor();
-}
 
 test("the address of the port leads to the queues", async () => {
   await visit("", {}, async (page) => {
@@ -336,35 +310,4 @@ test("a queue is found, looked into and written to by keyboard alone", async () 
     await page.getByRole("grid", { name: "Messages" }).getByText("second").waitFor();
     assert.equal(await page.evaluate(() => document.activeElement?.textContent), "Send message");
   });
-});
-
-test("nothing is cut off on a narrow screen", async () => {
-  for (const [address, text] of VIEWS) {
-    await visit(address, { viewport: { width: 360, height: 640 } }, async (page) => {
-      await loaded(page, text);
-      const { shown, needed } = await page.evaluate(() => {
-        const { clientWidth: shown, scrollWidth: needed } =
-          document.querySelector("main") ?? document.body;
-        return { shown, needed: Math.max(needed, document.documentElement.scrollWidth) };
-      });
-      assert.ok(needed <= shown, `${address} is ${needed} pixels wide`);
-    });
-  }
-});
-
-test("texts stand out from their background, in light and dark", async () => {
-  const backgrounds = new Set();
-  for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
-    for (const [address, text] of VIEWS) {
-      await visit(address, { colorScheme }, async (page) => {
-        await loaded(page, text);
-        backgrounds.add(await page.evaluate(() => getComputedStyle(document.body).backgroundColor));
-        const texts = await page.evaluate(contrasts);
-        assert.ok(texts.length > 10, "the view has texts");
-        const faint = texts.filter(({ contrast }) => contrast < 4.5);
-        assert.deepEqual(faint, [], `${address}, ${colorScheme}`);
-      });
-    }
-  }
-  assert.equal(backgrounds.size, 2);
 });

@@ -218,3 +218,99 @@ test("a read-only token sees the settings of a queue, without messages or action
   assert.equal(await page.locator("main").getByRole("button").count(), 0);
   assert.ok(await page.locator("#trouble").isHidden());
 });
+
+test("topics and schedules are listed across tenants", async () => {
+  const Attributes = { ScheduleExpression: "at(2190-01-01T00:00:00)", Target: "orders" };
+  for (const [tenant, Name] of [
+    [ACME, "news"],
+    [GLOBEX, "reports"],
+  ]) {
+    await server.run("CreateTopic", { Name }, tenant);
+    await server.run("CreateSchedule", { Name, Attributes }, tenant);
+  }
+  for (const list of ["topics", "schedules"]) {
+    await open(list);
+    await page.getByRole("row", { name: /news\s*acme/ }).waitFor();
+    await page.getByRole("searchbox").fill("rep");
+    await page.getByRole("link", { name: "news" }).waitFor({ state: "hidden" });
+    await page.getByRole("link", { name: "reports" }).click();
+    await page.getByRole("link", { name: "Tenant globex" }).waitFor();
+  }
+});
+
+test("a tenant's token lists only its own topics and schedules", async () => {
+  const own = await server.api("POST", "tokens", { name: "lists", role: "tenant", tenant: GLOBEX });
+  for (const list of ["topics", "schedules"]) {
+    await open(list, own.secret);
+    await page.getByRole("link", { name: "reports" }).waitFor();
+    assert.equal(await page.getByRole("link", { name: "news" }).count(), 0);
+  }
+});
+
+test("the list of tenants shows traffic and the nearest limit, and sorts by them", async () => {
+  const { id } = await server.api("POST", "tenants", {
+    name: "umbrella",
+    limits: { queues: 4, stored_bytes: 2 ** 20 },
+  });
+  await server.run("CreateTopic", { Name: "news" }, id);
+  const tenants = { [GLOBEX]: { requests: 1234, throttled: 2 } };
+  await intercept(page, "**/api/traffic", (route) =>
+    route.fulfill({ json: { known: true, tenants } }),
+  );
+  await open("tenants");
+  const mark = page.getByRole("row", { name: "umbrella" }).getByText("Queues 25%");
+  assert.equal(await mark.getAttribute("title"), "1 of 4 with topics and HTTP subscriptions");
+  await page.getByRole("button", { name: "Requests/s" }).press("Enter");
+  assert.match(await page.locator('[aria-rowindex="2"]').innerText(), /globex.*1,234\s+Throttled/s);
+});
+
+test("a long search of schedules shows its progress, and is repeated rarely", async () => {
+  const { items } = await server.api("GET", "schedules");
+  let [scans, isHeld] = [0, true];
+  await intercept(page, "**/v1/schedules?*", async (route) => {
+    const index = Number(new URL(route.request().url()).searchParams.get("cursor"));
+    if (index === 0) scans += 1;
+    if (index === 2) await until("the response is released", async () => !isHeld);
+    const next = index < 9 ? String(index + 1) : null;
+    return route.fulfill({ json: { items: items.slice(index, index + 1), next_cursor: next } });
+  });
+  await page.clock.install({ time: 0 });
+  await page.clock.pauseAt(3_600_000);
+  await open("schedules");
+  await page.getByText("Searching: 2 found in 2 pages").waitFor();
+  assert.ok(await page.getByRole("link", { name: "reports" }).isVisible());
+  isHeld = false;
+  await page.getByText(/^As of .*:00$/).waitFor();
+  await page.clock.runFor(45_000);
+  assert.equal(scans, 1);
+  await page.getByRole("button", { name: "Refresh" }).press("Enter");
+  await page.getByText(/^As of .*:45$/).waitFor();
+  assert.equal(scans, 2);
+});
+
+test("a visit to the buses does not limit other lists to the default tenant", async () => {
+  await open("buses");
+  await page.getByRole("link", { name: "Tenant default" }).waitFor();
+  await page.getByRole("link", { name: "Topics", exact: true }).click();
+  await page.getByRole("link", { name: "reports" }).waitFor();
+});
+
+test("a tenant's page does not follow its name to another tenant", async () => {
+  const { id } = await server.api("POST", "tenants", { name: "reused" });
+  await open("tenants/reused");
+  await page.getByText(`ID ${id}`).waitFor();
+  await server.api("DELETE", `tenants/${id}`);
+  await server.api("POST", "tenants", { name: "reused" });
+  await page.locator(".view-head .badge", { hasText: /^delet/ }).waitFor();
+  assert.ok(await page.getByRole("button", { name: "Suspend" }).isHidden());
+});
+
+test("a partly loaded list of topics reports neither totals nor a failed search", async () => {
+  const json = await server.api("GET", "topics?limit=1");
+  await intercept(page, "**/v1/topics?*", async (route) => {
+    if (!route.request().url().includes("cursor")) await route.fulfill({ json });
+  });
+  await open("topics?find=reports");
+  await page.getByText("Loading topics…").waitFor();
+  assert.equal(await page.locator(".totals").textContent(), "");
+});

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use hikyaku_delivery::ports::{Dialer, EnvelopeKey, Ports};
 use hikyaku_delivery::{TopicConfig, WebhookConfig};
 use hikyaku_net::Stream;
-use http::{Request, Response};
+use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -31,6 +31,8 @@ pub struct Endpoints(Arc<Mutex<BTreeMap<u16, Endpoint>>>);
 pub enum Behaviour {
     Responds,
     Hangs,
+    /// With a status that is not retried.
+    Rejects,
 }
 
 #[derive(Debug)]
@@ -134,7 +136,11 @@ impl Endpoints {
         if is_notification && behaviour == Behaviour::Hangs {
             std::future::pending::<()>().await;
         }
-        Ok(Response::default())
+        let mut response = Response::default();
+        if is_notification && behaviour == Behaviour::Rejects {
+            *response.status_mut() = StatusCode::BAD_REQUEST;
+        }
+        Ok(response)
     }
 
     fn update<T>(&self, port: u16, change: impl FnOnce(&mut Endpoint) -> T) -> T {

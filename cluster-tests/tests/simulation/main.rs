@@ -259,6 +259,11 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
+        name: "scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader",
+        run: limits::rates::run,
+        expected: Expected::Kept,
+    },
+    Case {
         name: "scenario_limits_hold_after_random_operations",
         run: limits::random::run,
         expected: Expected::Kept,

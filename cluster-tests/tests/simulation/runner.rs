@@ -82,7 +82,11 @@ pub fn main(cases: &[Case]) -> ExitCode {
         .skip(1)
         .filter(|a| !a.starts_with('-'))
         .collect();
-    let wanted = |case: &&Case| filters.is_empty() || filters.iter().any(|f| case.name.contains(f));
+    let is_exact = env::args().any(|argument| argument == "--exact");
+    let wanted = |case: &&Case| {
+        let selects = |text: &String| case.name == *text || !is_exact && case.name.contains(text);
+        filters.is_empty() || filters.iter().any(selects)
+    };
     let chosen: Vec<&Case> = cases.iter().filter(wanted).collect();
     if env::args().any(|argument| argument == "--list") {
         chosen

@@ -140,15 +140,16 @@ async fn topics(server: &Server) -> anyhow::Result<usize> {
 }
 
 #[tokio::test]
-async fn a_local_cluster_passes_every_default_fault_and_leaves_no_files() -> anyhow::Result<()> {
-    let ended = Run::start("--seconds 1 --rate 200 --seed 1", &[])?
+async fn a_local_cluster_passes_its_faults_and_leaves_no_files() -> anyhow::Result<()> {
+    let faults = "kill,pause,partition,wipe,slow-disk,clock-jump";
+    let ended = Run::start("--seconds 1 --rate 200 --seed 1 --faults", &[faults])?
         .end()
         .await?;
     ended.expect(0, None)?;
     let rows = |name: &str| ended.report[name].as_array().cloned().unwrap_or_default();
     let effective = rows("gaps").into_iter().filter(|it| it["effective"] == 1);
     let effective: Vec<Value> = effective.map(|it| it["fault"].clone()).collect();
-    assert_eq!(effective, ["kill", "pause", "partition", "wipe"]);
+    assert_eq!(effective, faults.split(',').collect::<Vec<_>>());
     assert!(
         rows("checks").iter().all(|it| it["checked"] != 0),
         "{:?}",

@@ -29,6 +29,7 @@ mod roles;
 mod sdk;
 mod sled;
 mod tenants;
+mod time_series;
 mod topic_diagnosis;
 mod traces;
 mod usage;

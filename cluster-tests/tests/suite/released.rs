@@ -23,6 +23,7 @@ mod flow_control;
 mod identities;
 mod large_batches;
 mod options;
+mod plans;
 mod queue_url;
 mod restored;
 mod tenancy;
@@ -320,6 +321,16 @@ async fn a_cluster_of_format_level_14_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-14-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 14).await?;
     check_features_up_to_level_13(&servers).await?;
+    plans::check_rejected(&servers[0]).await?;
+    identities::check(&servers[2]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_15_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-15-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 15).await?;
+    check_features_up_to_level_13(&servers).await?;
+    plans::check(&servers[0]).await?;
     identities::check(&servers[2]).await
 }
 

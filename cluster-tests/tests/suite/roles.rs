@@ -4,6 +4,7 @@
 //! may run it independently of `Role::grants`. A foreign resource must be indistinguishable from a missing one.
 
 mod actions;
+mod backend;
 mod conditions;
 mod fixture;
 mod issuers;
@@ -29,6 +30,9 @@ async fn no_role_exceeds_its_permissions_or_reaches_a_foreign_tenant() -> anyhow
     actions::check_client_port(&fixture).await?;
     operations::check_queue_pages(&fixture).await?;
     operations::check_exports(&fixture).await?;
+    backend::check_round_trips(&fixture).await?;
+    backend::check_last_invoice(&fixture).await?;
+    backend::check_pages(&fixture).await?;
     tokens::check_lifecycle(&fixture).await?;
     tokens::check_rate_limits(&fixture).await?;
     secrets::check_urls(&fixture).await?;

@@ -17,8 +17,8 @@ use crate::schedules::{
 };
 use crate::topics::{
     CreateTopic, DeleteTopic, DescribeTopic, ListTopics, Publish, Published, ResourceArn,
-    ResumeSubscription, Subscribe, TopicDescription, TopicPage, Unsubscribe, UpdateSubscription,
-    UpdateTopic,
+    ResumeSubscription, Subscribe, TestFilter, TestedFilter, TopicDescription, TopicPage,
+    Unsubscribe, UpdateSubscription, UpdateTopic,
 };
 use crate::v1::{self, ApiOperation, Page};
 

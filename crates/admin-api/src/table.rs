@@ -37,6 +37,7 @@ macro_rules! admin_operations {
             ListTenants -> Page<v1::Tenant>, ViewTenants, Repeatable, [], v1::tenants::list;
             UpdateTenant -> v1::Tenant, ManageTenants, Change, [tenant], v1::tenants::update;
             DeleteTenant -> v1::Tenant, ManageTenants, Change, [tenant], v1::tenants::delete;
+            EraseLabels -> v1::Tenant, ManageTenants, Change, [tenant], v1::tenants::erase_labels;
             GetLimits -> v1::TenantLimits, ViewTenants, Repeatable, [], v1::limits::get;
             UpdateLimits -> v1::TenantLimits, ManageTenants, Change, [tenant], v1::update_limits::update;
             CreateKey -> v1::CreatedKey, ManageKeys, Change, [tenant], v1::keys::create;
@@ -71,6 +72,8 @@ macro_rules! admin_operations {
             Reseal -> v1::Resealed, ManageCluster, Change, [], v1::encryption::reseal;
             RotateDataKey -> v1::DataKey, ManageCluster, Change, [tenant], v1::encryption::rotate;
             ListQueues -> Page<v1::Queue>, View, Repeatable, [], v1::queues::list;
+            ListAllTopics -> Page<v1::Topic>, View, Repeatable, [], v1::topics::list;
+            ListAllSchedules -> Page<v1::Schedule>, View, Repeatable, [], v1::schedules::list;
             ListUsage -> Page<v1::UsageRecord>, ReadUsage, Repeatable, [], v1::usage::list;
             ListAudit -> Page<v1::AuditRecord>, ReadAudit, Repeatable, [], v1::audit::list;
         }
@@ -98,6 +101,7 @@ macro_rules! admin_operations {
             ResumeSubscription -> (), ManageQueues, Change, Buffered, [SubscriptionArn];
             Unsubscribe -> (), ManageQueues, Change, Always, [SubscriptionArn];
             Publish -> Published, ManageQueues, Change, Buffered, [Topic, MessageGroupId];
+            TestFilter -> TestedFilter, View, Repeatable, Buffered, [];
             ListSchedules -> SchedulePage, View, Repeatable, Buffered, [];
             DescribeSchedule -> ScheduleDescription, View, Repeatable, Buffered, [];
             CreateSchedule -> (), ManageQueues, Change, Buffered, [ScheduleName, Attributes, Targets];

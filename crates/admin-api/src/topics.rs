@@ -253,3 +253,26 @@ pub struct Published {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence_number: Option<String>,
 }
+
+/// Tests a filter policy against a message, without publishing it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct TestFilter {
+    /// The name of the topic, which limits the message's size.
+    pub topic: String,
+    /// The attributes of a subscription, with its `FilterPolicy` and `FilterPolicyScope`.
+    pub attributes: BTreeMap<String, String>,
+    /// The message.
+    pub message: String,
+    /// Its attributes.
+    #[serde(default)]
+    pub message_attributes: BTreeMap<String, PublishedAttribute>,
+}
+
+/// The response to [`TestFilter`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct TestedFilter {
+    /// Whether the message passes the filter. Without a filter policy, every message does.
+    pub matches: bool,
+}

@@ -11,6 +11,8 @@ const ROLES = {
   ViewCluster: ["read_only"],
   ReadMessages: ["tenant"],
   ManageQueues: ["tenant"],
+  ManageKeys: ["provisioning", "tenant"],
+  ManageTenants: ["provisioning"],
 };
 
 /** @typedef {keyof typeof ROLES} Permission */

@@ -39,6 +39,15 @@ export function onTokenWanted(ask) {
  * @returns {Promise<any>}
  */
 async function call(path, options) {
+  const response = await send(path, options);
+  return response.status === 204 ? null : response.json();
+}
+
+/**
+ * @param {string} path
+ * @param {RequestInit} options
+ */
+async function send(path, options) {
   for (;;) {
     const token = sessionStorage.getItem(TOKEN);
     const headers = new Headers(options.headers);
@@ -47,7 +56,7 @@ async function call(path, options) {
       if (options.signal?.aborted) throw error;
       throw new ApiError("The node is unreachable.", "Unreachable", 0);
     });
-    if (response.ok) return response.json();
+    if (response.ok) return response;
     const { code, message } = await response.json().catch(() => ({
       code: "Unreadable",
       message: `The node responded with status ${response.status}.`,
@@ -72,15 +81,51 @@ async function call(path, options) {
 export const readCluster = (signal) => call("api/cluster", { signal });
 
 /**
- * The stored bytes by tenant id.
+ * @param {AbortSignal} signal
+ * @returns {Promise<{ processes: import("./types.js").Process[] }>}
+ */
+export const readProcesses = (signal) =>
+  call("api/processes", { signal }).catch((error) => {
+    if (isUnknownRoute(error)) return { processes: [] };
+    throw error;
+  });
+
+/**
+ * @param {string[]} path after `series/`
+ * @param {AbortSignal} signal
+ * @returns {Promise<import("./types.js").TimeSeries>}
+ */
+export const readSeries = (path, signal) =>
+  call(`api/series/${path.map(encodeURIComponent).join("/")}`, { signal }).catch((error) => {
+    throw isUnknownRoute(error) ? new Error("Charts need a node of version 0.14 or later.") : error;
+  });
+
+/** During an upgrade, a load balancer may pick an older node. @param {unknown} error */
+const isUnknownRoute = (error) =>
+  error instanceof ApiError && error.message.startsWith("unknown path");
+
+/**
+ * The stored bytes and the nearest limit by tenant id.
  *
  * @param {AbortSignal} [signal]
  */
-export async function readStoredBytes(signal) {
-  /** @type {{ tenants: { tenant: string, stored_bytes: number }[] }} */
+export async function readTenantUse(signal) {
+  /** @type {{ tenants: import("./types.js").TenantUse[] }} */
   const { tenants } = await call("api/tenants", { signal });
-  return new Map(tenants.map((it) => [it.tenant, it.stored_bytes]));
+  return new Map(tenants.map((use) => [use.tenant, use]));
 }
+
+/**
+ * Unknown for a role that cannot read usage, and on an older node.
+ *
+ * @param {AbortSignal} signal
+ * @returns {Promise<import("./types.js").Traffic>}
+ */
+export const readTraffic = (signal) =>
+  call("api/traffic", { signal }).catch((error) => {
+    if ([403, 404].includes(error.status)) return { known: false, tenants: {} };
+    throw error;
+  });
 
 /**
  * Reads a resource of the admin API.
@@ -94,6 +139,39 @@ export function read(path, query, signal) {
   const given = Object.entries(query).filter(([, value]) => value !== null);
   const text = String(new URLSearchParams(given.map(([name, value]) => [name, String(value)])));
   return call(`../v1/${path}${text && "?"}${text}`, { signal });
+}
+
+/**
+ * Changes a resource of the admin API.
+ *
+ * @param {"POST" | "PATCH" | "DELETE"} method
+ * @param {string} path after `/v1/`
+ * @param {object} [body]
+ * @param {Record<string, string>} [conditions] headers
+ */
+export function write(method, path, body, conditions) {
+  const headers = { "content-type": "application/json", ...conditions };
+  return call(`../v1/${path}`, { method, headers, body: JSON.stringify(body) });
+}
+
+/**
+ * Patches a resource of the admin API, unless it changes after `check` has seen it.
+ *
+ * @param {string} path after `/v1/`
+ * @param {object} changes
+ * @param {(current: any) => void} check throws to prevent the patch
+ */
+export async function patchIf(path, changes, check) {
+  const response = await send(`../v1/${path}`, {});
+  check(await response.json());
+  // A proxy that compresses responses marks their tags as weak.
+  const tag = response.headers.get("etag")?.replace("W/", "") ?? "*";
+  return write("PATCH", path, changes, { "if-match": tag }).catch((error) => {
+    if (error.status === 412) throw new Error("A concurrent change was saved first. Try again.");
+    // A cluster below format level 11 cannot check tags.
+    if (error.status !== 409 || error.code !== "FailedPrecondition") throw error;
+    return write("PATCH", path, changes);
+  });
 }
 
 /**

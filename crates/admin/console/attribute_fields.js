@@ -10,7 +10,7 @@ export function attributeFields() {
     const type = element(
       "select",
       { "aria-label": "Attribute type" },
-      ...["String", "Number"].map((it) => element("option", {}, it)),
+      ...["String", "Number", "String.Array"].map((it) => element("option", {}, it)),
     );
     const value = input({ "aria-label": "Attribute value", placeholder: "value" });
     const remove = element(

@@ -45,7 +45,7 @@ export function barChart() {
  * @param {number} highest
  * @param {number} stepMin
  */
-function valueTicks(highest, stepMin) {
+export function valueTicks(highest, stepMin) {
   const rough = Math.max(highest / 4, stepMin);
   const magnitude = 10 ** Math.floor(Math.log10(rough));
   const step = magnitude * ([1, 2, 5].find((it) => it * magnitude >= rough) ?? 10);

@@ -1,13 +1,17 @@
-// The nodes of the cluster, which groups they lead, and what is wrong with what to do about it.
+// The cluster during an incident: its problems, its nodes and routers, and its recent traffic.
 
-import { readCluster } from "./api.js";
-import { element, setText, withCode } from "./dom.js";
-import { count, counted, size } from "./format.js";
+import { TRAFFIC_CHARTS, activityPanel } from "./activity.js";
+import { readCluster, readProcesses } from "./api.js";
+import { element, setChildren, setText } from "./dom.js";
+import { age, count, counted, latency, size } from "./format.js";
 import { poll } from "./polling.js";
+import { isStale, resourceMeters, uptime } from "./resources.js";
+import { problemList } from "./runbooks.js";
 
 /** @typedef {import("./types.js").Cluster} Cluster */
 /** @typedef {import("./types.js").ClusterNode} ClusterNode */
 /** @typedef {import("./types.js").ClusterGroup} ClusterGroup */
+/** @typedef {import("./types.js").Process} Process */
 
 const INTERVAL_MS = 4_000;
 
@@ -35,42 +39,63 @@ function failures({ nodes, may_fail: mayFail }) {
 /** @param {ClusterGroup} group */
 const nameOf = ({ partition }) => (partition === null ? "metadata" : `partition ${partition}`);
 
-/** @returns {import("./types.js").View} */
-export function clusterView() {
+/** @param {Cluster["cluster"]} cluster */
+function replicationText({ nodes, replication }) {
+  if (nodes === 1) return "";
+  return nodes < replication
+    ? `${nodes} of ${replication} configured replicas`
+    : `replication factor ${replication}`;
+}
+
+/**
+ * @param {import("./types.js").Route} route
+ * @returns {import("./types.js").View}
+ */
+export function clusterView({ options }) {
   const headline = element("p", { class: "headline", role: "status" }, "Loading cluster status…");
-  const problems = element("ul", { class: "problems" });
+  const problems = problemList();
   const facts = element("p", { class: "totals" });
   const nodes = element("div", { class: "nodes" });
-  let shown = "";
+  const activity = activityPanel(
+    { path: ["cluster"], permission: "ViewCluster", charts: TRAFFIC_CHARTS },
+    options,
+  );
+  /** @type {Cluster | undefined} */
+  let status;
+  /** @type {Process[]} */
+  let processes = [];
 
   const polling = poll(async (signal) => {
-    const cluster = await readCluster(signal);
-    const answer = JSON.stringify(cluster);
-    // The page is left alone while nothing changes, so that a selected text stays selected.
-    if (answer === shown) return;
-    shown = answer;
-    show(cluster);
+    status = await readCluster(signal);
+    show(status);
+  }, INTERVAL_MS);
+  const sampling = poll(async (signal) => {
+    ({ processes } = await readProcesses(signal));
+    if (status) show(status);
   }, INTERVAL_MS);
 
   /** @param {Cluster} answer */
   function show(answer) {
-    const { cluster, version } = answer;
+    const { cluster, version, last_backup_ms: backupAt } = answer;
     const { state, text } = verdict(answer);
     headline.className = `headline ${state}`;
     const beginning = { good: "Healthy. ", bad: `${text}. `, warn: "" }[state];
     setText(headline, `${beginning}${failures(cluster)}.`);
-    problems.replaceChildren(
-      ...cluster.troubles.map((problem) => element("li", {}, ...withCode(problem))),
-    );
+    problems.show(cluster.troubles);
     const parts = [
       `${count(cluster.led)} of ${counted(cluster.groups, "Raft group")} have a leader`,
-      `replication factor ${cluster.replication}`,
+      replicationText(cluster),
       cluster.moving > 0 ? `${count(cluster.moving)} rebalancing` : "",
+      backupAt ? `last backup ${age(backupAt)}` : backupAt === null && "no backup recorded",
       `version ${version}`,
       `cluster ${cluster.cluster.slice(0, 8)}`,
     ];
     setText(facts, parts.filter(Boolean).join(" · "));
-    nodes.replaceChildren(...answer.nodes.map((node) => nodeCard(node, answer)));
+    const reports = new Map(processes.map((process) => [process.node, process]));
+    setChildren(nodes, [
+      ...answer.nodes.map((node) => nodeCard(node, answer, reports.get(node.node))),
+      ...processes.filter(({ router }) => router).map(routerCard),
+    ]);
   }
 
   return {
@@ -80,31 +105,42 @@ export function clusterView() {
       { class: "view view-cluster" },
       element("header", { class: "view-head" }, element("h1", {}, "Cluster"), facts),
       headline,
-      problems,
+      problems.element,
       nodes,
       legend(),
+      activity.element,
     ),
-    close: polling.stop,
+    close: () => {
+      polling.stop();
+      sampling.stop();
+      activity.close();
+    },
   };
 }
 
 /**
  * @param {ClusterNode} node
  * @param {Cluster} cluster
+ * @param {Process} [process] absent for an older release
  */
-function nodeCard(node, { cluster, groups }) {
+function nodeCard(node, { cluster, groups }, process) {
   const lag = node.lags.reduce((most, { entries }) => Math.max(most, entries), 0);
   const id = `node ${node.node.slice(0, 8)}`;
+  const release = node.release || process?.release;
+  const flushMs = process?.flush_ms ?? null;
   const notes = [
     node.address && id,
     node.zone && `zone ${node.zone}`,
+    release && `version ${release}`,
+    process && uptime(process, !node.answers || isStale(process)),
     cluster.answered_by === node.node && "serves this page",
   ];
   const state = node.answers ? node.state : `${node.state}, unreachable`;
   /** @type {[string, string][]} */
   const facts = [
     ["Leader of", `${count(node.leads)} of ${count(node.replicas)}`],
-    ["Lag", lag === 0 ? "none" : `${count(lag)} entries`],
+    ["Lag", !node.answers ? "–" : lag === 0 ? "none" : `${count(lag)} entries`],
+    ["Flush", flushMs === null ? "–" : latency(flushMs)],
     ["Free disk", node.free_bytes === null ? "–" : size(node.free_bytes)],
   ];
   return element(
@@ -121,6 +157,7 @@ function nodeCard(node, { cluster, groups }) {
       ),
     ),
     element("p", { class: "node-notes" }, notes.filter(Boolean).join(" · ")),
+    process && resourceMeters(process),
     element(
       "dl",
       { class: "figures" },
@@ -129,6 +166,25 @@ function nodeCard(node, { cluster, groups }) {
       ),
     ),
     groupMap(node, groups),
+  );
+}
+
+/** @param {Process} process */
+function routerCard(process) {
+  const isDown = isStale(process);
+  const id = `router ${process.node.slice(0, 8)}`;
+  const notes = [process.host && id, `version ${process.release}`, uptime(process, isDown)];
+  const state = element(
+    "span",
+    { class: `badge ${isDown ? "blocked" : "ready"}` },
+    isDown ? "not reporting" : "routing",
+  );
+  return element(
+    "article",
+    { class: `node ${isDown ? "silent" : ""}` },
+    element("header", {}, element("h2", { title: process.node }, process.host || id), state),
+    element("p", { class: "node-notes" }, notes.filter(Boolean).join(" · ")),
+    resourceMeters(process),
   );
 }
 

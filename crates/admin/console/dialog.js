@@ -51,16 +51,33 @@ export function field(label, control, hint) {
  * @param {boolean} [options.dangerous]
  * @param {string} [options.typed] what must be typed before the button works
  * @param {() => string} [options.command] the same as a command
- * @param {() => Promise<unknown>} options.act
- * @returns {Promise<boolean>} whether it was done
+ * @param {() => boolean} [options.isUnchanged] whether there is nothing to save
+ * @param {() => Promise<unknown>} [options.act] absent if the dialog only shows something
+ * @returns {Promise<boolean>} whether it was done, even if the dialog was closed meanwhile
  */
-export function ask({ title, content, action, dangerous = false, typed, command, act }) {
+export function ask({
+  title,
+  content,
+  action,
+  dangerous = false,
+  typed,
+  command,
+  isUnchanged,
+  act,
+}) {
   const failure = element("p", { class: "failure", role: "alert", hidden: true });
   const submit = element("button", { class: dangerous ? "danger" : "primary" }, action);
   const confirmation = typed
     ? element("input", { autocomplete: "off", spellcheck: "false" })
     : null;
   const heading = element("h2", { id: "dialog-title" }, title);
+  /** @param {unknown} error */
+  const fail = (error) => {
+    if (!dialog.open) return note(messageOf(error));
+    setText(failure, messageOf(error));
+    failure.hidden = false;
+  };
+  const copyCommand = async () => command && copy(command(), "Command");
   const form = element(
     "form",
     {},
@@ -71,40 +88,60 @@ export function ask({ title, content, action, dangerous = false, typed, command,
     element(
       "div",
       { class: "dialog-actions" },
-      command ? button("Copy as command", () => copy(command(), "Command")) : null,
+      command ? button("Copy as command", () => copyCommand().catch(fail)) : null,
       element("span", { class: "stretch" }),
-      button("Cancel", () => dialog.close()),
+      act && button("Cancel", () => dialog.close()),
       submit,
     ),
   );
   const dialog = element("dialog", { "aria-labelledby": "dialog-title" }, form);
-  const check = () => (submit.disabled = confirmation !== null && confirmation.value !== typed);
+  /** @type {Promise<void> | null} */
+  let pending = null;
+  const check = () =>
+    (submit.disabled = pending !== null || (confirmation !== null && confirmation.value !== typed));
   confirmation?.addEventListener("input", check);
   check();
+  form.lastElementChild?.addEventListener("click", ignoreRepeatedClick, { capture: true });
   return new Promise((resolve) => {
-    let isDone = false;
+    let [isDone, attempts] = [false, 0];
+    const attempt = async () => {
+      // After a failed attempt, the server may no longer have the initial value.
+      attempts += 1;
+      if (attempts > 1 || !isUnchanged?.()) await act?.();
+      isDone = true;
+      dialog.close();
+    };
     form.addEventListener("submit", async (event) => {
       event.preventDefault();
-      submit.disabled = true;
+      const focused = /** @type {HTMLElement} */ (document.activeElement);
       failure.hidden = true;
-      try {
-        await act();
-        isDone = true;
-        dialog.close();
-      } catch (error) {
-        setText(failure, messageOf(error));
-        failure.hidden = false;
-        check();
-      }
+      pending = attempt().catch(fail);
+      check();
+      await pending;
+      pending = null;
+      check();
+      if (dialog.open) focused.focus();
     });
     // Closing gives the focus back to the element that had it.
-    dialog.addEventListener("close", () => {
+    dialog.addEventListener("close", async () => {
       dialog.remove();
+      await pending;
       resolve(isDone);
     });
     document.body.append(dialog);
     dialog.showModal();
   });
+}
+
+/**
+ * The second half of a double click would confirm or dismiss what the user has not read yet.
+ *
+ * @param {Event} click
+ */
+function ignoreRepeatedClick(click) {
+  if (/** @type {MouseEvent} */ (click).detail < 2) return;
+  click.preventDefault();
+  click.stopPropagation();
 }
 
 /**

@@ -70,6 +70,23 @@ export function setText(target, text) {
 }
 
 /**
+ * Replaces only the descendants that differ, so that selected text stays selected. They must have no listeners.
+ *
+ * @param {Element} target
+ * @param {Node[]} children
+ */
+export function setChildren(target, children) {
+  if (target.childNodes.length !== children.length) return target.replaceChildren(...children);
+  for (const [index, old] of [...target.childNodes].entries()) {
+    const child = children[index];
+    if (old.isEqualNode(child)) continue;
+    if (old instanceof Element && old.cloneNode().isEqualNode(child.cloneNode()))
+      setChildren(old, [...child.childNodes]);
+    else old.replaceWith(child);
+  }
+}
+
+/**
  * Makes a button that is no part of a form.
  *
  * @param {string} text

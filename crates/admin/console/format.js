@@ -24,6 +24,12 @@ export const counted = (number, noun) => `${count(number)} ${noun}${number === 1
  */
 export const rate = (perSecond) => (perSecond < 10 ? TENTHS : WHOLE).format(perSecond);
 
+/** @param {number} ms */
+export function latency(ms) {
+  if (ms < 1) return `${ms.toFixed(2)} ms`;
+  return ms < 1_000 ? `${rate(ms)} ms` : `${rate(ms / 1_000)} s`;
+}
+
 /**
  * A duration in its two largest units.
  *

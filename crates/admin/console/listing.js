@@ -30,9 +30,7 @@ const PAGES_MAX = 250;
  */
 export function followList(path, pageIntervalMs, show) {
   let pages = 0;
-  const text = element("span");
-  const refresh = button("Refresh", () => polling.now(), { class: "quiet" });
-  const status = element("p", { class: "freshness", hidden: true }, text, refresh);
+  const status = freshness(() => polling.now());
   const intervalMs = () => Math.max(1, pages) * pageIntervalMs;
 
   const polling = poll(async (signal) => {
@@ -48,17 +46,40 @@ export function followList(path, pageIntervalMs, show) {
       cursor = page.next_cursor;
       loaded += 1;
       if (!cursor) break;
-      status.hidden = false;
-      setText(text, `Loading: ${count(items.length)} so far…`);
+      status.showProgress(`Loading: ${count(items.length)} so far…`);
       // Only when the list has doubled, because each time all of it is sorted.
       if (pages === 0 && Number.isInteger(Math.log2(loaded)))
         show({ items, isLoading: true, isTruncated: false });
     } while (loaded < PAGES_MAX);
     pages = loaded;
-    status.hidden = pages === 1;
-    setText(text, `As of ${moment(Date.now()).slice(-8)}`);
+    status.showLoaded(pages);
     show({ items, isLoading: false, isTruncated: Boolean(cursor) });
   }, intervalMs);
 
-  return { status, stop: polling.stop };
+  return { status: status.element, stop: polling.stop };
 }
+
+/**
+ * The status line of a list that takes several requests: its progress, and then its age.
+ *
+ * @param {() => void} reload
+ */
+export function freshness(reload) {
+  const text = element("span");
+  const refresh = button("Refresh", reload, { class: "quiet" });
+  const line = element("p", { class: "freshness", hidden: true }, text, refresh);
+  return {
+    element: line,
+    showProgress: (/** @type {string} */ progress) => {
+      line.hidden = false;
+      setText(text, progress);
+    },
+    showLoaded: (/** @type {number} */ pages) => {
+      line.hidden = pages === 1;
+      setText(text, `As of ${moment(Date.now()).slice(-8)}`);
+    },
+  };
+}
+
+/** @param {import("./types.js").Owned} item */
+export const ownerName = (item) => item.tenant_name ?? item.tenant;

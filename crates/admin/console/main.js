@@ -43,7 +43,7 @@ const VIEWS = {
   tenant: [tenantView, "tenants", "ViewTenants"],
 };
 
-/** The sections that have no list across tenants. */
+/** The sections whose links keep the current tenant. */
 const TENANT_SECTIONS = ["topics", "buses", "schedules"];
 
 const main = byId("main");
@@ -86,10 +86,11 @@ function showAddress() {
   if (["", "#/"].includes(location.hash)) history.replaceState(null, "", homeAddress());
   const route = readAddress();
   const [create, section, permission] = VIEWS[route.view];
-  if (section === "queues") route.tenant ||= identity.tenant ?? "";
-  if (TENANT_SECTIONS.includes(section)) route.tenant ||= identity.tenant ?? DEFAULT_TENANT;
   for (const name of TENANT_SECTIONS)
     byId(`to-${name}`).setAttribute("href", `#/${name}/${encodeURIComponent(route.tenant)}`);
+  if (["queues", "topics", "schedules"].includes(route.view))
+    route.tenant ||= identity.tenant ?? "";
+  else if (TENANT_SECTIONS.includes(section)) route.tenant ||= identity.tenant ?? DEFAULT_TENANT;
   const wanted = [route.view, route.tenant, route.name].join("/");
   if (wanted === shown) return;
   const isFirst = view === null;

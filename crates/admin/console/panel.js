@@ -1,4 +1,4 @@
-// A section of the tenant page. Each loads its own data and shows its own error, so that one cannot break the others.
+// A section of a page. Each loads its own data and shows its own error, so that one cannot break the others.
 
 import { denial, may } from "./access.js";
 import { setOption } from "./address.js";
@@ -12,14 +12,15 @@ import { button, element, setText, withCode } from "./dom.js";
  * @param {string} options.title
  * @param {import("./access.js").Permission} options.permission
  * @param {HTMLElement[]} [options.controls]
- * @param {() => string} options.command the equivalent command
+ * @param {() => string} [options.command] the equivalent command
  */
 export function panel({ title, permission, controls = [], command }) {
   const isAllowed = may(permission);
   const status = element("p", { class: "panel-status", role: "status" });
   setText(status, isAllowed ? "Loading…" : denial("this section"));
   const body = element("div", { class: "panel-body" });
-  const copier = button("Copy as command", () => copy(command(), "Command"), { class: "quiet" });
+  const copier =
+    command && button("Copy as command", () => copy(command(), "Command"), { class: "quiet" });
   const tools = isAllowed ? [...controls, copier] : [];
   const head = element("header", { class: "tools" }, element("h2", {}, title), ...tools);
   let loading = new AbortController();

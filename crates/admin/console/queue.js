@@ -1,10 +1,10 @@
 // One queue: its numbers, its messages, its settings, and what can be done to it.
 
 import { denial, may } from "./access.js";
+import { QUEUE_CHARTS, activityPanel } from "./activity.js";
 import { queueAddress, queuesAddress, setOption } from "./address.js";
 import { run } from "./api.js";
 import { blockedGroupList } from "./blocked_groups.js";
-import { chart, record } from "./chart.js";
 import { button, element, setText } from "./dom.js";
 import { figureList } from "./figures.js";
 import { count, duration, rate, size } from "./format.js";
@@ -52,7 +52,6 @@ const FIGURES = [
  * @returns {import("./types.js").View}
  */
 export function queueView({ tenant, queue, options }) {
-  const key = `${tenant}/${queue}`;
   /** @type {string[]} */
   let sources = [];
   /** @type {QueueNumbers | undefined} */
@@ -62,7 +61,10 @@ export function queueView({ tenant, queue, options }) {
 
   const figures = figureList(FIGURES);
   figures.setShown("Held", false);
-  const line = chart(600, 64);
+  const activity = activityPanel(
+    { path: ["queues", tenant, queue], permission: "View", charts: QUEUE_CHARTS },
+    options,
+  );
   const lineage = element("p", { class: "lineage" });
   const messages = may("ReadMessages") ? messageList(tenant, queue) : null;
   const largest = messages && largestGroupList(tenant, queue);
@@ -120,13 +122,11 @@ export function queueView({ tenant, queue, options }) {
     const answer = await run(tenant, "ListQueueNumbers", { QueueNamePrefix: queue }, signal);
     numbers = answer.Queues.find((/** @type {QueueNumbers} */ it) => it.Name === queue);
     missing.hidden = numbers !== undefined;
+    activity.element.hidden = !numbers;
     if (!numbers) return;
-    const now = Date.now();
-    record(key, messagesIn(numbers), now);
     figures.show(numbers);
     setText(pause, numbers.Paused ? "Resume" : "Pause");
     showPaused(numbers);
-    line.show(key, now);
     showLineage();
   }, INTERVAL_MS);
 
@@ -227,12 +227,8 @@ export function queueView({ tenant, queue, options }) {
       element("header", { class: "view-head" }, element("h1", {}, queue), actions),
       missing,
       paused,
-      element(
-        "div",
-        { class: "overview" },
-        figures.element,
-        element("div", { class: "history" }, line.picture),
-      ),
+      element("div", { class: "overview" }, figures.element),
+      activity.element,
       enabled,
       replay.element,
       moving.element,
@@ -246,7 +242,7 @@ export function queueView({ tenant, queue, options }) {
       ...Object.values(parts),
     ),
     close: () => {
-      for (const part of [messages, largest, blocked, moving, replay]) part?.close();
+      for (const part of [messages, largest, blocked, moving, replay, activity]) part?.close();
       for (const it of [polling, reading]) it.stop();
     },
   };

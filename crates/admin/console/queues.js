@@ -2,7 +2,6 @@
 
 import { identity, may } from "./access.js";
 import { DEFAULT_TENANT, queueAddress, setOption, tenantAddress } from "./address.js";
-import { chart, record } from "./chart.js";
 import { commandLine } from "./command_line.js";
 import { copy } from "./dialog.js";
 import { button, element, setText } from "./dom.js";
@@ -11,6 +10,7 @@ import { Grid, compare } from "./grid.js";
 import { listSearch } from "./list_search.js";
 import { createQueue } from "./queue_actions.js";
 import { followQueues } from "./queue_source.js";
+import { record, sparkline } from "./sparkline.js";
 
 /** @typedef {import("./queue_source.js").ListedQueue} ListedQueue */
 /** @typedef {import("./types.js").Route} Route */
@@ -215,7 +215,7 @@ function queueRow() {
   const paused = element("span", { class: "badge blocked", hidden: true }, "paused");
   const cells = COLUMNS.slice(2, -1).map(() => element("span"));
   const [waiting, flight, delayed, oldest, sent, deleted] = cells;
-  const trend = chart(120, 24);
+  const trend = sparkline(120, 24);
   /** @param {ListedQueue} queue */
   const show = (queue) => {
     setText(link, queue.Name);

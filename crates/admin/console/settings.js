@@ -2,10 +2,12 @@
 
 import { may } from "./access.js";
 import { run } from "./api.js";
-import { ask, field } from "./dialog.js";
-import { button, element } from "./dom.js";
+import { element } from "./dom.js";
+import { taskButton } from "./form.js";
 import { duration, moment } from "./format.js";
 import { readable } from "./json_text.js";
+import { editSetting, readAttributes, settingInWords } from "./setting_editor.js";
+import { SETTINGS } from "./setting_table.js";
 
 /** The caps and rates, each with its value in words. @type {Record<string, (value: string) => string>} */
 const LIMITS = {
@@ -35,31 +37,14 @@ const OPTIONS = {
   ...LIMITS,
 };
 
-/** Attributes that can be changed, as SQS names them. */
-const CHANGEABLE = [
-  "VisibilityTimeout",
-  "MessageRetentionPeriod",
-  "DelaySeconds",
-  "ReceiveMessageWaitTimeSeconds",
-  "MaximumMessageSize",
-  "RedrivePolicy",
-  "RedriveAllowPolicy",
-  "Policy",
-  "ContentBasedDeduplication",
-  "DeduplicationScope",
-  "FifoThroughputLimit",
-  ...Object.keys(OPTIONS),
-];
-
-const IN_SECONDS = [
-  "VisibilityTimeout",
-  "MessageRetentionPeriod",
-  "DelaySeconds",
-  "ReceiveMessageWaitTimeSeconds",
-  "Hikyaku.MaximumDelaySeconds",
-  "Hikyaku.HistorySeconds",
-  "Hikyaku.DeduplicationSeconds",
-];
+/** The titles of attributes that are not edited here. @type {Record<string, string>} */
+const DETAILS = {
+  FifoQueue: "FIFO queue",
+  SqsManagedSseEnabled: "SQS-managed SSE",
+  QueueArn: "ARN",
+  CreatedTimestamp: "Created",
+  LastModifiedTimestamp: "Last modified",
+};
 
 /** @param {string} value `COUNT/SECONDS[:BURST]` */
 function rateInWords(value) {
@@ -86,14 +71,28 @@ export const optionsInWords = (attributes) =>
  * @param {(attributes: Record<string, string>) => void} onChange gets the first attributes, and each change
  */
 export function settingsList(tenant, queue, onChange) {
-  const list = element("dl", { class: "settings" });
+  const kind = queue.endsWith(".fifo") ? "fifo" : "standard";
+  const sections = Object.entries(SETTINGS).map(([title, settings]) => ({
+    title,
+    rows: settings.filter(({ only = kind }) => only === kind).map(settingRow),
+  }));
+  const rows = sections.flatMap((section) => section.rows);
+  const details = element("dl");
+  const list = element(
+    "div",
+    { class: "setting-sections", hidden: true },
+    ...sections.map(({ title, rows }) =>
+      section(title, element("dl", {}, ...rows.map((row) => row.element))),
+    ),
+    section("Details", details),
+  );
   /** What is shown: the list is left alone while it stays, so that nothing is lost that is selected. */
   let shown = "";
 
   /** @param {AbortSignal} [signal] */
   async function refresh(signal) {
-    const [{ Attributes: attributes }, { Tags: tags }] = await Promise.all([
-      run(tenant, "GetQueueAttributes", { QueueUrl: queue, AttributeNames: ["All"] }, signal),
+    const [attributes, { Tags: tags = {} }] = await Promise.all([
+      readAttributes(tenant, queue, signal),
       run(tenant, "ListQueueTags", { QueueUrl: queue }, signal),
     ]);
     // The numbers of messages are above, and move.
@@ -104,65 +103,60 @@ export function settingsList(tenant, queue, onChange) {
     if (all === shown) return;
     shown = all;
     onChange(attributes);
-    const rows = settings.map(([name, value]) => row(name, String(value)));
-    const tagRows = Object.entries(tags ?? {}).map(([name, value]) => [
-      element("dt", {}, name, element("small", {}, " tag")),
-      element("dd", {}, String(value)),
-    ]);
-    list.replaceChildren(...rows.flat(), ...tagRows.flat());
+    list.hidden = false;
+    for (const { name, show } of rows)
+      show(attributes[name] ?? "", name.startsWith("Hikyaku.") && name in tags);
+    const others = settings.filter(([name]) => !rows.some((row) => row.name === name));
+    details.replaceChildren(
+      ...others.map(([name, value]) =>
+        definition(
+          DETAILS[name] ?? name,
+          "",
+          name.endsWith("Timestamp") ? moment(Number(value) * 1_000) : value,
+        ),
+      ),
+      ...Object.entries(tags).map(([name, value]) => definition(`Tag ${name}`, "", value)),
+    );
   }
 
   /**
-   * @param {string} name
-   * @param {string} value
+   * It is updated in place, so that its button keeps the focus.
+   *
+   * @param {import("./setting_table.js").Setting} setting
    */
-  function row(name, value) {
-    const change = button("Edit", () => edit(name, value), {
-      class: "quiet",
-      "aria-label": `Edit ${name}`,
-    });
-    const isJson = value.startsWith("{");
-    const text = isJson
-      ? element("pre", {}, ...readable(value))
-      : element("span", {}, value, explained(name, value));
-    return [
-      element("dt", {}, name),
-      element("dd", {}, text, CHANGEABLE.includes(name) && may("ManageQueues") && change),
-    ];
-  }
-
-  /**
-   * @param {string} name
-   * @param {string} value
-   */
-  async function edit(name, value) {
-    const input = element("textarea", { rows: value.length > 60 ? 8 : 1, spellcheck: "false" });
-    input.value = value;
-    const isDone = await ask({
-      title: `Edit ${name}`,
-      content: [
-        field(`${name} of ${queue}`, input, "An empty value removes a policy or an option."),
-      ],
-      action: "Save",
-      act: () =>
-        run(tenant, "SetQueueAttributes", { QueueUrl: queue, Attributes: { [name]: input.value } }),
-    });
-    if (isDone) await refresh();
+  function settingRow(setting) {
+    const { name, title } = setting;
+    const text = element("div");
+    const edit = taskButton(
+      "Edit",
+      () => editSetting(tenant, queue, setting).then(() => refresh()),
+      { class: "quiet", "aria-label": `Edit ${title}` },
+    );
+    const tagged = element("span", { class: "tag" }, "set by tag");
+    /** @type {(value: string, hasTag: boolean) => void} */
+    const show = (value, hasTag) => {
+      const words = settingInWords(queue, setting, value);
+      text.replaceChildren(
+        words.trimStart().startsWith("{") ? element("pre", {}, ...readable(words)) : words,
+      );
+      text.classList.toggle("zero", !value);
+      tagged.hidden = !(hasTag && value);
+      edit.hidden = !tagged.hidden || !may("ManageQueues");
+    };
+    return { name, show, element: definition(title, name, text, tagged, edit) };
   }
 
   return { element: element("div", { class: "settings-part" }, list), refresh };
 }
 
-/**
- * A number in words that are easier to read; `null` if there are none.
- *
- * @param {string} name
- * @param {string} value
- */
-function explained(name, value) {
-  const number = Number(value);
-  if (name.endsWith("Timestamp")) return element("small", {}, ` ${moment(number * 1_000)}`);
-  if (IN_SECONDS.includes(name) && number >= 60)
-    return element("small", {}, ` ${duration(number)}`);
-  return null;
-}
+/** @type {(title: string, list: HTMLElement) => HTMLElement} */
+const section = (title, list) => element("section", {}, element("h2", {}, title), list);
+
+/** @type {(title: string, name: string, ...value: import("./dom.js").Child[]) => HTMLElement} */
+const definition = (title, name, ...value) =>
+  element(
+    "div",
+    { class: "setting" },
+    element("dt", {}, title, element("small", {}, name)),
+    element("dd", { class: "row-actions" }, ...value),
+  );

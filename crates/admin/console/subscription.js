@@ -22,8 +22,15 @@ export const COUNTS = /** @type {const} */ ([
 /** More of a filter policy than fits on a line. */
 const PREVIEW_CHARACTERS = 200;
 
-/** @param {Subscription} initial gives the parts that never change */
-export function subscriptionBranch({ Arn: arn, Protocol: protocol, Endpoint: endpoint }) {
+/** @typedef {(latest: () => Subscription) => HTMLElement} Buttons */
+
+/**
+ * @param {Subscription} initial gives the parts that never change
+ * @param {Buttons} buttons
+ */
+export function subscriptionBranch(initial, buttons) {
+  const { Arn: arn, Protocol: protocol, Endpoint: endpoint } = initial;
+  let latest = initial;
   const filter = element("span", { class: "badge flight" }, "filter");
   const raw = element("span", { class: "badge flight" }, "raw");
   const state = element("span", { class: "badge ready" }, "confirmed");
@@ -63,6 +70,7 @@ export function subscriptionBranch({ Arn: arn, Protocol: protocol, Endpoint: end
       explanation,
       error,
       details,
+      buttons(() => latest),
     ),
     deadLetters,
   );
@@ -84,6 +92,7 @@ export function subscriptionBranch({ Arn: arn, Protocol: protocol, Endpoint: end
    * @param {import("./subscription_problem.js").Problem | null} problem
    */
   function show(subscription, problem) {
+    latest = subscription;
     attributes = subscription.Attributes;
     const isConfirmed = subscription.State === "Confirmed";
     branch.className = `branch ${problem?.severity ?? ""}`;

@@ -12,7 +12,10 @@ import { poll } from "./polling.js";
 const INTERVAL_MS = 3_000;
 
 /** The share of a limit from which it is marked. */
-const NEAR = 0.8;
+export const NEAR = 0.8;
+
+/** The class that marks a share of a limit. @param {number} share */
+export const levelOf = (share) => (share >= 1 ? "blocked" : share >= NEAR ? "delayed" : "");
 
 /**
  * @typedef {object} Meter
@@ -20,15 +23,16 @@ const NEAR = 0.8;
  * @property {string} title
  * @property {(value: number) => string} format
  * @property {"request_burst" | "byte_burst"} [burst]
+ * @property {string} [remark] What else counts towards it.
  * @property {number} [unset] The value of the limit while it is not set.
  */
 
 /** @type {Meter[]} */
-const METERS = [
+export const METERS = [
   { name: "requests_per_second", title: "Requests/s", format: rate, burst: "request_burst" },
   { name: "bytes_per_second", title: "Bytes sent/s", format: size, burst: "byte_burst" },
   { name: "stored_bytes", title: "Stored", format: size },
-  { name: "queues", title: "Queues", format: count },
+  { name: "queues", title: "Queues", format: count, remark: "with topics and HTTP subscriptions" },
   { name: "connections", title: "Connections", format: count },
   { name: "event_buses", title: "Event buses", format: count, unset: 100 },
   { name: "rules", title: "Rules", format: count },
@@ -66,7 +70,7 @@ export function limitsPanel(tenant) {
 }
 
 /** @param {Meter} meter */
-function meter({ name, title, format, burst, unset = -1 }) {
+function meter({ name, title, format, burst, remark, unset = -1 }) {
   const mark = element("span");
   const value = element("strong");
   const maximum = element("small");
@@ -78,13 +82,14 @@ function meter({ name, title, format, burst, unset = -1 }) {
     element("p", { class: "meter-title" }, title, mark),
     element("p", {}, value, " ", maximum),
     bar,
+    remark && element("small", {}, remark),
   );
   /** @param {TenantLimits} limits */
   const show = ({ usage, effective_limits: limits }) => {
     const [used = null, limit = unset] = [usage[name], limits[name]];
     const hasShare = limit >= 0 && used !== null;
     const share = !hasShare ? 0 : used >= limit ? 1 : used / limit;
-    const level = share >= 1 ? "blocked" : share >= NEAR ? "delayed" : "";
+    const level = levelOf(share);
     shown.className = `meter ${level}`;
     mark.className = `badge ${level}`;
     mark.hidden = !level;

@@ -1,15 +1,23 @@
 // The list of tenants.
 
 import { setOption, tenantAddress } from "./address.js";
-import { readStoredBytes } from "./api.js";
+import { readTenantUse, readTraffic } from "./api.js";
 import { element, setText } from "./dom.js";
-import { count, counted, moment, size } from "./format.js";
+import { count, counted, moment, rate, size } from "./format.js";
 import { Grid, compare } from "./grid.js";
 import { listSearch } from "./list_search.js";
 import { PAGE_SIZE, followList } from "./listing.js";
 import { poll } from "./polling.js";
+import { createTenantButton } from "./tenant_actions.js";
+import { METERS, levelOf } from "./tenant_limits.js";
 
 /** @typedef {import("./types.js").Tenant} Tenant */
+
+/**
+ * What is known of a tenant's current use.
+ *
+ * @typedef {Partial<import("./types.js").TenantUse & { requests: number, throttled: number }>} Load
+ */
 
 /** For each page of the list. */
 const INTERVAL_MS = 5_000;
@@ -24,6 +32,8 @@ const COLUMNS = [
   { title: "Queues", name: "queue-count", sort: "queues" },
   { title: "Keys", name: "keys" },
   { title: "Stored", name: "stored", sort: "stored" },
+  { title: "Requests/s", name: "traffic", sort: "traffic" },
+  { title: "Nearest limit", name: "nearest", sort: "limit" },
   { title: "Created", name: "created", sort: "created" },
 ];
 
@@ -41,13 +51,25 @@ export const stateClass = ({ state }) => `badge ${state === "active" ? "ready" :
 export function tenantsView({ options }) {
   /** @type {import("./listing.js").Listed<Tenant>} */
   let list = { items: [], isLoading: true, isTruncated: false };
-  /** @type {Map<string, number>} */
-  let stored = new Map();
+  /** @type {Map<string, import("./types.js").TenantUse>} */
+  let uses = new Map();
+  /** @type {import("./types.js").Traffic} */
+  let traffic = { known: false, tenants: {} };
+  /** @type {(tenant: Tenant) => Load} */
+  const loadOf = ({ id }) => ({
+    ...uses.get(id),
+    ...(traffic.known && (traffic.tenants[id] ?? { requests: 0 })),
+  });
+  /** @type {(value: (load: Load) => number | undefined) => (one: Tenant, other: Tenant) => number} */
+  const descending = (value) => (one, other) =>
+    (value(loadOf(other)) ?? 0) - (value(loadOf(one)) ?? 0);
   /** @type {Record<string, (one: Tenant, other: Tenant) => number>} */
   const orders = {
     name: (one, other) => compare(one.name, other.name),
     queues: (one, other) => other.queues - one.queues,
-    stored: (one, other) => (stored.get(other.id) ?? 0) - (stored.get(one.id) ?? 0),
+    stored: descending((load) => load.stored_bytes),
+    traffic: descending((load) => load.requests),
+    limit: descending(shareOf),
     created: (one, other) => compare(other.created_at ?? "", one.created_at ?? ""),
   };
   let order = Object.keys(orders).find((it) => it === options.get("sort")) ?? "name";
@@ -57,7 +79,7 @@ export function tenantsView({ options }) {
     label: "Tenants",
     name: "tenants",
     columns: COLUMNS,
-    row: () => tenantRow((id) => stored.get(id)),
+    row: () => tenantRow(loadOf),
     open: (tenant) => (location.hash = tenantAddress(tenant.id)),
     sort: (wanted) => {
       order = wanted;
@@ -86,10 +108,10 @@ export function tenantsView({ options }) {
   // Separate, because it needs the partitions: the list is shown even if one of them is unavailable.
   const measuring = poll(
     async (signal) => {
-      stored = await readStoredBytes(signal);
+      [uses, traffic] = await Promise.all([readTenantUse(signal), readTraffic(signal)]);
       show();
     },
-    () => Math.max(1, stored.size / PAGE_SIZE) * INTERVAL_MS,
+    () => Math.max(1, uses.size / PAGE_SIZE) * INTERVAL_MS,
   );
 
   return {
@@ -97,7 +119,13 @@ export function tenantsView({ options }) {
     element: element(
       "section",
       { class: "view view-tenants" },
-      element("header", { class: "view-head" }, element("h1", {}, "Tenants"), total),
+      element(
+        "header",
+        { class: "view-head" },
+        element("h1", {}, "Tenants"),
+        total,
+        createTenantButton(),
+      ),
       element("div", { class: "tools" }, search.element, listing.status),
       grid.element,
     ),
@@ -109,11 +137,36 @@ export function tenantsView({ options }) {
   };
 }
 
-/** @param {(tenant: string) => number | undefined} storedBy */
-function tenantRow(storedBy) {
+/** The used share of its nearest limit. A throttled tenant has reached one. @param {Load} load */
+const shareOf = ({ nearest_limit: limit, throttled }) =>
+  throttled ? 1 : limit ? Math.min(1, limit.used / limit.value) : 0;
+
+/**
+ * @param {HTMLElement} mark
+ * @param {Load} load
+ */
+function showNearestLimit(mark, load) {
+  const { nearest_limit: limit, throttled } = load;
+  const meter = METERS.find(({ name }) => name === limit?.name);
+  const level = levelOf(shareOf(load));
+  let [text, title] = ["–", ""];
+  if (throttled) {
+    [text, title] = ["Throttled", `${counted(Math.ceil(60 * throttled), "request")} a minute`];
+  } else if (limit && meter) {
+    text = `${meter.title} ${Math.floor(100 * shareOf(load))}%`;
+    title =
+      `${meter.format(limit.used)} of ${meter.format(limit.value)} ${meter.remark ?? ""}`.trim();
+  }
+  setText(mark, text);
+  mark.title = title;
+  mark.className = level ? `badge ${level}` : "zero";
+}
+
+/** @param {(tenant: Tenant) => Load} loadOf */
+function tenantRow(loadOf) {
   const link = element("a", { tabindex: -1 });
-  const badge = element("span");
-  const [id, plan, labels, queues, keys, stored, created] = COLUMNS.slice(2).map(() =>
+  const [badge, mark] = [element("span"), element("span")];
+  const [id, plan, labels, queues, keys, stored, traffic, created] = COLUMNS.slice(3).map(() =>
     element("span"),
   );
   /** @param {Tenant} tenant */
@@ -129,10 +182,17 @@ function tenantRow(storedBy) {
     labels.title = labelsOf(tenant).join("\n");
     setText(queues, count(tenant.queues));
     setText(keys, count(tenant.keys));
-    const bytes = storedBy(tenant.id);
+    const load = loadOf(tenant);
+    const { stored_bytes: bytes, requests } = load;
+    setText(traffic, requests === undefined ? "–" : rate(requests));
+    traffic.classList.toggle("zero", !requests);
+    showNearestLimit(mark, load);
     setText(stored, bytes === undefined ? "–" : size(bytes));
     setText(created, tenant.created_at ? moment(Date.parse(tenant.created_at)).slice(0, 10) : "–");
   };
-  const [name, state] = [link, badge].map((it) => element("span", {}, it));
-  return { cells: [name, id, state, plan, labels, queues, keys, stored, created], show };
+  const [name, state, nearest] = [link, badge, mark].map((it) => element("span", {}, it));
+  return {
+    cells: [name, id, state, plan, labels, queues, keys, stored, traffic, nearest, created],
+    show,
+  };
 }

@@ -7,10 +7,12 @@ import { commandLine } from "./command_line.js";
 import { copy } from "./dialog.js";
 import { button, element, setText } from "./dom.js";
 import { figureList } from "./figures.js";
+import { taskButton } from "./form.js";
 import { count } from "./format.js";
 import { poll } from "./polling.js";
 import { publishMessage } from "./publish.js";
 import { COUNTS, definitions } from "./subscription.js";
+import { deleteTopic, subscribe, subscriptionButtons } from "./topic_actions.js";
 import { topicDiagram } from "./topic_diagram.js";
 
 /** @typedef {import("./types.js").Topic} Topic */
@@ -39,7 +41,9 @@ export function topicView({ tenant, name, options }) {
   const figures = figureList(FIGURES);
   const copyCommand = () => copy(commandLine(tenant, "topic show", [name]), "Command");
   const copier = button("Copy as command", copyCommand, { class: "quiet" });
-  const diagram = topicDiagram(name, options, copier);
+  const diagram = topicDiagram(name, options, copier, (latest) =>
+    subscriptionButtons(tenant, name, latest, polling.now),
+  );
   const settings = definitions();
   const warning = element("p", { class: "warning", role: "status", hidden: true });
   const content = element(
@@ -57,12 +61,21 @@ export function topicView({ tenant, name, options }) {
   const publish = async () => {
     if (await publishMessage(tenant, name)) polling.now();
   };
-  const publisher = button("Publish message", publish, { class: "primary", hidden: true });
+  const remove = async () => {
+    if (await deleteTopic(tenant, name, subscriptions)) location.hash = topicsAddress(tenant);
+  };
+  const actions = element(
+    "div",
+    { class: "actions", hidden: true },
+    button("Publish message", publish, { class: "primary" }),
+    taskButton("Add subscription", () => subscribe(tenant, name).then(polling.now)),
+    taskButton("Delete", remove, { class: "danger-quiet" }),
+  );
 
   /** @param {Topic | null} topic `null` if it does not exist */
   function show(topic) {
     content.hidden = !topic;
-    publisher.hidden = !topic || !may("ManageQueues");
+    actions.hidden = !topic || !may("ManageQueues");
     warning.hidden = topic?.Complete ?? false;
     if (!topic) return setText(warning, `Topic ${name} does not exist.`);
     setText(warning, "A partition is unavailable, so the counts may be too low.");
@@ -88,7 +101,7 @@ export function topicView({ tenant, name, options }) {
       "section",
       { class: "view view-topic" },
       element("a", { class: "back", href: topicsAddress(tenant) }, "All topics"),
-      element("header", { class: "view-head" }, element("h1", {}, name), publisher),
+      element("header", { class: "view-head" }, element("h1", {}, name), actions),
       warning,
       content,
     ),

@@ -17,8 +17,9 @@ const BRANCHES = 50;
  * @param {string} topic its name
  * @param {URLSearchParams} options of the address
  * @param {HTMLElement} tool is placed after the diagram's own controls
+ * @param {import("./subscription.js").Buttons} buttons of each subscription
  */
-export function topicDiagram(topic, options, tool) {
+export function topicDiagram(topic, options, tool, buttons) {
   /** @type {Subscription[]} */
   let subscriptions = [];
   /** By ARN. They are updated in place, which keeps the focus and open details. */
@@ -65,7 +66,7 @@ export function topicDiagram(topic, options, tool) {
     const previous = branches;
     branches = new Map();
     for (const { subscription, problem } of selected.slice(0, limit)) {
-      const branch = previous.get(subscription.Arn) ?? subscriptionBranch(subscription);
+      const branch = previous.get(subscription.Arn) ?? subscriptionBranch(subscription, buttons);
       branch.show(subscription, problem);
       branches.set(subscription.Arn, branch);
     }

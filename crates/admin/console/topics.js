@@ -1,98 +1,147 @@
-// The topics of one tenant.
+// The topics of one tenant or of all.
 
-import { identity, may } from "./access.js";
-import { setOption, topicAddress } from "./address.js";
+import { identity } from "./access.js";
+import { setOption, topicAddress, topicsAddress } from "./address.js";
 import { commandLine } from "./command_line.js";
 import { copy } from "./dialog.js";
 import { button, element, setText } from "./dom.js";
 import { count, counted } from "./format.js";
 import { Grid, compare } from "./grid.js";
 import { listSearch } from "./list_search.js";
+import { followList, ownerName } from "./listing.js";
 import { allPages } from "./paging.js";
 import { poll } from "./polling.js";
+import { createTopicButton } from "./topic_actions.js";
 
-/** @typedef {import("./types.js").TopicSummary} TopicSummary */
+/** @typedef {import("./types.js").ListedTopic} ListedTopic */
 
 /** For each page of the list. */
 const INTERVAL_MS = 5_000;
 
-/** @type {import("./grid.js").Column[]} */
-const COLUMNS = [
+/** @type {(tenant: string) => import("./grid.js").Column[]} */
+const columns = (tenant) => [
   { title: "Topic", name: "name", sort: "name" },
-  { title: "ARN", name: "arn" },
+  tenant ? { title: "ARN", name: "arn" } : { title: "Tenant", name: "owner", sort: "tenant" },
   { title: "Subscriptions", name: "subscription-count", sort: "subscriptions" },
 ];
 
-/** @type {Record<string, (one: TopicSummary, other: TopicSummary) => number>} */
+/** @type {Record<string, (one: ListedTopic, other: ListedTopic) => number>} */
 const ORDERS = {
-  name: (one, other) => compare(one.Name, other.Name),
-  subscriptions: (one, other) => other.Subscriptions - one.Subscriptions,
+  name: (one, other) => compare(one.name, other.name),
+  tenant: (one, other) => compare(ownerName(one), ownerName(other)),
+  subscriptions: (one, other) => other.subscriptions - one.subscriptions,
 };
+
+/**
+ * @param {string} tenant empty for all
+ * @param {(listed: import("./listing.js").Listed<ListedTopic>) => void} show
+ */
+function followTopics(tenant, show) {
+  if (!tenant) return followList("topics", INTERVAL_MS, show);
+  /** @type {{ Topics: import("./types.js").TopicSummary[] }[]} */
+  let pages = [];
+  const { stop } = poll(
+    async (signal) => {
+      pages = await allPages(tenant, "ListTopics", {}, signal);
+      const items = pages
+        .flatMap((page) => page.Topics)
+        .map(({ Name: name, Arn: arn, Subscriptions: subscriptions }) => ({
+          tenant,
+          name,
+          arn,
+          subscriptions,
+        }));
+      show({ items, isLoading: false, isTruncated: false });
+    },
+    () => Math.max(1, pages.length) * INTERVAL_MS,
+  );
+  return { stop, status: null };
+}
 
 /**
  * @param {import("./types.js").Route} route
  * @returns {import("./types.js").View}
  */
 export function topicsView({ tenant, options }) {
-  /** Empty until the first response. @type {{ Topics: TopicSummary[] }[]} */
-  let pages = [];
+  /** Null until the first response. @type {ListedTopic[] | null} */
+  let topics = null;
+  let list = { isLoading: true, isTruncated: false };
   let order = Object.keys(ORDERS).find((it) => it === options.get("sort")) ?? "name";
 
   const totals = element("p", { class: "totals" });
   const grid = new Grid({
     label: "Topics",
     name: "topics",
-    columns: COLUMNS,
+    columns: columns(tenant),
     row: () => topicRow(tenant),
-    open: (topic) => (location.hash = topicAddress(tenant, topic.Name)),
+    open: (topic) => (location.hash = topicAddress(topic.tenant, topic.name)),
     sort: (wanted) => {
       order = wanted;
       setOption("sort", wanted === "name" ? "" : wanted);
       show();
     },
   });
-  const search = listSearch("Search topics", options, grid, show);
+  const search = listSearch(
+    tenant ? "Search topics" : "Search by topic or tenant",
+    options,
+    grid,
+    show,
+  );
 
   function show() {
-    if (pages.length === 0) return;
-    const topics = pages.flatMap((page) => page.Topics);
-    const hint = may("ManageQueues") ? " Create one with the CLI or an SNS client." : "";
+    if (!topics) return;
     grid.showOrder(order);
     grid.setItems(
-      search.filter(topics, (it) => it.Name).sort(ORDERS[order]),
-      topics.length === 0 ? `This tenant has no topics yet.${hint}` : "No topics match.",
+      search
+        .filter(topics, (topic) => (tenant ? topic.name : `${topic.name} ${ownerName(topic)}`))
+        .sort(ORDERS[order]),
+      topics.length === 0
+        ? `${tenant ? "This tenant has" : "There are"} no topics yet.`
+        : list.isLoading
+          ? "Loading topics…"
+          : "No topics match.",
     );
-    const subscriptions = topics.reduce((sum, it) => sum + it.Subscriptions, 0);
+    const subscriptions = topics.reduce((sum, it) => sum + it.subscriptions, 0);
     const parts = [counted(topics.length, "topic"), counted(subscriptions, "subscription")];
-    setText(totals, parts.join(", "));
+    setText(
+      totals,
+      list.isLoading ? "" : `${list.isTruncated ? "the first " : ""}${parts.join(", ")}`,
+    );
   }
 
-  const polling = poll(
-    async (signal) => {
-      pages = await allPages(tenant, "ListTopics", {}, signal);
-      show();
-    },
-    () => Math.max(1, pages.length) * INTERVAL_MS,
-  );
-  const copyCommand = () => copy(commandLine(tenant, "topic list", []), "Command");
+  const source = followTopics(tenant, ({ items, ...progress }) => {
+    [topics, list] = [items, progress];
+    show();
+  });
+  const copyCommand = () =>
+    copy(commandLine(tenant, "topic list", [], tenant ? {} : { "all-tenants": true }), "Command");
 
   return {
     title: "Topics",
     element: element(
       "section",
       { class: "view view-topics" },
-      !identity.tenant && element("a", { class: "back", href: "#/tenants" }, "Other tenants"),
-      element("header", { class: "view-head" }, element("h1", {}, "Topics"), totals),
+      tenant &&
+        !identity.tenant &&
+        element("a", { class: "back", href: "#/topics" }, "Topics of all tenants"),
+      element(
+        "header",
+        { class: "view-head" },
+        element("h1", {}, "Topics"),
+        totals,
+        createTopicButton(tenant),
+      ),
       element(
         "div",
         { class: "tools" },
         search.element,
+        source.status,
         button("Copy as command", copyCommand, { class: "quiet" }),
       ),
       grid.element,
     ),
     close: () => {
-      polling.stop();
+      source.stop();
       grid.close();
     },
   };
@@ -102,16 +151,26 @@ export function topicsView({ tenant, options }) {
 function topicRow(tenant) {
   const link = element("a", { tabindex: -1 });
   const tag = element("span", { class: "tag", hidden: true }, "FIFO");
+  const owner = element("a", { tabindex: -1 });
   const [arn, subscriptions] = [element("span"), element("span")];
-  /** @param {TopicSummary} topic */
+  /** @param {ListedTopic} topic */
   const show = (topic) => {
-    setText(link, topic.Name);
-    link.href = topicAddress(tenant, topic.Name);
-    link.title = topic.Name;
-    tag.hidden = !topic.Name.endsWith(".fifo");
-    setText(arn, topic.Arn);
-    setText(subscriptions, count(topic.Subscriptions));
-    subscriptions.classList.toggle("zero", topic.Subscriptions === 0);
+    setText(link, topic.name);
+    link.href = topicAddress(topic.tenant, topic.name);
+    link.title = topic.name;
+    tag.hidden = !topic.name.endsWith(".fifo");
+    setText(arn, topic.arn ?? "");
+    setText(owner, ownerName(topic));
+    owner.href = topicsAddress(topic.tenant);
+    setText(subscriptions, count(topic.subscriptions));
+    subscriptions.classList.toggle("zero", topic.subscriptions === 0);
   };
-  return { cells: [element("span", {}, link, tag), arn, subscriptions], show };
+  return {
+    cells: [
+      element("span", {}, link, tag),
+      tenant ? arn : element("span", {}, owner),
+      subscriptions,
+    ],
+    show,
+  };
 }

@@ -94,6 +94,7 @@ export interface MoveTask {
 
 /** The latest replay in the response of `DescribeReplay`. */
 export interface Replay {
+  Id: string;
   Status: "Running" | "Completed" | "Cancelled" | "Failed";
   /** Absent if the queue was deleted. */
   Destination?: string;
@@ -101,6 +102,42 @@ export interface Replay {
   Copied: number;
   Remaining: number;
   DelayReason?: string;
+}
+
+/** The tenant of an item in a list across tenants. */
+export interface Owned {
+  tenant: string;
+  tenant_name?: string | null;
+}
+
+/** An item of `/v1/topics`. Only the list of one tenant has ARNs. */
+export interface ListedTopic extends Owned {
+  name: string;
+  subscriptions: number;
+  arn?: string;
+}
+
+/** An item of `/v1/schedules`. */
+export interface ListedSchedule extends Owned {
+  name: string;
+  state: string;
+  expression: string;
+  timezone: string;
+  target: string;
+  last_tick: string | null;
+  next_tick: string | null;
+}
+
+export interface TenantUse {
+  tenant: string;
+  stored_bytes: number;
+  nearest_limit?: { name: string; used: number; value: number };
+}
+
+/** Rates per second in the last minute. If they are known, an absent tenant had no requests. */
+export interface Traffic {
+  known: boolean;
+  tenants: Record<string, { requests: number; throttled: number } | undefined>;
 }
 
 /** A topic in the response of `ListTopics`. */
@@ -127,6 +164,8 @@ export interface Subscription {
   Protocol: "sqs" | "http" | "https";
   /** A queue's ARN, or a URL. */
   Endpoint: string;
+  /** The tenant that made it, if that is not the topic's owner. */
+  OtherOwner?: string;
   State: "Confirmed" | "PendingConfirmation" | "Deleted";
   Paused?: boolean;
   Attributes: Record<string, string>;
@@ -151,6 +190,38 @@ export interface ClusterNode {
   lags: { partition: number | null; entries: number }[];
   free_bytes: number | null;
   refuses_sends: boolean;
+  release?: string | null;
+}
+
+/** The latest report of a node or router. */
+export interface Process {
+  node: string;
+  router: boolean;
+  host: string;
+  release: string;
+  age_ms: number;
+  uptime_ms: number;
+  cpu_cores: number | null;
+  cpu_cores_max: number | null;
+  resident_bytes: number | null;
+  resident_bytes_max: number | null;
+  state_bytes: number | null;
+  state_bytes_max: number | null;
+  connections: number | null;
+  connections_max: number | null;
+  descriptors: number | null;
+  descriptors_max: number | null;
+  flush_ms: number | null;
+  disk_used_bytes: number | null;
+  disk_free_bytes: number | null;
+}
+
+/** Evenly spaced samples; `null` is a gap. */
+export interface TimeSeries {
+  start_ms: number;
+  step_ms: number;
+  series: Record<string, (number | null)[]>;
+  events: { at_ms: number; kind: string; node: string }[];
 }
 
 export interface ClusterGroup {
@@ -175,6 +246,7 @@ export interface Cluster {
   };
   nodes: ClusterNode[];
   groups: ClusterGroup[];
+  last_backup_ms?: number | null;
   version: string;
 }
 

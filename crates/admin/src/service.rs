@@ -1,6 +1,5 @@
 //! The state of the admin service.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditTrail, Founding, Node};
@@ -86,14 +85,6 @@ impl AdminService {
     /// The state of the node's start, and its changes.
     pub(crate) fn startup_state(&self) -> watch::Receiver<StartupState> {
         self.startup_state.clone()
-    }
-
-    /// The bytes that each tenant has stored, by its id.
-    pub(crate) async fn stored_bytes(&self) -> Result<BTreeMap<String, u64>, Status> {
-        let stored = self.node()?.stored_bytes_by_tenant().await.into_iter();
-        Ok(stored
-            .map(|(tenant, bytes)| (tenant.to_string(), bytes))
-            .collect())
     }
 
     /// Records a successful operation as soon as this node is a cluster member.

@@ -23,6 +23,7 @@ pub mod workload;
 
 pub use faults::commands::Commands;
 pub use faults::helm::Release;
+pub use faults::volume::probe_power_cut;
 pub use load::REQUEST_TIMEOUT;
 pub use plan::{Fault, Plan, Rules};
 pub use report::Report;

@@ -46,7 +46,15 @@ pub enum Fault {
     OneWay,
     /// Starve a leader or all nodes of CPU time.
     Starve,
-    /// Fail a leader while another node is slow or the router restarts.
+    /// Delay the flushes of a leader or of all nodes.
+    SlowDisk,
+    /// Leave a leader or all nodes without free disk space.
+    FullDisk,
+    /// Move a leader's wall clock forward or back.
+    ClockJump,
+    /// Kill all nodes at once and drop their unflushed writes. Needs root.
+    PowerCut,
+    /// Fail a leader while another node is impaired or the router restarts.
     Combined,
     /// Delete a leader's pod.
     Delete,
@@ -65,6 +73,14 @@ impl Fault {
     pub fn name(self) -> String {
         let value = self.to_possible_value().expect("no variant is skipped");
         value.get_name().to_owned()
+    }
+
+    /// Whether the server's own disk and clock must take part in it.
+    pub(crate) fn needs_fault_layer(self) -> bool {
+        matches!(
+            self,
+            Self::SlowDisk | Self::FullDisk | Self::ClockJump | Self::Combined
+        )
     }
 }
 

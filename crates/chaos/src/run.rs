@@ -110,7 +110,7 @@ async fn run_local(
         "Starting {name}, seed {}",
         session.plan.seed
     )));
-    let mut cluster = LocalCluster::start(program, nodes, listen)?;
+    let mut cluster = LocalCluster::start(program, nodes, listen, &session.plan.faults).await?;
     let report = exercise_local(session, &mut cluster, nodes, listen.is_some(), name).await;
     let keep = report.as_ref().is_ok_and(|it| it.verdict == Verdict::Fail);
     let directory = cluster.stop(keep).await;
@@ -133,17 +133,12 @@ async fn exercise_local(
         .context(INTERRUPTED)?
         .context("the local cluster did not start")?;
     let faults = &session.plan.faults;
-    let has_outages = nodes < 3 || faults.contains(&Fault::KillAll);
-    let tolerance = if has_outages {
-        LOCAL_OUTAGE_TOLERANCE
-    } else {
-        Duration::ZERO
-    };
+    let tolerance = local_tolerance(nodes, faults);
     let (tenants, access) = (cluster.tenants()?, cluster.access()?);
     let scanned = access.directory.clone();
     let side_loads = session.unless_stopped(async {
         encryption::wait_until_enabled(cluster).await?;
-        SideLoads::create(session, access, tolerance).await
+        SideLoads::create(session, access, &tenants, tolerance).await
     });
     let side_loads = Box::pin(side_loads).await.context(INTERRUPTED)?;
     let side_loads = side_loads.context("cannot set up the side loads")?;
@@ -155,20 +150,27 @@ async fn exercise_local(
         ));
     }
     let injector = (!faults.is_empty()).then_some(&mut *cluster);
-    let ((mut findings, mut log), (tallies, doubt)) = tokio::try_join!(
-        exercise(session, tenants, injector, tolerance),
-        Box::pin(async { Ok(side_loads.run(session).await) }),
-    )?;
-    findings.doubts.extend(doubt);
-    for tally in tallies {
-        tally.add_to(&mut findings);
-    }
+    let main = Box::pin(exercise(session, tenants, injector, tolerance));
+    let (mut findings, mut log) = side_loads.run(session, main).await?;
     let plaintext = tokio::task::spawn_blocking(|| encryption::scan(scanned));
     plaintext.await?.add_to(&mut findings);
     if let Err(error) = cluster.check_processes() {
         log.unrecovered.get_or_insert(format!("{error:#}"));
     }
     Ok(Report::new(session, name, findings, log))
+}
+
+/// By how much the timers of a local cluster may expire early. One wrong wall clock must not affect them.
+fn local_tolerance(nodes: usize, faults: &[Fault]) -> Duration {
+    let has_any = |kinds: &[Fault]| kinds.iter().any(|kind| faults.contains(kind));
+    if nodes >= 3 && !has_any(&[Fault::KillAll, Fault::PowerCut]) {
+        Duration::ZERO
+    } else if has_any(&[Fault::SlowLink, Fault::Starve, Fault::Combined]) {
+        // An outage is measured from a saved reading of the nodes' clocks, in which a delay looks like skew.
+        REMOTE_TOLERANCE
+    } else {
+        LOCAL_OUTAGE_TOLERANCE
+    }
 }
 
 /// Runs the load and the faults, and deletes the queues whatever happens.

@@ -127,7 +127,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         DEV,
         "hikyaku queue create payments Hikyaku.HistorySeconds=86400\nhikyaku queue replay payments --from start --to failed\nhikyaku queue replay payments --status",
     ),
-    ("topic list", DEV, "hikyaku topic list"),
+    ("topic list", DEV, "hikyaku topic list --all-tenants"),
     (
         "topic create",
         DEV,
@@ -155,7 +155,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         DEV,
         "hikyaku topic create old\nhikyaku topic delete old --yes",
     ),
-    ("schedule list", DEV, "hikyaku schedule list"),
+    ("schedule list", DEV, "hikyaku schedule list --all-tenants"),
     (
         "schedule create",
         DEV,
@@ -288,6 +288,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("tenant suspend", DEV, "hikyaku tenant suspend acme"),
     ("tenant resume", DEV, "hikyaku tenant resume acme"),
     ("tenant delete", DEV, "hikyaku tenant delete acme --yes"),
+    (
+        "tenant erase-labels",
+        DEV,
+        "hikyaku tenant create trial --id 000000000042\nhikyaku tenant delete trial --yes\nhikyaku tenant erase-labels 000000000042 --yes",
+    ),
     (
         "key create",
         DEV,

@@ -1,6 +1,5 @@
 //! Times in flags: RFC 3339, a date, or a duration from now. The admin API takes RFC 3339.
 
-use chrono::{Months, NaiveDate};
 use hikyaku_admin_api::v1::time;
 use hikyaku_units::{UnitError, duration, seconds};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -17,17 +16,10 @@ pub enum Time {
     Relative(u64),
 }
 
-/// A calendar month in UTC, as an RFC 3339 range whose end is exclusive.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Month {
-    pub from: String,
-    pub to: String,
-}
-
 impl Time {
     /// Parses an RFC 3339 time, a date (its start in UTC) or a duration.
     pub fn parse(text: &str) -> Result<Self, String> {
-        if let Ok(at_ms) = time::parse(text).or_else(|_| time::parse(&midnight(text))) {
+        if let Ok(at_ms) = time::parse_time_or_date(text) {
             return Ok(Self::Absolute(at_ms));
         }
         // A bare number could be a year, a timestamp or a count of days.
@@ -72,20 +64,6 @@ impl Time {
     }
 }
 
-impl Month {
-    /// Parses `YYYY-MM`.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let first = format!("{text}-01");
-        let from = midnight(&first);
-        let next = time::parse(&from).ok().and_then(|_| {
-            let first: NaiveDate = first.parse().ok()?;
-            first.checked_add_months(Months::new(1))
-        });
-        let to = midnight(&next.ok_or("expected a month such as 2027-01")?.to_string());
-        Ok(Self { from, to })
-    }
-}
-
 /// A time of the API in ms since the epoch, as JSON output has it.
 pub fn epoch_ms(at: Option<&str>) -> Option<u64> {
     time::parse(at?).ok()
@@ -106,10 +84,6 @@ pub fn or_never(at: Option<&str>) -> String {
     at.map_or_else(|| "never".to_owned(), to_second)
 }
 
-fn midnight(date: &str) -> String {
-    format!("{date}T00:00:00Z")
-}
-
 fn now_seconds() -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
     since_epoch.unwrap_or_default().as_secs()
@@ -117,7 +91,7 @@ fn now_seconds() -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{Month, Time};
+    use super::Time;
 
     #[test]
     fn a_time_is_rfc_3339_a_date_or_a_duration() {
@@ -149,14 +123,5 @@ mod tests {
         }
         let error = Time::parse(&format!("{}w", u64::MAX)).unwrap_err();
         assert!(error.contains("100 years"));
-    }
-
-    #[test]
-    fn a_month_ends_where_the_next_begins() {
-        let Month { from, to } = Month::parse("2026-12").unwrap();
-        assert_eq!([from, to], ["2026-12-01T00:00:00Z", "2027-01-01T00:00:00Z"]);
-        for text in ["", "2026", "2026-13", "26-12", "2026-1", "2026-12-01"] {
-            assert!(Month::parse(text).is_err(), "{text}");
-        }
     }
 }

@@ -78,6 +78,13 @@ struct Other {
     at: Duration,
 }
 
+impl Other {
+    fn wall_ms_at(&self, now: Duration) -> u64 {
+        self.wall_ms
+            .saturating_add(millis(now.saturating_sub(self.at)))
+    }
+}
+
 /// A log time, and the elapsed time at which it was true.
 #[derive(Clone, Copy)]
 struct Point {
@@ -147,6 +154,11 @@ impl LogClock {
         if state.leading {
             state.leading = false;
             state.leader_at = Some(self.clock.elapsed());
+            // A wrong clock may be corrected while this replica does not read it, and must not count in a later term.
+            let (now, median_ms) = (self.clock.elapsed(), self.median_wall_ms(&state));
+            state
+                .others
+                .retain(|_, other| other.wall_ms_at(now).abs_diff(median_ms) <= DAY_TOLERANCE_MS);
             // The wall clocks of the others go on. Their estimates of log time are for the next leader to
             // hear.
             for other in state.others.values_mut() {
@@ -217,10 +229,7 @@ impl LogClock {
 
     fn median_wall_ms(&self, state: &State) -> u64 {
         let now = self.clock.elapsed();
-        let others = state
-            .others
-            .values()
-            .map(|it| it.wall_ms.saturating_add(millis(now.saturating_sub(it.at))));
+        let others = state.others.values().map(|other| other.wall_ms_at(now));
         let mut walls: Vec<u64> = others.chain([self.clock.wall_ms()]).collect();
         // Wall clocks that show more than an entry can carry must not stop the leader.
         lower_median(&mut walls).min(LATEST_LOG_TIME)

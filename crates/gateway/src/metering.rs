@@ -77,6 +77,22 @@ impl Tally {
         self.extra_cost.load(Ordering::Relaxed)
     }
 
+    /// The owner of the queue for which the request is authorised.
+    pub(crate) fn owner(&self) -> Option<TenantId> {
+        self.queue.get().map(|queue| queue.tenant)
+    }
+
+    /// How many messages were sent, received and deleted.
+    pub(crate) fn messages(&self) -> [u32; 3] {
+        let noted = *lock(&self.quantities);
+        [
+            noted.messages_sent,
+            noted.messages_received,
+            noted.messages_deleted,
+        ]
+        .map(|count| count as u32)
+    }
+
     /// The charge for the queue's owner, as at AWS, or else for the caller. `None` if the caller is anonymous, too.
     pub(crate) fn into_charge(self, caller: TenantId, action: &'static str) -> Option<Charge> {
         let queue = self.queue.into_inner();

@@ -27,8 +27,11 @@ use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::rest::RestRequest;
 use hikyaku_aws::protocol::{self, Input, Protocol, Reply, ServiceError};
-use hikyaku_cluster::{BYTES_PER_COST, Entropy, Node, SystemEntropy, Turn, draw_uuid};
+use hikyaku_cluster::{
+    BYTES_PER_COST, Entropy, Node, RequestFailure, ServedRequest, SystemEntropy, Turn, draw_uuid,
+};
 use hikyaku_delivery::cpu_bound;
+use hikyaku_metadata::TenantId;
 use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
 use http::request::Parts;
 use http_body_util::Full;
@@ -53,6 +56,9 @@ use crate::service::Service;
 use crate::services::{ActionId, AsyncVisitor, ServiceId, Visitor};
 use crate::trace;
 
+/// The names of the throttling error in all services.
+const THROTTLING_ERRORS: [&str; 3] = ["RequestThrottled", "Throttled", "ThrottlingException"];
+
 /// One HTTP request on its way through the pipeline.
 pub(crate) struct Pipeline<'a> {
     pub(crate) gateway: &'a Gateway,
@@ -73,6 +79,8 @@ struct Target {
     service: ServiceId,
     /// JSON and REST requests name it in their head. That of a Query request is unknown until its form is parsed.
     action: Option<ActionId>,
+    /// Whose traffic it is: the caller's once it is authenticated, and then that of its queue's owner.
+    tenant: TenantId,
 }
 
 /// A request that is authenticated and within its rate limit, and whose service is selected.
@@ -92,6 +100,9 @@ struct Outcome {
     action: Option<ActionId>,
     /// The name of the error, if the request failed.
     error: Option<&'static str>,
+    tenant: TenantId,
+    /// See [`Tally::messages`].
+    messages: [u32; 3],
 }
 
 /// Runs a request in the service that was selected for it.
@@ -123,6 +134,18 @@ impl Visitor for Reject<'_> {
     }
 }
 
+impl Outcome {
+    fn failure(&self) -> Option<RequestFailure> {
+        Some(if THROTTLING_ERRORS.contains(&self.error?) {
+            RequestFailure::Throttled
+        } else if self.response.status().is_server_error() {
+            RequestFailure::Server
+        } else {
+            RequestFailure::Client
+        })
+    }
+}
+
 impl Target {
     fn new(protocol: Protocol, action: Option<ActionId>) -> Self {
         let service = action.map_or(ServiceId::DEFAULT, |action| action.service);
@@ -130,6 +153,7 @@ impl Target {
             protocol,
             service,
             action,
+            tenant: TenantId::NONE,
         }
     }
 }
@@ -170,6 +194,7 @@ impl Pipeline<'_> {
             protocol: service.json_protocol(),
             service,
             action: None,
+            tenant: TenantId::NONE,
         };
         let authenticated = self.authenticate(&mut target, body).await;
         let error =
@@ -208,6 +233,7 @@ impl Pipeline<'_> {
         body: RequestBody,
     ) -> Result<Outcome, AwsError> {
         let (caller, body, _memory) = self.authenticate(target, body).await?;
+        target.tenant = caller.tenant().id;
         if target.action.is_none() && !caller.is_exchange() {
             // Until the form is parsed, errors are those of the service that the request is signed for.
             target.service = ServiceId::signed_as(caller.signed_service());
@@ -223,7 +249,10 @@ impl Pipeline<'_> {
         if target.action.is_some()
             && let Some(query) = Route::protocol_of_form(self.head, &body)
         {
-            *target = Target::new(query, None);
+            *target = Target {
+                tenant: target.tenant,
+                ..Target::new(query, None)
+            };
         }
         let query = self.head.uri.query().unwrap_or_default();
         let (form, rest);
@@ -296,13 +325,15 @@ impl Pipeline<'_> {
         let response_bytes = result.as_ref().map_or(0, |output| output.body.len());
         self.turn
             .end(response_bytes + tally.extra_cost() * BYTES_PER_COST);
+        target.tenant = tally.owner().unwrap_or(target.tenant);
+        let messages = tally.messages();
         if S::is_billed(result.as_ref().err())
             && let Some(charge) = tally.into_charge(request.caller.tenant().id, S::label(action))
         {
             self.charges.push(request.node.meter(), charge);
         }
         match result {
-            Ok(output) => self.succeeded::<S>(target, action, output),
+            Ok(output) => self.succeeded::<S>(target, action, output, messages),
             Err(error) => self.failed::<S>(target, &error),
         }
     }
@@ -381,6 +412,7 @@ impl Pipeline<'_> {
         target: Target,
         action: S::Action,
         output: ActionOutput,
+        messages: [u32; 3],
     ) -> Outcome {
         let request_id = self.request_id();
         let response = if target.protocol == Protocol::Json {
@@ -401,6 +433,8 @@ impl Pipeline<'_> {
             request_id,
             action: target.action,
             error: None,
+            tenant: target.tenant,
+            messages,
         }
     }
 
@@ -415,6 +449,8 @@ impl Pipeline<'_> {
             request_id,
             action: target.action,
             error: Some(error.shape().name),
+            tenant: target.tenant,
+            messages: [0; 3],
         }
     }
 
@@ -433,6 +469,15 @@ impl Pipeline<'_> {
         self.gateway.metrics.requests.count(action, outcome.error);
         if let Some(action) = action {
             self.gateway.metrics.requests.time(action, took);
+        }
+        if let Some(node) = self.gateway.node.get() {
+            let may_wait = action.is_some_and(|action| action.operation_type == Some("receive"));
+            node.time_series().count(&ServedRequest {
+                tenant: outcome.tenant,
+                failure: outcome.failure(),
+                latency: (!may_wait).then_some(took),
+                messages: outcome.messages,
+            });
         }
         tracing::debug!(
             action = action.map_or(UNKNOWN_ACTION, |it| it.name),

@@ -95,6 +95,7 @@ pub use command::tenant::create_access_key::{
     CreateAccessKey, CreateAccessKeyError, CreateRestrictedKey,
 };
 pub use command::tenant::create_tenant::{CreateTenant, CreateTenantError};
+pub use command::tenant::erase_labels::{EraseLabels, EraseLabelsError};
 pub use command::tenant::restrict_access_key::{
     KEY_USES_PER_COMMAND_MAX, RecordKeyUse, RestrictAccessKey, RestrictAccessKeyError,
 };
@@ -164,6 +165,7 @@ pub use record::sealed_secret::{
 };
 pub use record::subscription::{Endpoint, SubscriptionKey, SubscriptionRecord, SubscriptionState};
 pub use record::tenant::lineage::{InheritedValue, Lineage, Origin};
+pub use record::tenant::plan_history::PlanHistory;
 pub use record::tenant::{
     ACCESS_KEYS_MAX, ACCESS_KEYS_PER_TENANT_MAX, AccessKeyRecord, AccessKeyState,
     DEFAULT_TENANT_NAME, DESCRIPTION_BYTES_MAX, TENANT_NAME_BYTES_MAX, TENANTS_MAX,

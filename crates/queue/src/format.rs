@@ -84,6 +84,8 @@ features! {
     13 Debounce: "A standard queue can debounce messages by their deduplication id.",
     13 Events: "The metadata stores event buses, rules and schedule groups; partitions have keyed timers and emit events.",
     14 WebIdentity: "The metadata stores issuers and IAM roles.",
+    15 PlanHistory: "A tenant records when its plan changed, for its usage records.",
+    15 LabelErasure: "The labels of a deleted tenant can be erased.",
 }
 
 impl FormatLevel {
@@ -116,6 +118,7 @@ impl FormatLevel {
             12 => Some("0.11.0"),
             13 => Some("0.12.0"),
             14 => Some("0.13.0"),
+            15 => Some("0.14.0"),
             _ => None,
         }
     }

@@ -33,6 +33,8 @@ pub struct Effects {
     pub deadline_changed: Vec<QueueId>,
     /// How many messages have expired in which queues: the leader counts them.
     pub expired: Vec<(QueueId, ExpiryReason, u64)>,
+    /// How many messages moved from the command's queue to its dead-letter queue: the leader counts them.
+    pub dead_letters: usize,
 }
 
 /// Why a message expired.
@@ -57,6 +59,7 @@ impl Effects {
         add(&mut self.receivable, more.receivable);
         add(&mut self.deadline_changed, more.deadline_changed);
         self.expired.extend(more.expired);
+        self.dead_letters += more.dead_letters;
     }
 }
 

@@ -11,6 +11,9 @@ pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 /// How long a transfer of entries or of a snapshot may make no progress. Its total duration is not limited.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A leader accepts writes until no majority has responded for this many times `election_max_ms`.
+const LEASE_FACTOR: u64 = 5;
+
 /// Settings shared by all groups of a node. Times in milliseconds.
 #[derive(Clone, Debug)]
 pub struct RaftConfig {
@@ -20,7 +23,7 @@ pub struct RaftConfig {
     pub election_min_ms: u64,
     /// Upper bound of the random part; also the silence after which a follower counts it.
     pub election_max_ms: u64,
-    /// Deadline of one request to another node, other than a snapshot.
+    /// Deadline of one request to another node, other than a snapshot. It grows with the observed latency.
     pub rpc_timeout_ms: u64,
     /// Most bytes that this node sends in snapshots, per second.
     pub snapshot_bytes_per_second: u64,
@@ -100,10 +103,7 @@ impl RaftConfig {
         Duration::from_millis(self.maintenance_interval_ms)
     }
 
-    /// What openraft calls the interval of heartbeats. It sends none by itself here, so this only
-    /// sets how often the election timer is checked while it runs
-    /// (`group::election_timer`): every 13/64 of it. As long as openraft allows it to be, about, since each of them
-    /// wakes its group.
+    /// Only has to pass openraft's validation: it sends no heartbeats by itself here.
     fn openraft_heartbeat_ms(&self) -> u64 {
         (self.election_min_ms - self.heartbeat_ms / 2) * 3 / 4
     }
@@ -121,21 +121,23 @@ impl RaftConfig {
                 max: self.election_max_ms,
             });
         }
+        let lease_ms = self.election_max_ms.saturating_mul(LEASE_FACTOR);
         let config = Config {
             cluster_name: "hikyaku".to_owned(),
             // Heartbeats of all groups are sent at one moment (`group::heartbeats`), so that they travel together.
             enable_heartbeat: false,
             heartbeat_interval: self.openraft_heartbeat_ms(),
-            // A replica is allowed to campaign once it is certain that its log is no old copy (old_copy).
+            // The election timer is ours (`group::election_timer`).
             enable_elect: false,
+            enable_tick: false,
             // What was answered lately needs no heartbeat.
             heartbeat_min_interval: Some(self.heartbeat_ms / 2),
             election_timeout_min: self.election_min_ms,
-            election_timeout_max: self.election_max_ms,
+            election_timeout_max: lease_ms,
             enable_pre_vote: Some(true),
             // A leader without a quorum pauses its heartbeats, or the followers that it still reaches would reject
             // every candidate. The pause covers their lease, their election timeout and the election.
-            quorum_loss_probe_interval: Some(self.election_max_ms.saturating_mul(3)),
+            quorum_loss_probe_interval: Some(lease_ms.saturating_mul(2)),
             // Checkpoints and purges are ours (`group::maintenance`): openraft's own purge may overtake a
             // queued apply (openraft#2116).
             snapshot_policy: SnapshotPolicy::Never,

@@ -18,6 +18,7 @@ use tonic::service::interceptor::InterceptedService;
 use crate::config::{FLUSH_TIMEOUT, RaftConfig};
 use crate::group::Group;
 use crate::group::directory::Directory;
+use crate::group::election_timer::Elections;
 use crate::group::fast_failover::FastFailover;
 use crate::group::fetch::BodyFetcher;
 use crate::group::heartbeats;
@@ -167,22 +168,25 @@ impl RaftNode {
         self.hosting.replicas()
     }
 
-    /// Starts the heartbeats, the fast failover and the check for old copies, with the first group.
+    /// Starts the heartbeats, the elections and the check for old copies, with the first group.
     fn start_heartbeats(&self) {
         if !self.beats.swap(true, Ordering::Relaxed) {
-            let failover = FastFailover {
+            let elections = Arc::new(Elections {
                 directory: self.directory.clone(),
-                peers: self.peers().clone(),
+                sessions: self.sessions.clone(),
+                settings: self.settings.clone(),
                 clock_is_far_off: Arc::default(),
-            };
+                draws: 0.into(),
+            });
             let run = heartbeats::run(
                 self.directory.clone(),
                 self.sessions.clone(),
                 self.log.watch_space(),
                 self.settings.heartbeat(),
-                Arc::clone(&failover.clock_is_far_off),
+                Arc::clone(&elections.clock_is_far_off),
             );
-            self.own(tokio::spawn(failover.run()));
+            self.sessions.spawn(Arc::clone(&elections).run_timers());
+            self.own(tokio::spawn(FastFailover { elections }.run()));
             // It goes on as long as anything is sent: what still leads during a stop is still heard.
             self.sessions.spawn(run);
             let checker = Checker {

@@ -35,7 +35,7 @@ fn lowest_limit(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
 }
 
 /// The number on the line that starts with `name`.
-fn field(text: &str, name: &str) -> Option<u64> {
+pub(crate) fn field(text: &str, name: &str) -> Option<u64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
     rest.split_whitespace().next()?.parse().ok()
 }

@@ -13,9 +13,11 @@ use crate::credentials::sealing_keys::SealingFile;
 use crate::credentials::tls::Certificate;
 use crate::credentials::transit::Transit;
 use crate::error::RunError;
+use crate::fault_layer;
 use crate::listeners::clients::{ClientListener, Tls};
 use crate::listeners::operators::OperatorListener;
 use crate::listeners::peers::PeerNetwork;
+use crate::process_resources::start_sampling;
 use crate::shutdown::{Shutdown, StopReason, stop_requested};
 use crate::startup::{self, LocalTenant, StartupHook};
 use crate::storage_metrics;
@@ -61,7 +63,7 @@ pub async fn run_reloading(
     reloads: watch::Receiver<u64>,
     hook: Option<StartupHook>,
 ) -> Result<(), RunError> {
-    let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+    let clock = fault_layer::wrap_clock(Arc::new(SystemClock::new()));
     let every = Duration::from_millis(config.tls.reload_ms);
     let mut reloader = Reloader::new(every, reloads);
     let sealing_file = config.auth.sealing_key_file.as_deref();
@@ -188,12 +190,13 @@ async fn run_router(
     let settings = node_settings(&config, id, found.cluster, false);
     let node = Node::start(settings, parts).await?;
     let metering = Metering::start(Arc::clone(&node));
+    let sampling = start_sampling(&node, &config, clients.gateway(), None);
     clients.set_node(&node);
     operators.set_node(&node);
     let reason = stop_requested(stop_signal, operators.stop_orders()).await;
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
-    metering.stop().await;
+    tokio::join!(metering.stop(), sampling.stop());
     shutdown.transfer_leaderships(&node).await;
     node.stop().await;
     traces.stop().await;
@@ -211,7 +214,7 @@ async fn run_storage(
 ) -> Result<(), RunError> {
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
     warn_without_zone(&config);
-    let disk = open_volume(&config.data_dir)?;
+    let disk = fault_layer::wrap_disk(open_volume(&config.data_dir)?);
     let id = node_id::of_volume(&*disk, &*entropy)?;
     let traces = Exporter::start(&config, id, &clients)?;
     let membership = Arc::new(Membership::new(Arc::clone(&disk)));
@@ -290,6 +293,7 @@ async fn run_storage(
     founding.set_node(&node);
     node.start_issuer_fetcher(Arc::new(HttpIssuers::from_environment()));
     let metering = Metering::start(Arc::clone(&node));
+    let sampling = start_sampling(&node, &config, clients.gateway(), Some(log.clone()));
     clients.set_node(&node);
     operators.set_node(&node);
     let groups_founded = async {
@@ -307,7 +311,7 @@ async fn run_storage(
     };
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
-    metering.stop().await;
+    tokio::join!(metering.stop(), sampling.stop());
     shutdown.transfer_leaderships(&node).await;
     node.stop().await;
     level_marker.update(&node).await;

@@ -9,6 +9,8 @@ use crate::integrity::damage::{DamageLedger, Grade};
 pub struct LogStats {
     /// Batches written by the writer.
     pub batches: u64,
+    /// The time spent writing and syncing them, in microseconds.
+    pub flush_us: u64,
     /// Syncs of segment files by the writer.
     pub syncs: u64,
     /// Operations (appends, votes, truncations, purges) made durable.
@@ -83,6 +85,7 @@ impl DamageCounts {
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) batches: Counter,
+    pub(crate) flush_us: Counter,
     pub(crate) syncs: Counter,
     pub(crate) operations: Counter,
     pub(crate) bytes_appended: Counter,

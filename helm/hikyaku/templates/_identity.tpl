@@ -22,8 +22,8 @@ annotation of the StatefulSet, so that a change needs no hook, no restart and no
 {{- if kindIs "map" $role }}
 {{- $path := printf "webIdentity.roles.%s.%s" $tenant $name }}
 {{- if not (or $role.issuer $issuers.kubernetes) }}{{ fail (print $path " needs an issuer, or webIdentity.trustCluster") }}{{ end }}
-{{- if ne 1 (list $role.policy $role.fullAccess (or $role.send $role.consume) | compact | len) }}
-{{- fail (print $path " needs exactly one of: send and/or consume, policy, fullAccess") }}
+{{- if ne 1 (list $role.policy $role.fullAccess (or $role.send $role.consume $role.publish) | compact | len) }}
+{{- fail (print $path " needs exactly one of: shortcuts (send, consume, publish), policy, fullAccess") }}
 {{- end }}
 {{- $subjects := $role.subjects | default list }}
 {{- range $role.serviceAccounts }}{{ $subjects = append $subjects (print "system:serviceaccount:" (replace "/" ":" .)) }}{{ end }}

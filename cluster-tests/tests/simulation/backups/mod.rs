@@ -6,6 +6,7 @@ mod admin;
 mod ledger;
 mod source;
 mod target;
+mod timers;
 mod workload;
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -38,16 +39,18 @@ pub const TARGET: Topology = Topology {
     ..Topology::THREE_REPLICAS
 };
 
-/// When the target starts: after the end of the source.
-const TARGET_START: Duration = Duration::from_secs(7_200);
-
 pub fn run(seed: u64) -> Outcome {
     ledger::check_violations_are_found();
     let source = simulate(seed, SOURCE, Duration::ZERO, source::run);
-    let digest = simulate(!seed, TARGET, TARGET_START, async move |client, admin| {
-        let delivered = target::run(client, admin, &source).await;
-        BuildHasherDefault::<DefaultHasher>::default().hash_one((&source.ledgers, delivered))
-    });
+    let digest = simulate(
+        !seed,
+        TARGET,
+        timers::TARGET_START,
+        async move |client, admin| {
+            let delivered = target::run(client, admin, &source).await;
+            BuildHasherDefault::<DefaultHasher>::default().hash_one((&source.ledgers, delivered))
+        },
+    );
     Outcome::Checked { digest }
 }
 

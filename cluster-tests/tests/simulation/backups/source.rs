@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::time::Duration;
 
-use futures_util::future::{join_all, join3};
+use futures_util::future::{join, join_all, join3};
 use hikyaku_backup::{Backup, CreateOptions, Pace, Repository, create};
 use rand::RngExt;
 use serde_json::json;
@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::admin::Admin;
 use super::ledger::Ledger;
+use super::timers;
 use super::workload::Flow;
 use crate::options::client::Client;
 use crate::runner::FIRED;
@@ -38,7 +39,8 @@ pub struct Source {
 }
 
 pub async fn run(client: Client, mut admin: Admin) -> Source {
-    join_all(Flow::ALL.map(|flow| flow.create(client.clone()))).await;
+    let queues = join_all(Flow::ALL.map(|flow| flow.create(client.clone())));
+    join(queues, timers::send(client.clone())).await;
     let (repository, is_over) = (Repository::in_memory(), Cell::new(false));
     let taken = Cell::new(0);
     let changes = change_tenant(admin.fork(), &taken);

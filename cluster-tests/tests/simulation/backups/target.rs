@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::admin::Admin;
 use super::source::Source;
+use super::timers;
 use super::workload::{Flow, url};
 use crate::options::client::{Client, Retry};
 use crate::runner::FIRED;
@@ -61,6 +62,9 @@ impl Restore<'_> {
         for selection in self.selections() {
             self.restore(selection).await;
         }
+        if self.prefix.is_none() {
+            timers::check_restored(&mut self.client).await;
+        }
         self.remove_redrive_policy().await;
         let delivered = join_all(Flow::ALL.map(|flow| self.drain(flow))).await;
         for ((flow, ledger), restored) in Flow::ALL.iter().zip(&source.ledgers).zip(&delivered) {
@@ -78,7 +82,7 @@ impl Restore<'_> {
         let delivered = delivered.concat();
         let reported = self.backup.manifest.contents.messages;
         assert_eq!(
-            delivered.len() as u64,
+            (delivered.len() + timers::MESSAGES.len()) as u64,
             reported,
             "messages in the backup of {period:?}"
         );

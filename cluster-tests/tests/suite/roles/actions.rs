@@ -27,6 +27,7 @@ fn table(own: &Tenant, target: &Tenant) -> Vec<(&'static str, &'static str, &'st
     vec![
         ("ListTopics", VIEWERS, "", json!({})),
         ("DescribeTopic", VIEWERS, "", topic.clone()),
+        ("TestFilter", VIEWERS, "", json!({ "Topic": "events", "Attributes": { "FilterPolicy": r#"{"a":[1]}"# }, "Message": "a" })),
         ("CreateTopic", "tenant", "", topic.clone()),
         ("UpdateTopic", "tenant", "", json!({ "Name": "events", "Attributes": { "DisplayName": "a" } })),
         ("Subscribe", "tenant", "", json!({ "Topic": "events", "Endpoint": "orders" })),

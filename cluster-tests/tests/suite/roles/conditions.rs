@@ -104,6 +104,8 @@ pub async fn check_if_match(fixture: &Fixture) -> anyhow::Result<()> {
 /// Covers every route of the OpenAPI document that takes an idempotency key.
 pub async fn check_every_change_once(fixture: &Fixture) -> anyhow::Result<()> {
     let key = fixture.tenant().await?.key;
+    let delete = format!("DELETE /v1/tenants/{}", fixture.tenant().await?.id);
+    fixture.admin(&delete, &Value::Null).await?.json()?;
     #[rustfmt::skip]
     let changes = [
         ("POST /v1/tenants", json!({ "name": "once" }), [201, 200]),
@@ -128,6 +130,7 @@ pub async fn check_every_change_once(fixture: &Fixture) -> anyhow::Result<()> {
         ("POST /v1/encryption/reseal", json!({}), [200, 200]),
         ("POST /v1/tenants/once/data-keys", json!({}), [201, 201]),
         ("DELETE /v1/tenants/once", Value::Null, [200, 200]),
+        (&format!("{delete}/labels"), Value::Null, [200, 200]),
     ];
     let document = fixture.admin("GET /v1/openapi.json", &Value::Null).await?;
     assert_eq!(document.text.matches(KEY).count(), changes.len());

@@ -55,6 +55,10 @@ fn table(name: &str, tenant: &str, key: &str) -> Vec<(&'static str, &'static str
         ("ListQueues", "provisioning read_only tenant", json!({ "tenant": tenant })),
         ("ListQueues", "provisioning read_only tenant", json!({})),
         ("ListQueues", "provisioning read_only tenant", json!({ "cursor": "000000000000-a" })),
+        ("ListAllTopics", "provisioning read_only tenant", json!({ "tenant": tenant })),
+        ("ListAllTopics", "provisioning read_only tenant", json!({})),
+        ("ListAllSchedules", "provisioning read_only tenant", json!({ "tenant": tenant })),
+        ("ListAllSchedules", "provisioning read_only tenant", json!({})),
         ("ListUsage", ALL_ROLES, json!({ "tenant": tenant })),
         ("ListUsage", ALL_ROLES, json!({})),
         ("ListAudit", "read_only tenant", json!({ "tenant": tenant })),
@@ -64,6 +68,7 @@ fn table(name: &str, tenant: &str, key: &str) -> Vec<(&'static str, &'static str
         ("Reseal", "", json!({})),
         ("RotateDataKey", "", json!({ "tenant": tenant, "rotation": {} })),
         ("DeleteTenant", "provisioning", json!({ "tenant": tenant })),
+        ("EraseLabels", "provisioning", json!({ "tenant": tenant })),
     ]
 }
 
@@ -142,7 +147,13 @@ pub async fn check_api(fixture: &Fixture) -> anyhow::Result<()> {
         for (row, (operation, roles, input)) in
             table("", "TARGET", "TARGET").into_iter().enumerate()
         {
-            let outcome = run(row, &own.name, &own.key).await?;
+            // A deleted tenant has no name.
+            let tenant = if operation == "EraseLabels" {
+                &own.id
+            } else {
+                &own.name
+            };
+            let outcome = run(row, tenant, &own.key).await?;
             if outcome.check_access(operation, caller, roles)? {
                 ensure!(outcome.code == "Ok", "{operation} as {caller}: {outcome:?}");
             }
@@ -250,6 +261,14 @@ pub async fn check_pages(fixture: &Fixture) -> anyhow::Result<()> {
             ("GET /metrics/queues", "metrics read_only"),
             ("GET /metrics/tenants", "metrics read_only"),
             ("GET /console/api/cluster", "read_only"),
+            ("GET /console/api/processes", "read_only"),
+            ("GET /console/api/series/day/cluster", "read_only"),
+            ("GET /console/api/series/hour/tenants/TARGET", ALL_ROLES),
+            (
+                "GET /console/api/series/hour/queues/TARGET/orders",
+                "provisioning read_only tenant",
+            ),
+            ("GET /console/api/traffic", ALL_ROLES),
             ("GET /console/api/tenants", ALL_ROLES),
             (
                 "POST /console/api/sqs/TARGET/ListQueues",

@@ -13,10 +13,10 @@ pub struct ListAudit {
     /// Only this tenant, by id or name.
     pub tenant: Option<String>,
     /// The start of the range. Default: 24 hours before its end.
-    #[param(format = DateTime)]
+    /// An RFC 3339 time, or a date in UTC.
     pub from: Option<String>,
     /// The end of the range, exclusive. Default: now.
-    #[param(format = DateTime)]
+    /// An RFC 3339 time, or a date in UTC.
     pub to: Option<String>,
     /// Only this action, such as `PurgeQueue`.
     pub action: Option<String>,

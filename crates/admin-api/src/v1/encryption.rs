@@ -111,6 +111,9 @@ pub struct Erasure {
     /// not erased while these exist.
     #[serde(default)]
     pub shared_keys: Vec<String>,
+    /// When its labels were erased.
+    #[schema(format = DateTime)]
+    pub labels_erased_at: Option<String>,
     /// The same with the steps, for people. The wording may change.
     pub report: Vec<String>,
 }

@@ -53,7 +53,7 @@ pub struct PutIamRole {
     pub replace: bool,
 }
 
-/// The content of an IAM role. It needs `policy`, `full_access`, or at least one of `send` and `consume`. It accepts
+/// The content of an IAM role. It needs `policy`, `full_access`, or at least one of `send`, `consume` and `publish`. It accepts
 /// every field of a response, so that one can be sent back.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -72,6 +72,9 @@ pub struct IamRoleDefinition {
     pub send: Option<String>,
     /// Allows receiving from, and deleting in, the queues whose names match this pattern.
     pub consume: Option<String>,
+    /// Allows publishing to the topics whose names match this pattern.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub publish: Option<String>,
     /// Allows every action.
     #[serde(default)]
     pub full_access: bool,
@@ -122,6 +125,9 @@ pub struct IamRoleChanges {
     pub send: Option<String>,
     /// Allows receiving from, and deleting in, the queues whose names match this pattern.
     pub consume: Option<String>,
+    /// Allows publishing to the topics whose names match this pattern.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub publish: Option<String>,
     /// Allows every action.
     #[serde(default)]
     pub full_access: bool,

@@ -6,16 +6,23 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::patch::present;
 
+/// The shortcuts for a policy: the name, the service and the allowed actions of each.
+pub const SHORTCUTS: [(&str, &str, &[&str]); 3] = [
+    ("send", "sqs", SEND_ACTIONS),
+    ("consume", "sqs", CONSUME_ACTIONS),
+    ("publish", "sns", &["sns:Publish", "sns:GetTopicAttributes"]),
+];
+
 /// What [`NewKey::send`] allows. Batch actions are authorised as their single forms. Clients look up a queue's URL and
 /// attributes before they use it.
-pub const SEND_ACTIONS: &[&str] = &[
+const SEND_ACTIONS: &[&str] = &[
     "sqs:SendMessage",
     "sqs:GetQueueUrl",
     "sqs:GetQueueAttributes",
 ];
 
 /// What [`NewKey::consume`] allows.
-pub const CONSUME_ACTIONS: &[&str] = &[
+const CONSUME_ACTIONS: &[&str] = &[
     "sqs:ReceiveMessage",
     "sqs:DeleteMessage",
     "sqs:ChangeMessageVisibility",
@@ -72,7 +79,7 @@ pub struct CreateKey {
     pub key: NewKey,
 }
 
-/// A new access key. `policy` cannot be combined with `send` or `consume`; without any of them, the key has all
+/// A new access key. `policy` cannot be combined with `send`, `consume` or `publish`; without any of them, the key has all
 /// permissions of its tenant. None of them may be null, so that an unset variable does not create such a key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -104,6 +111,14 @@ pub struct NewKey {
     )]
     #[schema(nullable = false, pattern = "^[A-Za-z0-9_.*?-]{1,80}$")]
     pub consume: Option<String>,
+    /// Allows publishing to the topics whose names match this pattern.
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(nullable = false, pattern = "^[A-Za-z0-9_.*?-]{1,256}$")]
+    pub publish: Option<String>,
     /// When it expires.
     #[schema(format = DateTime)]
     pub expires_at: Option<String>,

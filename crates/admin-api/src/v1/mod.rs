@@ -14,9 +14,11 @@ mod page;
 mod patch;
 mod plans;
 mod queues;
+mod schedules;
 mod tenants;
 pub mod time;
 mod tokens;
+mod topics;
 mod usage;
 mod usage_csv;
 
@@ -41,8 +43,8 @@ pub use issuers::{
     PutIssuer, UpdateIssuer,
 };
 pub use keys::{
-    AccessKey, CONSUME_ACTIONS, CreateKey, CreatedKey, DeleteKey, GetKey, KeyChanges, KeyState,
-    ListKeys, NewKey, SEND_ACTIONS, UpdateKey,
+    AccessKey, CreateKey, CreatedKey, DeleteKey, GetKey, KeyChanges, KeyState, ListKeys, NewKey,
+    SHORTCUTS, UpdateKey,
 };
 pub use limits::{Limits, LimitsPatch, UNLIMITED};
 pub use page::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page};
@@ -51,14 +53,17 @@ pub use plans::{
     UpdatedPlan,
 };
 pub use queues::{ListQueues, Queue};
+pub use schedules::{ListAllSchedules, Schedule};
 pub use tenants::{
-    CreateTenant, CreatedTenant, DeleteTenant, GetLimits, GetTenant, LimitUsage, ListTenants,
-    StorageUsage, Tenant, TenantChanges, TenantLimits, TenantState, UpdateLimits, UpdateTenant,
+    CreateTenant, CreatedTenant, DeleteTenant, EraseLabels, GetLimits, GetTenant, LimitUsage,
+    ListTenants, StorageUsage, Tenant, TenantChanges, TenantLimits, TenantState, UpdateLimits,
+    UpdateTenant,
 };
 pub use tokens::{
     CreateToken, CreatedToken, DeleteToken, GetIdentity, Identity, ListTokens, Token,
 };
-pub use usage::{Granularity, ListUsage, UsageRecord};
+pub use topics::{ListAllTopics, Topic};
+pub use usage::{Granularity, ListUsage, PlanPeriod, UsageRecord};
 pub use usage_csv::usage_csv;
 
 /// The request of an operation.

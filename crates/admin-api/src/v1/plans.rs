@@ -28,6 +28,9 @@ pub struct PutPlan {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlanDefinition {
+    /// Must match the path.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// Its limits.
     pub limits: Limits,
 }
@@ -46,6 +49,9 @@ pub struct UpdatePlan {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlanChanges {
+    /// Must match the path.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// Its limits.
     #[serde(default)]
     pub limits: LimitsPatch,

@@ -150,6 +150,14 @@ pub struct DeleteTenant {
     pub tenant: String,
 }
 
+/// Removes the labels of a deleted tenant from its record, and from its usage and audit records as they are read.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EraseLabels {
+    /// The tenant's id.
+    pub tenant: String,
+}
+
 /// Reads a tenant's limits with its current use of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -212,7 +220,7 @@ pub struct LimitUsage {
     pub bytes_per_second: Option<f64>,
     /// The bytes of all stored messages.
     pub stored_bytes: Option<u64>,
-    /// The number of queues.
+    /// The number of queues, topics and HTTP subscriptions, which share one limit.
     pub queues: u64,
     /// The number of open client connections.
     pub connections: Option<u64>,

@@ -13,12 +13,15 @@ pub struct ListUsage {
     /// Only this tenant, by id or name.
     pub tenant: Option<String>,
     /// The start of the range, rounded down to an hour. Default: 24 hours before its end.
-    #[param(format = DateTime)]
+    /// An RFC 3339 time, or a date in UTC.
     pub from: Option<String>,
     /// The end of the range, exclusive, rounded up to an hour. Default: now.
-    #[param(format = DateTime)]
+    /// An RFC 3339 time, or a date in UTC.
     pub to: Option<String>,
-    /// The period of one record. Default: `hour`.
+    /// A calendar month in UTC, such as `2027-01`, instead of `from` and `to`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub month: Option<String>,
+    /// The period of one record. Default: `total` with `month`, and otherwise `hour`.
     #[param(inline)]
     pub granularity: Option<Granularity>,
     /// Whether each queue gets its own records. Default: one record per tenant and period.
@@ -89,4 +92,22 @@ pub struct UsageRecord {
     /// Bytes of those copies, with their envelopes.
     #[serde(default)]
     pub delivery_bytes: u64,
+    /// The plan that was assigned at the end of the period; null if there was none, or the cluster did not record plans yet.
+    pub plan: Option<String>,
+    /// Every plan that was assigned during the period, in order.
+    #[serde(default)]
+    pub plans: Vec<PlanPeriod>,
+}
+
+/// The part of a record's period in which a tenant had one plan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PlanPeriod {
+    /// The plan's name.
+    pub plan: String,
+    /// The start of the part.
+    #[schema(format = DateTime)]
+    pub start: String,
+    /// Its end, exclusive.
+    #[schema(format = DateTime)]
+    pub end: String,
 }

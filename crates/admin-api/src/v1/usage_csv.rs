@@ -1,7 +1,5 @@
 //! Usage records as CSV. The columns are fixed, and later releases only append to them.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
 use super::usage::UsageRecord;
@@ -9,7 +7,7 @@ use super::usage::UsageRecord;
 /// A column's name, and the function that returns its cell.
 type Column = (&'static str, fn(&UsageRecord) -> String);
 
-const COLUMNS: [Column; 20] = [
+const COLUMNS: [Column; 22] = [
     ("id", |record| text(&record.id)),
     ("tenant", |record| text(&record.tenant)),
     ("tenant_name", |record| {
@@ -40,9 +38,11 @@ const COLUMNS: [Column; 20] = [
     ("labels", |record| json(&record.labels)),
     ("deliveries", |record| record.deliveries.to_string()),
     ("delivery_bytes", |record| record.delivery_bytes.to_string()),
+    ("plan", |record| optional(record.plan.as_deref())),
+    ("plans", |record| json(&record.plans)),
 ];
 
-/// Returns one CSV line per record, after a line of column names if `header` is set. Maps are written as JSON objects.
+/// Returns one CSV line per record, after a line of column names if `header` is set. Maps and lists are written as JSON.
 pub fn usage_csv(records: &[UsageRecord], header: bool) -> String {
     const IN_MEMORY: &str = "writing rows of equal length to memory succeeds";
     let mut writer = csv::Writer::from_writer(Vec::new());
@@ -70,8 +70,8 @@ fn optional(value: Option<&str>) -> String {
     value.map(text).unwrap_or_default()
 }
 
-fn json<V: Serialize>(map: &BTreeMap<String, V>) -> String {
-    serde_json::to_string(map).expect("a map with string keys is valid JSON")
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("all keys are strings")
 }
 
 #[cfg(test)]
@@ -101,11 +101,13 @@ mod tests {
             estimated_byte_hours: 9,
             deliveries: 10,
             delivery_bytes: 11,
+            plan: Some("pro".into()),
+            plans: Vec::new(),
         };
         let header = "id,tenant,tenant_name,queue,start,end,complete,requests,standard_units,fifo_units,messages_sent,\
             messages_received,messages_deleted,bytes_in,bytes_out,estimated_byte_hours,requests_by_action,labels,\
-            deliveries,delivery_bytes\n";
-        let row = r#"a,000000000007,acme,,2026-01-01T00:00:00Z,2026-01-01T01:00:00Z,true,1,2,3,4,5,6,7,8,9,"{""SendMessage"":1}","{""note"":""a,\""b\""""}",10,11"#;
+            deliveries,delivery_bytes,plan,plans\n";
+        let row = r#"a,000000000007,acme,,2026-01-01T00:00:00Z,2026-01-01T01:00:00Z,true,1,2,3,4,5,6,7,8,9,"{""SendMessage"":1}","{""note"":""a,\""b\""""}",10,11,pro,[]"#;
 
         assert_eq!(usage_csv(&[], true), header);
         assert_eq!(usage_csv(&[record], false), format!("{row}\n"));

@@ -1,14 +1,19 @@
 //! The JSON API of the console. It runs the same operations as the gRPC service.
 
+use std::collections::BTreeMap;
+
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
+use hikyaku_cluster::LimitUsage;
+use hikyaku_metadata::TenantId;
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
 use serde_json::{Value, json};
 use tonic::Status;
 
 use super::answer::Answer;
+use super::monitoring::Read;
 use crate::caller::Caller;
 use crate::http_error::HttpError;
 use crate::json_body::{self, JSON};
@@ -25,10 +30,10 @@ pub(super) async fn answer(
     body: Body,
 ) -> Result<Answer, HttpError> {
     let parts: Vec<&str> = path.split('/').collect();
-    let text = match (&*parts, &head.method) {
-        (["cluster"], &Method::GET) => cluster(service, caller).await?.to_string(),
-        (["tenants"], &Method::GET) => tenants(service, caller).await?.to_string(),
-        (["sqs", tenant, action], &Method::POST) => {
+    let text = match (&*parts, &head.method, Read::of_path(&parts)) {
+        (_, &Method::GET, Some(read)) => service.run(caller, read).await?.to_string(),
+        (["tenants"], &Method::GET, _) => tenants(service, caller).await?.to_string(),
+        (["sqs", tenant, action], &Method::POST, _) => {
             let request = wire::SqsRequest {
                 tenant: (*tenant).to_owned(),
                 action: (*action).to_owned(),
@@ -36,13 +41,13 @@ pub(super) async fn answer(
             };
             action_output(service.run(caller, request).await?)?
         }
-        (["cluster" | "tenants"] | ["sqs", _, _], _) => {
-            let text = "use GET for cluster and tenants, and POST for actions";
+        (["tenants"] | ["sqs", _, _], ..) | (.., Some(_)) => {
+            let text = "use POST for actions, and GET for everything else";
             let status = StatusCode::METHOD_NOT_ALLOWED;
             return Err(HttpError::new(status, "MethodNotAllowed", text));
         }
         _ => {
-            let text = "unknown path; expected cluster, tenants or sqs/TENANT/ACTION";
+            let text = "unknown path; expected cluster, processes, tenants, traffic, series/RANGE/SUBJECT or sqs/TENANT/ACTION";
             return Err(HttpError::new(StatusCode::NOT_FOUND, "NotFound", text));
         }
     };
@@ -53,40 +58,32 @@ pub(super) async fn answer(
     })
 }
 
-/// The cluster in short with its problems, its nodes, and its groups.
-async fn cluster(service: &AdminService, caller: Caller) -> Result<Value, Status> {
-    let survey = service.run(caller, wire::SurveyRequest {}).await?;
-    let problems = status::problems(&survey);
-    let nodes = survey.nodes.iter().map(|node| {
-        let mut shown = status::json::node(node);
-        let lags = node
-            .lags
-            .iter()
-            .map(|lag| json!({ "partition": lag.partition, "entries": lag.entries }));
-        shown["lags"] = lags.collect();
-        shown["free_bytes"] = json!(node.space.map(|space| space.free_bytes));
-        shown["refuses_sends"] = json!(node.space.is_some_and(|space| space.refuses_sends));
-        shown
-    });
-    Ok(json!({
-        "cluster": status::json::cluster(&survey, &problems),
-        "nodes": nodes.collect::<Vec<_>>(),
-        "groups": survey.groups.iter().map(status::json::group).collect::<Vec<_>>(),
-        "version": env!("CARGO_PKG_VERSION"),
-    }))
-}
-
-/// All tenants, with the bytes that they have stored.
+/// All tenants, with their stored bytes and the limit of which each uses the largest share.
 async fn tenants(service: &AdminService, caller: Caller) -> Result<Value, Status> {
     let tenants = service
         .run(caller, wire::ListTenantsRequest {})
         .await?
         .tenants;
-    let stored = service.stored_bytes().await?;
-    let tenants = tenants.iter().map(|tenant| {
-        let mut shown = status::json::tenant(tenant);
-        shown["stored_bytes"] = json!(stored.get(&tenant.tenant).copied().unwrap_or(0));
-        shown
+    let node = service.node()?;
+    let id_of = |tenant: &wire::Tenant| TenantId::parse(&tenant.tenant).ok();
+    let ids: Vec<_> = tenants.iter().filter_map(id_of).collect();
+    let stored = node.stored_bytes_by_tenant().await;
+    let mut limits = node.limit_usage_of(ids, &stored).await;
+    limits.retain(|usage| usage.used > 0.0);
+    let share = |usage: &LimitUsage| usage.used / usage.value as f64;
+    limits.sort_by(|one, other| share(one).total_cmp(&share(other)));
+    let nearest: BTreeMap<_, _> = limits
+        .into_iter()
+        .map(|usage| (usage.tenant, usage))
+        .collect();
+    let tenants = tenants.iter().filter_map(|tenant| {
+        let (id, mut shown) = (id_of(tenant)?, status::json::tenant(tenant));
+        shown["stored_bytes"] = json!(stored.get(&id).copied().unwrap_or(0));
+        if let Some(usage) = nearest.get(&id) {
+            shown["nearest_limit"] =
+                json!({ "name": usage.limit.name(), "used": usage.used, "value": usage.value });
+        }
+        Some(shown)
     });
     Ok(json!({ "tenants": tenants.collect::<Vec<_>>() }))
 }

@@ -27,10 +27,13 @@ const ASSETS: &[Asset] = &[
     asset!("icon.svg", SVG),
     asset!("style.css", CSS),
     asset!("views.css", CSS),
+    asset!("chart.css", CSS),
+    asset!("forms.css", CSS),
     asset!("queue.css", CSS),
     asset!("tenant.css", CSS),
     asset!("topic.css", CSS),
     asset!("access.js", SCRIPT),
+    asset!("activity.js", SCRIPT),
     asset!("address.js", SCRIPT),
     asset!("api.js", SCRIPT),
     asset!("attribute_fields.js", SCRIPT),
@@ -46,9 +49,12 @@ const ASSETS: &[Asset] = &[
     asset!("event_form.js", SCRIPT),
     asset!("event_parts.js", SCRIPT),
     asset!("figures.js", SCRIPT),
+    asset!("filter_fields.js", SCRIPT),
+    asset!("form.js", SCRIPT),
     asset!("format.js", SCRIPT),
     asset!("grid.js", SCRIPT),
     asset!("json_text.js", SCRIPT),
+    asset!("key_actions.js", SCRIPT),
     asset!("largest_groups.js", SCRIPT),
     asset!("list_search.js", SCRIPT),
     asset!("listing.js", SCRIPT),
@@ -66,12 +72,19 @@ const ASSETS: &[Asset] = &[
     asset!("queues.js", SCRIPT),
     asset!("redrive.js", SCRIPT),
     asset!("replay.js", SCRIPT),
+    asset!("resources.js", SCRIPT),
+    asset!("runbooks.js", SCRIPT),
     asset!("schedule.js", SCRIPT),
     asset!("schedules.js", SCRIPT),
+    asset!("setting_editor.js", SCRIPT),
+    asset!("setting_table.js", SCRIPT),
+    asset!("setting_types.js", SCRIPT),
     asset!("settings.js", SCRIPT),
+    asset!("sparkline.js", SCRIPT),
     asset!("subscription.js", SCRIPT),
     asset!("subscription_problem.js", SCRIPT),
     asset!("tenant.js", SCRIPT),
+    asset!("tenant_actions.js", SCRIPT),
     asset!("tenant_audit.js", SCRIPT),
     asset!("tenant_keys.js", SCRIPT),
     asset!("tenant_limits.js", SCRIPT),
@@ -79,6 +92,7 @@ const ASSETS: &[Asset] = &[
     asset!("tenants.js", SCRIPT),
     asset!("text_search.js", SCRIPT),
     asset!("topic.js", SCRIPT),
+    asset!("topic_actions.js", SCRIPT),
     asset!("topic_diagram.js", SCRIPT),
     asset!("topics.js", SCRIPT),
 ];
@@ -101,8 +115,26 @@ pub(super) fn answer(name: &str) -> Answer {
 #[cfg(test)]
 mod tests {
     use super::{ASSETS, SCRIPT};
+    use hikyaku_cluster::ConditionKind;
     use std::collections::BTreeSet;
     use std::fs;
+
+    #[test]
+    fn runbooks_cover_every_condition_and_match_the_wording_of_problems() {
+        let runbooks = include_str!("../../console/runbooks.js");
+        let lists = runbooks.split("signs: [").skip(1);
+        let lists = lists.map(|rest| rest.split_once(']').expect("the list ends").0);
+        let mut signs: BTreeSet<&str> = lists
+            .flat_map(|list| list.split('"').skip(1).step_by(2))
+            .collect();
+        for kind in ConditionKind::ALL {
+            assert!(signs.remove(kind.name()), "{kind:?} has no runbook");
+        }
+        let problems = include_str!("../status/problems.rs");
+        for phrase in signs {
+            assert!(problems.contains(phrase), "no problem contains {phrase:?}");
+        }
+    }
 
     #[test]
     fn every_file_of_the_page_is_in_the_program() {

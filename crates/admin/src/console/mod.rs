@@ -8,6 +8,7 @@
 //! | `GET /` | leads browsers to the page, and tells others where it is |
 //! | `GET /console/…` | the page and its files; no token is needed |
 //! | `GET /console/api/cluster`, `GET /console/api/tenants` | what `hikyaku cluster status` and `tenant list` show |
+//! | `GET /console/api/series/…`, `…/traffic`, `…/processes` | time series, and the latest samples of tenants and processes |
 //! | `POST /console/api/sqs/TENANT/ACTION` | runs an SQS action, or one for operators, as the root of a tenant |
 //!
 //! The API allows what the gRPC service allows, with the same tokens. Every request passes [`guards`] first: the port is
@@ -17,6 +18,7 @@ mod answer;
 mod api;
 mod assets;
 pub(crate) mod guards;
+mod monitoring;
 #[cfg(test)]
 mod tests;
 

@@ -9,6 +9,7 @@ mod export;
 mod input;
 mod openapi;
 mod output;
+mod round_trip;
 mod route;
 mod routes;
 #[cfg(test)]

@@ -84,6 +84,10 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
             content[MERGE_PATCH] = content[JSON].clone();
         }
         operation["requestBody"] = json!({ "required": true, "content": content });
+        if route.method != Method::POST {
+            operation["requestBody"]["description"] =
+                json!("The response of this path's `GET` is also accepted.");
+        }
         errors.extend(BODY_ERRORS);
     }
     let responses = &mut operation["responses"];

@@ -7,6 +7,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::export::{Export, json_lines};
 use super::input::{Json, Query};
+use super::round_trip::RoundTrip;
 use super::route::Route;
 
 /// The parameters of a list whose path has its only filter.
@@ -54,13 +55,17 @@ pub(super) fn all() -> Vec<Route> {
         Route::new(Method::GET, "/v1/tenants/{tenant}", "Read a tenant",
             |tenant, ()| v1::GetTenant { tenant }),
         Route::new(Method::PATCH, "/v1/tenants/{tenant}", "Change, suspend or resume a tenant",
-            |tenant, Json(changes)| v1::UpdateTenant { tenant, changes }),
+            |tenant, Json(changes)| v1::UpdateTenant { tenant, changes })
+            .with_round_trip(RoundTrip::TENANT, |[tenant, _]| v1::GetTenant { tenant }),
         Route::new(Method::DELETE, "/v1/tenants/{tenant}", "Delete a tenant with its keys, tokens and queues",
             |tenant, ()| v1::DeleteTenant { tenant }),
+        Route::new(Method::DELETE, "/v1/tenants/{tenant}/labels", "Erase the labels of a deleted tenant",
+            |tenant, ()| v1::EraseLabels { tenant }),
         Route::new(Method::GET, "/v1/tenants/{tenant}/limits", "Read a tenant's limits and its use of them",
             |tenant, ()| v1::GetLimits { tenant }),
         Route::new(Method::PATCH, "/v1/tenants/{tenant}/limits", "Change a tenant's own limits",
-            |tenant, Json(limits)| v1::UpdateLimits { tenant, limits }),
+            |tenant, Json(limits)| v1::UpdateLimits { tenant, limits })
+            .with_round_trip(RoundTrip::LIMITS, |[tenant, _]| v1::GetLimits { tenant }),
 
         Route::new(Method::GET, "/v1/tenants/{tenant}/keys", "List a tenant's access keys",
             |tenant, Query(Paging { limit, cursor })| v1::ListKeys { tenant: Some(tenant), limit, cursor })
@@ -72,7 +77,8 @@ pub(super) fn all() -> Vec<Route> {
         Route::new(Method::GET, "/v1/keys/{key}", "Read an access key",
             |key, ()| v1::GetKey { key }),
         Route::new(Method::PATCH, "/v1/keys/{key}", "Change, disable or enable an access key",
-            |key, Json(changes)| v1::UpdateKey { key, changes }),
+            |key, Json(changes)| v1::UpdateKey { key, changes })
+            .with_round_trip(RoundTrip::KEY, |[key, _]| v1::GetKey { key }),
         Route::new(Method::DELETE, "/v1/keys/{key}", "Delete an access key",
             |key, ()| v1::DeleteKey { key }),
 
@@ -83,7 +89,8 @@ pub(super) fn all() -> Vec<Route> {
         Route::new(Method::PUT, "/v1/issuers/{name}", "Create or replace an issuer",
             |name, Json(issuer)| v1::PutIssuer { name, issuer, replace: true }),
         Route::new(Method::PATCH, "/v1/issuers/{name}", "Change an issuer",
-            |name, Json(changes)| v1::UpdateIssuer { name, changes }),
+            |name, Json(changes)| v1::UpdateIssuer { name, changes })
+            .with_round_trip(RoundTrip::ISSUER, |[name, _]| v1::GetIssuer { name }),
         Route::new(Method::DELETE, "/v1/issuers/{name}", "Delete an issuer and end its sessions",
             |name, ()| v1::DeleteIssuer { name }),
 
@@ -97,7 +104,8 @@ pub(super) fn all() -> Vec<Route> {
         Route::nested(Method::PUT, "/v1/tenants/{tenant}/iam-roles/{name}", "Create or replace an IAM role",
             |[tenant, name], Json(role)| v1::PutIamRole { tenant, name, role, replace: true }),
         Route::nested(Method::PATCH, "/v1/tenants/{tenant}/iam-roles/{name}", "Change an IAM role",
-            |[tenant, name], Json(changes)| v1::UpdateIamRole { tenant, name, changes }),
+            |[tenant, name], Json(changes)| v1::UpdateIamRole { tenant, name, changes })
+            .with_round_trip(RoundTrip::IAM_ROLE, |[tenant, name]| v1::GetIamRole { tenant, name }),
         Route::nested(Method::DELETE, "/v1/tenants/{tenant}/iam-roles/{name}", "Delete an IAM role and end its sessions",
             |[tenant, name], ()| v1::DeleteIamRole { tenant, name }),
         Route::nested(Method::POST, "/v1/tenants/{tenant}/iam-roles/{name}/revoke", "End the sessions of an IAM role",
@@ -134,6 +142,10 @@ pub(super) fn all() -> Vec<Route> {
 
         Route::new(Method::GET, "/v1/queues", "List queues with their statistics",
             |_, Query::<v1::ListQueues>(list)| list),
+        Route::new(Method::GET, "/v1/topics", "List topics",
+            |_, Query::<v1::ListAllTopics>(list)| list),
+        Route::new(Method::GET, "/v1/schedules", "List schedules",
+            |_, Query::<v1::ListAllSchedules>(list)| list),
         USAGE_CSV.of(Route::new(Method::GET, "/v1/usage", "List usage records",
             |_, Query::<v1::ListUsage>(list)| list)),
         AUDIT_LINES.of(Route::new(Method::GET, "/v1/audit", "List audit records",

@@ -97,6 +97,7 @@ pub(super) fn rejected(name: &str, error: ChangeError) -> Status {
         ChangeError::NotFinalized
         | ChangeError::LimitNotFinalized(_)
         | ChangeError::TenantState(_)
+        | ChangeError::Labels(_)
         | ChangeError::DataKey(_) => Status::failed_precondition(message),
         ChangeError::Identity(error) => of_identity(name, error),
         ChangeError::Tenant(error) => of_tenant(error),

@@ -72,7 +72,7 @@ repeats! {
         let tenant = first.read_tenant(call, request.name).await?;
         Ok(v1::CreatedTenant { tenant, existed: true })
     };
-    UpdateTenant, DeleteTenant => |request, call, first| first.read_tenant(call, request.tenant).await;
+    UpdateTenant, DeleteTenant, EraseLabels => |request, call, first| first.read_tenant(call, request.tenant).await;
     UpdateLimits => |request, call, first| {
         let tenant = first.tenant(request.tenant);
         limits::get(call, v1::GetLimits { tenant }).await
@@ -106,5 +106,5 @@ repeats! {
     EnableEncryption, Reseal => |request, call, _first| request.handle(call).await;
     CheckIamRole, GetIamRole, GetIssuer, ListIamRoles, ListIssuers,
     GetCluster, GetEncryption, GetIdentity, GetKey, GetLimits, GetPlan, GetTenant, ListAudit, ListKeys, ListPlans,
-    ListQueues, ListTenants, ListTokens, ListUsage => |request, call, _first| request.handle(call).await;
+    ListAllSchedules, ListAllTopics, ListQueues, ListTenants, ListTokens, ListUsage => |request, call, _first| request.handle(call).await;
 }

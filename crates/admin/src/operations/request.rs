@@ -109,6 +109,12 @@ pub(crate) fn time_ms(field: &str, text: Option<&str>) -> Result<Option<u64>, St
     parsed.map_err(|reason| invalid(field, reason))
 }
 
+/// Reads the start or end of a range, which may also be a date.
+pub(crate) fn bound_ms(field: &str, text: Option<&str>) -> Result<Option<u64>, Status> {
+    let parsed = text.map(time::parse_time_or_date).transpose();
+    parsed.map_err(|reason| invalid(field, reason))
+}
+
 /// Reads an `expires_at`, which must be in the future.
 pub(crate) fn expiry(node: &Node, text: Option<&str>) -> Result<Option<u64>, Status> {
     match time_ms("expires_at", text)? {
@@ -146,6 +152,20 @@ pub(crate) fn page<T>(
 pub(crate) fn parse_cursor(cursor: &str) -> Result<(TenantId, &str), Status> {
     let (tenant, name) = cursor.split_once('-').ok_or_else(invalid_cursor)?;
     Ok((TenantId::parse(tenant).map_err(|_| invalid_cursor())?, name))
+}
+
+/// The tenants that such a list has yet to visit. The cursor's own comes with the rest of the cursor.
+pub(crate) fn tenants_from<'a>(
+    node: &Node,
+    only: Option<TenantId>,
+    cursor: Option<(TenantId, &'a str)>,
+) -> Vec<(TenantId, Option<&'a str>)> {
+    let tenants = only.map_or_else(|| node.catalogue().tenant_ids(), |tenant| [tenant].into());
+    let (first, rest) = cursor.unzip();
+    let remaining = tenants.into_iter().filter(|tenant| Some(*tenant) >= first);
+    remaining
+        .map(|tenant| (tenant, rest.filter(|_| Some(tenant) == first)))
+        .collect()
 }
 
 pub(crate) fn invalid_cursor() -> Status {

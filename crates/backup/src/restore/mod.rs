@@ -101,6 +101,12 @@ pub async fn restore(
         options.skips_unreadable,
     )
     .await?;
+    if target.format_level < Feature::PlanHistory.level().0 {
+        // A deleted tenant may come from a backup at a higher level than the restored one.
+        for record in &mut plan.tenants {
+            (record.plans, record.labels_erased_at_ms) = Default::default();
+        }
+    }
     plan.add_identities(&sides);
     if !plan.provenance.is_empty() && target.format_level < Feature::WebIdentity.level().0 {
         // They come from a backup at a higher level than the restored one.

@@ -1,4 +1,7 @@
-//! A cluster of local processes in a temporary directory, and its faults. None of them needs root.
+//! A cluster of local processes in a temporary directory.
+
+mod action;
+mod injection;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -10,10 +13,11 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::injector::{Injector, wait_for_recovery};
+use self::action::Action;
 use super::local_node::Server;
 use super::process::{self, Output};
-use super::status::{self, Cli, Leader};
+use super::status::{Cli, Leader};
+use super::volume::Volume;
 use crate::links::Links;
 use crate::load::REQUEST_TIMEOUT;
 use crate::plan::Fault;
@@ -22,17 +26,13 @@ use crate::ports::hold_port;
 /// How long a command of the CLI may take.
 const COMMAND_LIMIT: Duration = Duration::from_secs(30);
 
-/// A cluster remembers at most 4,096 nodes, including decommissioned ones.
-const WIPES_MAX: usize = 4_000;
-
-/// The latency of a slow link in each direction, in ms.
-const DELAY_MS: std::ops::RangeInclusive<u64> = 50..=400;
-
 /// The tenants and the ids of their access keys.
-const TENANTS: [(&str, &str); 2] = [
+pub(super) const TENANTS: [(&str, &str); 2] = [
     ("111111111111", "AKIDCHAOS1"),
     ("222222222222", "AKIDCHAOS2"),
 ];
+
+const SEALING_KEY: &str = "sealing-key";
 
 /// Few partitions, so that a wiped node is rebuilt within seconds; a small log; and frequent checkpoints, so that a short
 /// run also recovers from them.
@@ -59,13 +59,13 @@ pub struct LocalCluster {
     /// The current fault: the nodes that it hits, and the leader among them.
     victims: Vec<usize>,
     leader: Option<Leader>,
-    direction: Direction,
-    delay: Duration,
-    router_signal: Signal,
-    combination: Option<Combination>,
+    /// Its parts, each with its nodes.
+    actions: Vec<(Action, Vec<usize>)>,
     /// The ids of wiped nodes that are not being decommissioned yet.
     lost: Vec<String>,
     wipes: usize,
+    /// Holds the data of the nodes if the run has power cuts.
+    volume: Option<Volume>,
     directory: TempDir,
 }
 
@@ -75,9 +75,20 @@ pub struct Access {
     pub tenant: &'static str,
     pub program: PathBuf,
     pub directory: PathBuf,
+    pub sealing_key: PathBuf,
     pub admins: Vec<SocketAddr>,
     /// The only internal address that subscriptions may connect to.
     pub webhook_host: Ipv4Addr,
+}
+
+impl Access {
+    /// A command of the CLI, without the user's contexts and variables.
+    pub fn command(&self, arguments: &[&str], admins: &[SocketAddr]) -> Command {
+        let mut command = Command::new(&self.program);
+        command.env_clear().env("HOME", &self.directory);
+        command.args(arguments).args(["--admin", &list(admins)]);
+        command
+    }
 }
 
 struct Node {
@@ -87,35 +98,21 @@ struct Node {
     admin: SocketAddr,
 }
 
-/// Which traffic of its victims a partition drops.
-#[derive(Clone, Copy)]
-enum Direction {
-    Both,
-    Outgoing,
-    Incoming,
-}
-
-/// Two faults at once.
-#[derive(Clone, Copy)]
-struct Combination {
-    /// The fault of the victims.
-    failure: Fault,
-    handicap: Handicap,
-}
-
-/// A fault that hampers a failover, but leaves a quorum. The number is that of a surviving node.
-#[derive(Clone, Copy)]
-enum Handicap {
-    SlowLink(usize),
-    Starve(usize),
-    Router,
-}
-
 impl LocalCluster {
     /// Starts the processes, without waiting for them.
-    pub fn start(program: &Path, nodes: usize, listen: Option<SocketAddr>) -> anyhow::Result<Self> {
+    pub async fn start(
+        program: &Path,
+        nodes: usize,
+        listen: Option<SocketAddr>,
+        faults: &[Fault],
+    ) -> anyhow::Result<Self> {
         let directory = tempfile::Builder::new().prefix("hikyaku-chaos-").tempdir();
         let directory = directory.context("cannot create a temporary directory")?;
+        let (mut data, mut volume) = (directory.path().to_owned(), None);
+        if faults.contains(&Fault::PowerCut) {
+            data.push("volume");
+            volume = Some(Volume::create(&data, nodes).await?);
+        }
         let host = loopback_address();
         let endpoint = match listen {
             Some(address) => {
@@ -131,7 +128,7 @@ impl LocalCluster {
         };
         let secrets = listen.is_none().then(|| TENANTS.map(secret));
         let webhook_host = loopback_address();
-        let sealing_key = directory.path().join("sealing-key");
+        let sealing_key = directory.path().join(SEALING_KEY);
         let sealing_digits: String = (0..128).map(|_| fastrand::digit(16)).collect();
         std::fs::write(&sealing_key, sealing_digits)?;
         let free_port = || hold_port(host)?.local_addr();
@@ -173,9 +170,13 @@ impl LocalCluster {
                 &advertised.to_string(),
             ]);
             command.args(["--admin-listen", &admin.to_string()]);
-            let path = directory.path().join(format!("node-{number}"));
+            if faults.iter().any(|fault| fault.needs_fault_layer()) {
+                command.arg("--faults-from-stdin");
+            }
+            let data_dir = data.join(format!("node-{number}"));
+            let log = directory.path().join(format!("node-{number}.log"));
             members.push(Node {
-                server: Server::new(format!("node {number}"), command, path),
+                server: Server::new(format!("node {number}"), command, data_dir, log),
                 advertised: *advertised,
                 admin,
             });
@@ -189,6 +190,7 @@ impl LocalCluster {
                 "the router".to_owned(),
                 router,
                 directory.path().join("router"),
+                directory.path().join("router.log"),
             ),
             endpoint,
             webhook_host,
@@ -197,12 +199,10 @@ impl LocalCluster {
             tolerance: (nodes.min(replication) - 1) / 2,
             victims: Vec::new(),
             leader: None,
-            direction: Direction::Both,
-            delay: Duration::ZERO,
-            router_signal: Signal::KILL,
-            combination: None,
+            actions: Vec::new(),
             lost: Vec::new(),
             wipes: 0,
+            volume,
             directory,
         };
         cluster.start_nodes()?;
@@ -245,6 +245,7 @@ impl LocalCluster {
             tenant: self.secrets.as_ref().map_or("default", |_| TENANTS[1].0),
             program: self.program.clone(),
             directory: self.directory.path().to_owned(),
+            sealing_key: self.directory.path().join(SEALING_KEY),
             admins: self.nodes.iter().map(|node| node.admin).collect(),
             webhook_host: self.webhook_host,
         })
@@ -260,6 +261,10 @@ impl LocalCluster {
         for server in self.servers() {
             // The directory is deleted in any case.
             server.stop(Signal::KILL).await.ok();
+        }
+        if keep && let Some(volume) = self.volume.take() {
+            // The logs are useful without the data.
+            volume.keep().await.ok();
         }
         keep.then(|| self.directory.keep())
     }
@@ -280,107 +285,6 @@ impl LocalCluster {
         }
         Ok(())
     }
-
-    fn signal_victims(&self, signal: Signal) -> anyhow::Result<()> {
-        self.victims
-            .iter()
-            .try_for_each(|it| self.nodes[*it].server.signal(signal))
-    }
-
-    async fn kill_victims(&mut self) -> anyhow::Result<()> {
-        self.signal_victims(Signal::KILL)?;
-        for victim in &self.victims {
-            self.nodes[*victim].server.stop(Signal::KILL).await?;
-        }
-        Ok(())
-    }
-
-    async fn restart_in_turn(&mut self) -> anyhow::Result<()> {
-        for node in 0..self.nodes.len() {
-            wait_for_recovery(self).await?;
-            self.nodes[node].server.stop(Signal::TERM).await?;
-            self.start_nodes()?;
-        }
-        Ok(())
-    }
-
-    async fn choose_combination(&mut self, rng: &mut fastrand::Rng) -> anyhow::Result<String> {
-        let failures = [Fault::Kill, Fault::Pause, Fault::Partition];
-        // Both are drawn first, because the choice of victims uses a varying part of the generator.
-        let (failure, kind) = (failures[rng.usize(..failures.len())], rng.u8(..3));
-        let victims = Box::pin(self.choose(failure, rng)).await?;
-        let survivors: Vec<_> = (0..self.nodes.len())
-            .filter(|node| !self.victims.contains(node))
-            .collect();
-        let node = rng.choice(survivors).context("no node would survive")?;
-        let name = self.nodes[node].server.name.clone();
-        let (handicap, text) = match kind {
-            0 => (
-                Handicap::SlowLink(node),
-                format!("slow-link to {name} ({})", self.choose_delay(rng)),
-            ),
-            1 => (Handicap::Starve(node), format!("starve {name}")),
-            _ => (
-                Handicap::Router,
-                format!("restart the router ({})", self.choose_router_signal(rng)),
-            ),
-        };
-        self.combination = Some(Combination { failure, handicap });
-        Ok(format!("{} {victims}; {text}", failure.name()))
-    }
-
-    async fn inject_combination(&mut self) -> anyhow::Result<()> {
-        let combination = self.combination.context("no faults were chosen")?;
-        Box::pin(self.inject(combination.failure)).await?;
-        match combination.handicap {
-            Handicap::SlowLink(node) => self.links.delay(node, self.delay),
-            Handicap::Starve(node) => self.nodes[node].server.starve()?,
-            Handicap::Router => self.restart_router().await?,
-        }
-        Ok(())
-    }
-
-    fn choose_delay(&mut self, rng: &mut fastrand::Rng) -> String {
-        self.delay = Duration::from_millis(rng.u64(DELAY_MS));
-        format!("{} ms each way", self.delay.as_millis())
-    }
-
-    fn choose_router_signal(&mut self, rng: &mut fastrand::Rng) -> &'static str {
-        let (signal, name) = if rng.bool() {
-            (Signal::KILL, "SIGKILL")
-        } else {
-            (Signal::TERM, "SIGTERM")
-        };
-        self.router_signal = signal;
-        name
-    }
-
-    async fn restart_router(&mut self) -> anyhow::Result<()> {
-        self.router.stop(self.router_signal).await?;
-        self.router.start().map(drop)
-    }
-
-    /// Does at once what the cluster does by itself after minutes. It fails until the replacements have joined.
-    async fn decommission_lost(&mut self) -> anyhow::Result<()> {
-        while let Some(node) = self.lost.last() {
-            self.hikyaku(&["node", "decommission", node])
-                .await?
-                .success()?;
-            self.lost.pop();
-        }
-        Ok(())
-    }
-
-    fn partition(&self) {
-        for victim in &self.victims {
-            if !matches!(self.direction, Direction::Incoming) {
-                self.links.mute(*victim);
-            }
-            if !matches!(self.direction, Direction::Outgoing) {
-                self.links.deafen(*victim);
-            }
-        }
-    }
 }
 
 impl Cli for LocalCluster {
@@ -396,153 +300,6 @@ impl Cli for LocalCluster {
         command.env_clear().env("HOME", self.directory.path());
         command.args(arguments).args(["--admin", &list(&admins)]);
         process::run(&mut command, "", COMMAND_LIMIT).await
-    }
-}
-
-impl Injector for LocalCluster {
-    async fn obstacle(&mut self) -> anyhow::Result<Option<String>> {
-        self.check_processes()?;
-        if let Err(error) = self.decommission_lost().await {
-            return Ok(Some(format!("cannot decommission a wiped node: {error:#}")));
-        }
-        Ok(match status::health(self).await {
-            Err(error) => Some(format!("{error:#}")),
-            Ok(health) => health.problem().or_else(|| {
-                let is_complete =
-                    health.nodes == self.nodes.len() && health.may_fail >= self.tolerance;
-                (!is_complete).then(|| {
-                    format!(
-                        "{} nodes tolerate {} failures",
-                        health.nodes, health.may_fail
-                    )
-                })
-            }),
-        })
-    }
-
-    async fn choose(&mut self, fault: Fault, rng: &mut fastrand::Rng) -> anyhow::Result<String> {
-        let all = 0..self.nodes.len();
-        if matches!(fault, Fault::Restart | Fault::KillAll)
-            || (fault == Fault::Starve && rng.bool())
-        {
-            self.victims = all.filter(|_| fault != Fault::Restart).collect();
-            return Ok("all nodes".to_owned());
-        }
-        if fault == Fault::Combined {
-            return self.choose_combination(rng).await;
-        }
-        if fault == Fault::Router {
-            return Ok(format!("the router ({})", self.choose_router_signal(rng)));
-        }
-        let leader = status::choose_leader(self, self.nodes.len(), rng).await?;
-        let first = self
-            .nodes
-            .iter()
-            .position(|it| it.advertised.to_string() == leader.address);
-        let first = first
-            .with_context(|| format!("the leader has the unknown address {}", leader.address))?;
-        let mut text = format!(
-            "{}, the leader of partition {}",
-            self.nodes[first].server.name, leader.partition
-        );
-        (self.victims, self.leader) = (vec![first], Some(leader));
-        if self.tolerance > 1 && rng.bool() {
-            let second = (first + rng.usize(1..all.end)) % all.end;
-            self.victims.push(second);
-            text += &format!(", and {}", self.nodes[second].server.name);
-        }
-        if fault == Fault::Wipe {
-            self.wipes += self.victims.len();
-            anyhow::ensure!(
-                self.wipes <= WIPES_MAX,
-                "a cluster cannot replace more than {WIPES_MAX} nodes"
-            );
-            let is_victim = |address: &str| {
-                self.victims
-                    .iter()
-                    .any(|it| self.nodes[*it].advertised.to_string() == address)
-            };
-            let members = status::members(self).await?.into_iter();
-            self.lost = members
-                .filter(|it| is_victim(&it.address))
-                .map(|it| it.node)
-                .collect();
-        }
-        if matches!(fault, Fault::Partition | Fault::OneWay) {
-            let choices = if fault == Fault::OneWay { 2 } else { 4 };
-            let (direction, suffix) = match rng.u8(..choices) {
-                0 => (Direction::Outgoing, " (outgoing traffic only)"),
-                1 => (Direction::Incoming, " (incoming traffic only)"),
-                _ => (Direction::Both, ""),
-            };
-            self.direction = direction;
-            text += suffix;
-        }
-        if fault == Fault::SlowLink {
-            text += &format!(" ({})", self.choose_delay(rng));
-        }
-        Ok(text)
-    }
-
-    async fn inject(&mut self, fault: Fault) -> anyhow::Result<()> {
-        match fault {
-            Fault::Kill | Fault::KillAll => self.kill_victims().await?,
-            Fault::Wipe => {
-                self.kill_victims().await?;
-                self.victims
-                    .iter()
-                    .try_for_each(|it| self.nodes[*it].server.wipe())?;
-            }
-            Fault::Pause => self.signal_victims(Signal::STOP)?,
-            Fault::Partition | Fault::OneWay => self.partition(),
-            Fault::Restart => self.restart_in_turn().await?,
-            Fault::Router => self.restart_router().await?,
-            Fault::SlowLink => {
-                for victim in &self.victims {
-                    self.links.delay(*victim, self.delay);
-                }
-            }
-            Fault::Starve => {
-                for victim in &self.victims {
-                    self.nodes[*victim].server.starve()?;
-                }
-            }
-            Fault::Combined => self.inject_combination().await?,
-            Fault::Delete | Fault::Command | Fault::External | Fault::All | Fault::None => {
-                anyhow::bail!("a local cluster does not support it")
-            }
-        }
-        Ok(())
-    }
-
-    async fn took_effect(&mut self, fault: Fault) -> anyhow::Result<Option<bool>> {
-        let fault = match self.combination {
-            Some(Combination {
-                handicap: Handicap::SlowLink(_),
-                ..
-            }) if !self.links.has_delayed() => return Ok(Some(false)),
-            Some(combination) => combination.failure,
-            None => fault,
-        };
-        // Signals cannot miss. A proxy can, if it does not recognize a node's connections.
-        Ok(Some(match (fault, &self.leader) {
-            (Fault::Partition | Fault::OneWay, Some(leader)) => {
-                status::is_replaced(self, leader).await
-            }
-            (Fault::SlowLink, _) => self.links.has_delayed(),
-            _ => true,
-        }))
-    }
-
-    async fn undo(&mut self, _: Fault) -> anyhow::Result<()> {
-        self.links.heal();
-        for node in &mut self.nodes {
-            node.server.resume().await?;
-        }
-        self.victims.clear();
-        self.combination = None;
-        self.router.start()?;
-        self.start_nodes()
     }
 }
 
@@ -568,7 +325,7 @@ fn list(addresses: &[SocketAddr]) -> String {
 }
 
 /// The value of `auth.keys`.
-fn keys(secrets: &[String; 2]) -> String {
+pub(super) fn keys(secrets: &[String; 2]) -> String {
     let keys = TENANTS
         .iter()
         .zip(secrets)

@@ -1,13 +1,14 @@
 //! One server process of the local cluster.
 
-use std::ffi::OsString;
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -21,6 +22,9 @@ const STOP_LIMIT: Duration = Duration::from_secs(90);
 const STARVED_MS: std::ops::RangeInclusive<u64> = 50..=400;
 const TIME_SLICE: Duration = Duration::from_millis(10);
 
+/// What the server logs when a fault of its disk or clock first changes an operation.
+const EFFECT_MESSAGE: &str = "an injected fault took effect";
+
 /// A node or a router. Its process is killed when this is dropped.
 pub struct Server {
     /// `node 1`, `router`.
@@ -28,26 +32,29 @@ pub struct Server {
     command: Command,
     data_dir: PathBuf,
     log: PathBuf,
+    /// The length of the log when the current fault of the disk or the clock began.
+    fault_offset: Option<u64>,
     /// The task that starves the process.
     throttle: JoinSet<rustix::io::Result<()>>,
     child: Option<Child>,
 }
 
 impl Server {
-    /// A server whose files start with `path`. `command` has all flags but the data directory.
-    pub fn new(name: String, mut command: Command, path: PathBuf) -> Self {
-        let data_dir = [OsString::from("--data-dir"), path.clone().into()];
+    /// `command` has all flags but the data directory.
+    pub fn new(name: String, mut command: Command, data_dir: PathBuf, log: PathBuf) -> Self {
         // Ctrl-C reaches only the command, which still needs the cluster for its drain.
         command
-            .args(data_dir)
-            .stdin(Stdio::null())
+            .arg("--data-dir")
+            .arg(&data_dir)
+            .stdin(Stdio::piped())
             .process_group(0)
             .kill_on_drop(true);
         Self {
             name,
             command,
-            log: path.with_extension("log"),
-            data_dir: path,
+            log,
+            fault_offset: None,
+            data_dir,
             throttle: JoinSet::new(),
             child: None,
         }
@@ -109,8 +116,35 @@ impl Server {
         Ok(())
     }
 
-    /// Ends a pause or starvation.
+    /// Injects a fault of the disk or the clock until [`Self::resume`]. The server needs `--faults-from-stdin`.
+    pub async fn inject(&mut self, fault: &str) -> anyhow::Result<()> {
+        self.fault_offset = Some(fs::metadata(&self.log)?.len());
+        self.write_line(fault).await;
+        Ok(())
+    }
+
+    async fn write_line(&mut self, line: &str) {
+        if let Some(input) = self.child.as_mut().and_then(|child| child.stdin.as_mut()) {
+            // An error means that the process has exited, which `check` reports.
+            input.write_all(format!("{line}\n").as_bytes()).await.ok();
+        }
+    }
+
+    pub fn has_logged_effect(&self) -> bool {
+        let read_from = |offset| {
+            let mut log = File::open(&self.log)?;
+            log.seek(SeekFrom::Start(offset))?;
+            io::read_to_string(log)
+        };
+        self.fault_offset
+            .is_some_and(|offset| read_from(offset).is_ok_and(|log| log.contains(EFFECT_MESSAGE)))
+    }
+
+    /// Ends a pause, starvation, or a fault of the disk or the clock.
     pub async fn resume(&mut self) -> anyhow::Result<()> {
+        if self.fault_offset.take().is_some() {
+            self.write_line("none").await;
+        }
         self.throttle.shutdown().await;
         self.signal(Signal::CONT)
     }

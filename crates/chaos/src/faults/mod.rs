@@ -8,6 +8,8 @@ mod local_node;
 pub mod observe;
 pub mod process;
 pub mod schedule;
+pub mod spare;
 pub mod status;
+pub mod volume;
 
 pub use injector::{Injector, wait_until_ready};

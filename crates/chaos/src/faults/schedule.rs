@@ -102,7 +102,8 @@ async fn run_one(
         log.doubts
             .push(format!("cannot undo the fault {name}: {error:#}"));
     }
-    let effect = effect.unwrap_or(Ok(None));
+    // After an interruption only the clients are left to judge, and they cannot distinguish a power cut from a kill.
+    let effect = effect.unwrap_or(Ok((fault == Fault::PowerCut).then_some(false)));
     let effect = effect.with_context(|| format!("cannot inject the fault {name}"))?;
     if log.doubts.is_empty()
         && let Some(Err(error)) = session.unless_stopped(recover(session, injector)).await

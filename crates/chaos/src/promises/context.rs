@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use serde_json::{Value, json};
-use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
 use crate::client::{CallError, Connection, Incoming, Wanted};
@@ -55,12 +54,9 @@ impl Context<'_> {
     /// Runs a command for the tenant on a random node.
     pub async fn hikyaku(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let access = &self.access;
-        let admin = access.admins[fastrand::usize(..access.admins.len())].to_string();
-        let mut command = Command::new(&access.program);
-        command.env_clear().env("HOME", &access.directory);
-        command
-            .args(arguments)
-            .args(["--tenant", access.tenant, "--admin", &admin]);
+        let admin = access.admins[fastrand::usize(..access.admins.len())];
+        let mut command = access.command(arguments, &[admin]);
+        command.args(["--tenant", access.tenant]);
         process::run(&mut command, "", REQUEST_TIMEOUT)
             .await?
             .success()

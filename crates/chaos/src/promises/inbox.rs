@@ -16,9 +16,10 @@ use crate::session::OUTAGE_LIMIT;
 
 pub const INBOX: &str = "hikyaku-chaos-inbox";
 
-/// How long the drain waits for duplicates, and for missing messages while its receives succeed.
+/// How long the drain waits for duplicates, and for missing messages while its receives succeed and none of them arrives.
+/// Each failover can delay a webhook by a minute.
 const DRAIN_MIN: Duration = Duration::from_secs(5);
-const DRAIN_MAX: Duration = Duration::from_secs(120);
+const DRAIN_MAX: Duration = Duration::from_mins(3);
 
 /// How long the receives of the drain may keep failing.
 const FAILURE_LIMIT: Duration = Duration::from_secs(45);
@@ -54,8 +55,13 @@ impl Inbox {
 
     /// Consumes until the run is halted and the missing messages have had their time.
     pub async fn consume(&self, context: &Context<'_>, mut queue: Queue) -> anyhow::Result<()> {
-        let [mut running_at, mut failed_at, mut succeeded_at] = [Instant::now(); 3];
-        let mut has_noted_wait = false;
+        let [
+            mut running_at,
+            mut failed_at,
+            mut succeeded_at,
+            mut progress_at,
+        ] = [Instant::now(); 4];
+        let (mut has_noted_wait, mut missing) = (false, 0);
         loop {
             if let Ok(mut messages) = queue.receive(10).await {
                 messages.retain(|message| self.record(message, context.now()));
@@ -68,12 +74,11 @@ impl Inbox {
             if !*context.session.halt.borrow() {
                 running_at = Instant::now();
             }
-            let needed = if self.is_complete() {
-                DRAIN_MIN
-            } else {
-                DRAIN_MAX
-            };
-            if running_at.max(failed_at).elapsed() >= needed {
+            if std::mem::replace(&mut missing, self.missing()) > missing {
+                progress_at = Instant::now();
+            }
+            let needed = if missing == 0 { DRAIN_MIN } else { DRAIN_MAX };
+            if running_at.max(failed_at).max(progress_at).elapsed() >= needed {
                 return Ok(());
             }
             if !has_noted_wait && running_at.elapsed() > 2 * DRAIN_MIN {
@@ -84,7 +89,7 @@ impl Inbox {
             }
             let is_down = running_at.max(succeeded_at).elapsed() >= FAILURE_LIMIT;
             ensure!(
-                !is_down && running_at.elapsed() < OUTAGE_LIMIT,
+                !is_down && running_at.max(progress_at).elapsed() < OUTAGE_LIMIT,
                 "receives keep failing"
             );
         }
@@ -121,9 +126,12 @@ impl Inbox {
         true
     }
 
-    fn is_complete(&self) -> bool {
+    fn missing(&self) -> usize {
         let ledgers = [&self.delays, &self.ticks, &self.events, &self.webhooks];
-        ledgers.iter().all(|ledger| ledger.borrow().is_complete())
+        ledgers
+            .iter()
+            .map(|ledger| ledger.borrow().missing().count())
+            .sum()
     }
 
     pub fn finish(self, is_drained: bool) -> impl Iterator<Item = Tally> {

@@ -102,8 +102,10 @@ impl Ledger {
             .is_some_and(|entry| entry.has_arrived)
     }
 
-    pub fn is_complete(&self) -> bool {
-        !self.entries.values().any(Entry::is_missing)
+    /// The acknowledged messages that have not arrived.
+    pub fn missing(&self) -> impl Iterator<Item = u64> {
+        let entries = self.entries.iter();
+        entries.filter_map(|(number, entry)| entry.is_missing().then_some(*number))
     }
 
     /// Missing messages count as lost only after a drain.

@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
+use hikyaku_client::SqsConnector;
 use tokio::time::sleep;
 
+use super::backlog::Backlog;
+use super::backups::{Backups, create_backlogs};
 use super::context::{Context, PERIOD, Queue};
 use super::flow_control::Limit;
 use super::inbox::{self, Inbox};
 use super::webhooks::Webhook;
 use super::{events, priorities, schedules, timers};
 use crate::faults::local::Access;
-use crate::report::Tally;
+use crate::report::{FaultLog, Findings};
 use crate::session::Session;
 
 /// Covers the rounding and the drift of log time.
@@ -23,6 +26,7 @@ pub struct SideLoads {
     cap: Queue,
     rate: Queue,
     webhook: Webhook,
+    backlogs: Vec<Backlog>,
     access: Access,
     tolerance: Duration,
 }
@@ -31,6 +35,7 @@ impl SideLoads {
     pub async fn create(
         session: &Session<'_>,
         access: Access,
+        tenants: &[SqsConnector],
         outage_tolerance: Duration,
     ) -> anyhow::Result<Self> {
         // A check can span two outages.
@@ -41,11 +46,12 @@ impl SideLoads {
             tolerance,
         };
         let inbox = inbox::create(&context).await?;
-        let (priorities, cap, rate, webhook, ..) = tokio::try_join!(
+        let (priorities, cap, rate, webhook, backlogs, ..) = tokio::try_join!(
             priorities::create(&context),
             Limit::Cap.create(&context),
             Limit::Rate.create(&context),
             Webhook::create(&context),
+            create_backlogs(tenants),
             events::create(&context),
         )?;
         Ok(Self {
@@ -54,23 +60,24 @@ impl SideLoads {
             cap,
             rate,
             webhook,
+            backlogs,
             access: context.access,
             tolerance,
         })
     }
 
-    /// Runs until the run is halted. Returns the results, and why they are incomplete.
-    pub async fn run(self, session: &Session<'_>) -> (Vec<Tally>, Option<String>) {
+    /// Runs beside the `main` load and its faults, and adds to their findings.
+    pub async fn run(
+        self,
+        session: &Session<'_>,
+        main: impl Future<Output = anyhow::Result<(Findings, FaultLog)>>,
+    ) -> anyhow::Result<(Findings, FaultLog)> {
         let context = &Context {
             session,
             access: self.access,
             tolerance: self.tolerance,
         };
         let inbox = Inbox::new();
-        // The start of the main load has a short time limit, so nothing competes with it.
-        while context.session.meter.acknowledged() == 0 && !*context.session.halt.borrow() {
-            sleep(PERIOD).await;
-        }
         let producer = Queue {
             url: self.inbox.url.clone(),
             connection: context.connection(),
@@ -82,19 +89,32 @@ impl SideLoads {
                 never = self.webhook.receive(context, &inbox.webhooks) => match never {},
             }
         };
-        let (drained, priority, cap, rate, ..) = tokio::join!(
-            consume,
-            priorities::run(context, self.priorities),
-            Limit::Cap.run(context, self.cap),
-            Limit::Rate.run(context, self.rate),
-            timers::send(context, producer, &inbox.delays),
-            schedules::send(context, &inbox.ticks),
-            events::send(context, &inbox.events),
-            self.webhook.send(context, &inbox.webhooks),
-        );
-        let mut tallies = vec![priority, cap, rate];
-        tallies.extend(inbox.finish(drained.is_ok()));
+        let side = Box::pin(async {
+            // The start of the main load has a short time limit, so nothing competes with it.
+            while session.meter.acknowledged() == 0 && !*session.halt.borrow() {
+                sleep(PERIOD).await;
+            }
+            Ok(tokio::join!(
+                consume,
+                Backups::run(context, &self.backlogs),
+                priorities::run(context, self.priorities),
+                Limit::Cap.run(context, self.cap),
+                Limit::Rate.run(context, self.rate),
+                timers::send(context, producer, &inbox.delays),
+                schedules::send(context, &inbox.ticks),
+                events::send(context, &inbox.events),
+                self.webhook.send(context, &inbox.webhooks),
+            ))
+        });
+        let ((mut findings, log), (drained, backups, priority, cap, rate, ..)) =
+            tokio::try_join!(main, side)?;
+        let arrivals = inbox.finish(drained.is_ok());
+        for tally in [priority, cap, rate].into_iter().chain(arrivals) {
+            tally.add_to(&mut findings);
+        }
         let doubt = |cause| format!("the side loads were not checked for losses: {cause}");
-        (tallies, drained.err().map(doubt))
+        findings.doubts.extend(drained.err().map(doubt));
+        backups.finish(&log.records, &mut findings).await;
+        Ok((findings, log))
     }
 }

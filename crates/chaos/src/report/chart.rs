@@ -8,11 +8,11 @@ use super::timeline::Point;
 const WIDTH: f64 = 1_000.0;
 const LEFT: f64 = 56.0;
 const RIGHT: f64 = 984.0;
-const TOP: f64 = 20.0;
-const BOTTOM: f64 = 150.0;
-const HEIGHT: f64 = 172.0;
+const TOP: f64 = 30.0;
+const BOTTOM: f64 = 160.0;
+const HEIGHT: f64 = 182.0;
 
-/// With more faults than this, their names do not fit above the bands.
+/// With more faults than this, their names do not fit in two rows above the bands, and their gaps get a logarithmic scale.
 const LABELS_MAX: usize = 16;
 
 /// The distances between ticks of the time axis that are tried, in seconds.
@@ -53,8 +53,7 @@ pub fn charts(report: &Report) -> String {
     ];
     let throughput = chart.figure("Messages per second", &legend, &lines.concat());
 
-    let scale =
-        Scale::Logarithmic((highest(|it| it.send_p99_us) / 1e3).log10().ceil().max(1.0) as u32);
+    let scale = Scale::logarithmic(highest(|it| it.send_p99_us) / 1e3);
     let chart = Chart { report, scale };
     let ms = |us: u64| (us > 0).then_some(us as f64 / 1e3);
     let lines = [
@@ -73,10 +72,12 @@ pub fn charts(report: &Report) -> String {
         .map(|it| it.gap_ms)
         .chain(report.max_gap_ms)
         .max();
-    let chart = Chart {
-        report,
-        scale: Scale::linear(longest.unwrap_or(0) as f64),
+    let longest = longest.unwrap_or(0) as f64;
+    let scale = match report.faults.len() > LABELS_MAX {
+        true => Scale::logarithmic(longest),
+        false => Scale::linear(longest),
     };
+    let chart = Chart { report, scale };
     let legend = report.max_gap_ms.map(|_| ("failed", "limit"));
     throughput + &latency + &chart.figure("Failover gap, ms", legend.as_slice(), &chart.gaps())
 }
@@ -89,6 +90,10 @@ impl Scale {
             .into_iter()
             .find(|it| 4.0 * it * unit >= highest);
         Self::Linear(4.0 * unit * tick.unwrap_or(10.0))
+    }
+
+    fn logarithmic(highest: f64) -> Self {
+        Self::Logarithmic(highest.log10().ceil().max(1.0) as u32)
     }
 
     fn ticks(self) -> Vec<f64> {
@@ -157,7 +162,7 @@ impl Chart<'_> {
 
     fn bands(&self) -> String {
         let mut svg = String::new();
-        for record in &self.report.faults {
+        for (record, rise) in self.report.faults.iter().zip([5.0, 17.0].iter().cycle()) {
             let (x, name) = (self.x(record.began_ms), record.fault.name());
             let width = (self.x(record.ended_ms) - x).max(0.5);
             svg += &format!(
@@ -170,7 +175,7 @@ impl Chart<'_> {
                 svg += &format!(
                     "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\">{name}</text>",
                     x + width / 2.0,
-                    TOP - 6.0
+                    TOP - rise
                 );
             }
         }

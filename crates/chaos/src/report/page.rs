@@ -21,8 +21,8 @@ pub fn page(report: &Report) -> String {
         ),
         gaps(report),
         checks(report),
-        faults(report),
         errors(report),
+        faults(report),
     ];
     format!(
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\
@@ -73,11 +73,12 @@ fn header(report: &Report) -> String {
         Rules::Sqs => "Amazon SQS",
     };
     format!(
-        "<h1>Hikyaku chaos report</h1>\n<p class=\"hint\">Target: {}. Guarantees of {rules}. Seed {}. Topics: {}.</p>\n\
+        "<h1>Hikyaku chaos report</h1>\n<p class=\"hint\">Target: {}. Guarantees of {rules}. Seed {}. Topics: {}. Power loss: {}.</p>\n\
          <section class=\"verdict {}\"><strong>{label}</strong><div>{reasons}</div></section>\n<dl>{}</dl>\n",
         escape(&report.target),
         report.seed,
         escape(&report.topics()),
+        escape(&report.power_loss()),
         label.to_lowercase(),
         figures.concat()
     )
@@ -141,7 +142,11 @@ fn gaps(report: &Report) -> String {
 
 fn checks(report: &Report) -> String {
     let rows = report.checks.iter().map(|check| {
-        let class = if check.violations > 0 { "fail" } else { "" };
+        let class = match (check.violations, check.checked) {
+            (1.., _) => "fail",
+            (0, 0) => "inconclusive",
+            (0, _) => "",
+        };
         (
             class,
             [

@@ -48,6 +48,8 @@ pub struct Report {
     pub traffic: Traffic,
     /// Why the load had no topics; `None` if it had them.
     pub topics_skipped: Option<String>,
+    /// Why `--faults all` had no power cuts.
+    pub power_cut_skipped: Option<String>,
     /// The result for each rule.
     pub checks: Vec<Check>,
     /// The first violations of each rule.
@@ -104,6 +106,7 @@ impl Report {
             max_gap_ms: plan.max_gap.map(millis),
             traffic,
             topics_skipped: findings.topics_skipped,
+            power_cut_skipped: None,
             checks,
             violations: findings.violations,
             gaps,
@@ -122,6 +125,19 @@ impl Report {
                 "{} of the sent messages were published",
                 self.traffic.published
             ),
+        }
+    }
+
+    /// Whether unflushed writes were really dropped.
+    pub fn power_loss(&self) -> String {
+        let cuts = self.gaps.iter().find(|gaps| gaps.fault == Fault::PowerCut);
+        match (cuts, &self.power_cut_skipped) {
+            (Some(cuts), _) => format!(
+                "{} of {} power cuts dropped unflushed data",
+                cuts.effective, cuts.injected
+            ),
+            (None, Some(reason)) => format!("not tested: {reason}"),
+            (None, None) => "not tested".to_owned(),
         }
     }
 

@@ -4,6 +4,7 @@
 //! or CSV, names or JSON for scripts. The exit code is 1 for an error, and 3 if the answer reports a problem or unfinished work. All
 //! commands may be repeated, but for `send`, `publish` and `receive`, which then take another message.
 
+mod all_tenants;
 pub mod apply;
 pub mod audit;
 pub mod backup;

@@ -1,5 +1,6 @@
 //! `hikyaku schedule`: the schedules of a tenant, and their groups.
 
+use super::all_tenants::{self, SCHEDULE_HEADINGS, schedule_cells};
 use super::apply::event_state::visit_schedules;
 use super::block_on;
 use super::deliveries::{self, check_destinations, tick};
@@ -45,6 +46,10 @@ enum RemoteCommand {
         /// List only schedules whose names start with this prefix. `GROUP/PREFIX` searches one group.
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
+
+        /// List the schedules of all tenants.
+        #[arg(long)]
+        all_tenants: bool,
     },
     /// Create a schedule and show it. Also succeeds if the schedule already exists with the same attributes.
     Create {
@@ -120,6 +125,10 @@ impl Schedule {
         let (args, output) = (&self.args, &self.args.connection.output);
         match self.command {
             Command::Next(next) => next.print(output),
+            Command::Remote(RemoteCommand::List {
+                prefix,
+                all_tenants: true,
+            }) => block_on(all_tenants::schedules(args, &prefix)),
             Command::Remote(command) => block_on(async {
                 command
                     .run(output, &mut TenantQueues::open(args).await?)
@@ -132,7 +141,7 @@ impl Schedule {
 impl RemoteCommand {
     async fn run(self, output: &OutputArgs, tenant: &mut TenantQueues) -> anyhow::Result<()> {
         match self {
-            Self::List { prefix } => list(output, tenant, &prefix).await,
+            Self::List { prefix, .. } => list(output, tenant, &prefix).await,
             Self::Create {
                 schedule: name,
                 expression,
@@ -212,25 +221,9 @@ impl Next {
 async fn list(output: &OutputArgs, tenant: &mut TenantQueues, prefix: &str) -> anyhow::Result<()> {
     let mut schedules = Vec::new();
     visit_schedules(tenant, prefix, |schedule| schedules.push(schedule)).await?;
-    let mut table = Table::new(&[
-        "SCHEDULE",
-        "STATE",
-        "EXPRESSION",
-        "TIMEZONE",
-        "TARGET",
-        "LAST TICK",
-        "NEXT TICK",
-    ]);
+    let mut table = Table::new(&SCHEDULE_HEADINGS);
     for schedule in &schedules {
-        table.row([
-            schedule.name.clone(),
-            schedule.state.clone(),
-            schedule.expression.clone(),
-            schedule.timezone.clone(),
-            schedule.target.clone(),
-            tick(schedule.last_tick),
-            tick(schedule.next_tick),
-        ]);
+        table.row(schedule_cells(schedule));
     }
     output.print(&table, || json!(schedules))
 }

@@ -24,6 +24,10 @@ pub struct Server {
     #[arg(long, hide = true)]
     exit_with_parent: bool,
 
+    /// Inject the disk and clock faults that `hikyaku chaos` writes to standard input.
+    #[arg(long, hide = true, requires = "exit_with_parent")]
+    faults_from_stdin: bool,
+
     #[command(flatten)]
     flags: ConfigFlags,
 }
@@ -43,6 +47,9 @@ impl Server {
             return Ok(print(&loaded)?);
         }
         loaded.config.release = release();
+        if self.faults_from_stdin {
+            hikyaku_server::read_faults_from_stdin();
+        }
         Ok(serve(loaded, OnHangup::Reload)?)
     }
 }

@@ -25,6 +25,8 @@ macro_rules! lists {
 }
 
 lists! {
+    ListAllSchedules of Schedule,
+    ListAllTopics of Topic,
     ListAudit of AuditRecord,
     ListIamRoles of IamRole,
     ListIssuers of Issuer,

@@ -77,12 +77,16 @@ fn tenants_are_found_by_their_labels() {
 #[test]
 fn a_key_is_restricted_by_shortcuts_or_a_policy_file() {
     let (server, folder) = (multi_tenant(), tempfile::tempdir().unwrap());
-    let create = "key create acme --send out-* --consume in --idempotency-key once --expires";
+    let create =
+        "key create acme --send out-* --consume in --publish news --idempotency-key once --expires";
     let created = server.json(&format!("{create} 2999-01-01"));
     assert_eq!(server.json(&format!("{create} 2999-01-01")), created);
     server.fails(&format!("{create} 30d"), "must be a time or a date");
     let scope = || server.ok("key list -o csv --no-headers --columns scope,expires");
-    assert_eq!(scope(), "send:out-* consume:in,2999-01-01T00:00:00Z");
+    assert_eq!(
+        scope(),
+        "send:out-* consume:in publish:news,2999-01-01T00:00:00Z"
+    );
 
     let (key, file) = (
         created["access_key_id"].as_str().unwrap(),

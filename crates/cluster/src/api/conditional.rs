@@ -1,6 +1,8 @@
 //! Changes of tenants, keys, plans, tokens, issuers and roles, with or without conditions.
 
-use hikyaku_metadata::{Change, ChangeError, Conditional, Feature, IdentityError, Resource};
+use hikyaku_metadata::{
+    Change, ChangeError, Conditional, EraseLabelsError, Feature, IdentityError, Resource,
+};
 
 use crate::api::queues::ControlError;
 use crate::metadata::control_plane::ControlUnavailable;
@@ -27,6 +29,13 @@ impl Node {
             let too_early = ChangeError::Identity(IdentityError::NotFinalized);
             return self
                 .execute_with(Feature::WebIdentity, too_early, request)
+                .await;
+        }
+        let erases = |change: &Change| matches!(change, Change::EraseLabels(_));
+        if request.changes.iter().any(erases) {
+            let too_early = ChangeError::Labels(EraseLabelsError::NotFinalized);
+            return self
+                .execute_with(Feature::LabelErasure, too_early, request)
                 .await;
         }
         let conditions = &request.preconditions;
@@ -108,7 +117,7 @@ impl Node {
         match change {
             Change::ProvisionTenant(command) => return widen(self.provision_tenant(command).await),
             Change::SetPlan(command) => return widen(self.set_plan(command).await),
-            Change::UpdatePlan(_) | Change::Identity(_) => {
+            Change::UpdatePlan(_) | Change::Identity(_) | Change::EraseLabels(_) => {
                 return Err(ControlError::Refused(ChangeError::NotFinalized));
             }
             Change::UpdateTenant(command) => widen(self.update_tenant(command).await)?,

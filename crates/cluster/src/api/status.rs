@@ -24,8 +24,9 @@ use crate::state_machines::group_with_number;
 /// How long the metadata leader and each node may take to answer. Longer than an election.
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 
-/// How long replicas that are behind have to catch up before they count as lagging.
-const CATCH_UP: Duration = Duration::from_secs(1);
+/// How long replicas that are behind have to catch up before they count as lagging. Healthy ones need only the
+/// first pause.
+const CATCH_UP: [Duration; 2] = [Duration::from_millis(150), Duration::from_millis(850)];
 
 /// Nodes that are asked at once.
 pub(super) const ASKED_AT_ONCE: usize = 64;
@@ -100,13 +101,18 @@ impl Node {
     /// Asks the whole cluster; `None` when this node knows of none yet. Takes a few seconds at most, even if
     /// nodes do not answer.
     pub async fn cluster_status(&self) -> Option<ClusterStatus> {
-        let current = is_current(self.control()).await;
+        self.cluster_status_within(ANSWER_LIMIT).await
+    }
+
+    /// The same, where the metadata leader and each node have `limit` to respond.
+    pub async fn cluster_status_within(&self, limit: Duration) -> Option<ClusterStatus> {
+        let current = is_current(self.control(), limit).await;
         let (mut cluster, mut groups) = known(self.catalogue()).await?;
         // The metadata of a cluster of copied volumes have the id of the original cluster.
         cluster.cluster_id = self.cluster_id();
         let asked = cluster.nodes.iter().filter(|record| record.is_member());
         let asked: Vec<u64> = asked.map(|record| record.node).collect();
-        let answers = self.ask_all(asked).await;
+        let answers = self.ask_all(asked, limit).await;
         for (node, answer) in &answers {
             for group in &answer.old_copies {
                 if let Some(replicas) = groups.get_mut(group) {
@@ -117,10 +123,13 @@ impl Node {
         }
         let reached = reached(&answers);
         let mut lags = lags(&answers, &reached, &groups);
-        if !lags.is_empty() {
-            tokio::time::sleep(CATCH_UP).await;
+        for pause in CATCH_UP {
+            if lags.is_empty() {
+                break;
+            }
+            tokio::time::sleep(pause).await;
             // A node that does not answer now keeps its first lag.
-            for (node, answer) in self.ask_all(lags.keys().copied().collect()).await {
+            for (node, answer) in self.ask_all(lags.keys().copied().collect(), limit).await {
                 lags.insert(node, behind(node, &answer, &reached, &groups));
             }
             retain_voters(&mut lags, &self.catalogue().groups());
@@ -169,17 +178,17 @@ impl Node {
             .collect()
     }
 
-    async fn ask_all(&self, nodes: Vec<u64>) -> BTreeMap<u64, NodeAnswer> {
+    async fn ask_all(&self, nodes: Vec<u64>, limit: Duration) -> BTreeMap<u64, NodeAnswer> {
         futures_util::stream::iter(nodes)
-            .map(|node| async move { Some((node, self.ask(node).await?)) })
+            .map(|node| async move { Some((node, self.ask(node, limit).await?)) })
             .buffer_unordered(ASKED_AT_ONCE)
             .filter_map(std::future::ready)
             .collect()
             .await
     }
 
-    async fn ask(&self, node: u64) -> Option<NodeAnswer> {
-        let answer = self.dissemination().progress_of(node, ANSWER_LIMIT).await?;
+    async fn ask(&self, node: u64, limit: Duration) -> Option<NodeAnswer> {
+        let answer = self.dissemination().progress_of(node, limit).await?;
         let led = answer.led.iter();
         let applied = answer.applied.iter();
         let old_copies = answer.old_copies.iter();
@@ -254,8 +263,8 @@ fn retain_voters(
     });
 }
 
-async fn is_current(control: &ControlPlane) -> bool {
-    let barrier = tokio::time::timeout(ANSWER_LIMIT, control.barrier()).await;
+async fn is_current(control: &ControlPlane, limit: Duration) -> bool {
+    let barrier = tokio::time::timeout(limit, control.barrier()).await;
     matches!(barrier, Ok(Ok(())))
 }
 

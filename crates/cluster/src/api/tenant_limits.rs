@@ -58,7 +58,7 @@ impl Node {
 
     /// A tenant's recent load across the cluster; `None` if the metadata leader does not respond.
     pub async fn tenant_load(&self, tenant: TenantId) -> Option<TenantLoad> {
-        self.demand().load(tenant).await
+        self.demand().loads(&[tenant]).await?.pop()
     }
 
     /// The use of every limit that is set; empty unless this node leads the metadata. Visits all tenants: for metrics.
@@ -75,15 +75,23 @@ impl Node {
         } else {
             BTreeMap::new()
         };
+        self.limit_usage_of(Vec::from_iter(tenants), &stored).await
+    }
+
+    /// The use of every limit that these tenants have, given their stored bytes. What a leader does not report counts as 0.
+    pub async fn limit_usage_of(
+        &self,
+        tenants: Vec<TenantId>,
+        stored: &BTreeMap<TenantId, u64>,
+    ) -> Vec<LimitUsage> {
+        let catalogue = self.catalogue();
         let mut limited = tenants.clone();
         limited.retain(|tenant| catalogue.limits_of(*tenant).get(Limit::Schedules).is_some());
-        let schedules = self.schedule_counts(&Vec::from_iter(limited)).await;
-        let now = Instant::now();
-        let of_tenant = |tenant| {
-            let (limits, load) = (
-                catalogue.limits_of(tenant),
-                self.demand().ledger.load(tenant, now),
-            );
+        let schedules = self.schedule_counts(&limited).await;
+        let loads = self.demand().loads(&tenants).await.unwrap_or_default();
+        let of_tenant = |(index, tenant): (usize, TenantId)| {
+            let limits = catalogue.limits_of(tenant);
+            let load = loads.get(index).copied().unwrap_or_default();
             let stored_bytes = stored.get(&tenant).copied().unwrap_or(0);
             let sources = |kind| catalogue.source_count_of(kind, tenant) as f64;
             let used = [
@@ -109,6 +117,10 @@ impl Node {
                 })
             })
         };
-        tenants.into_iter().flat_map(of_tenant).collect()
+        tenants
+            .into_iter()
+            .enumerate()
+            .flat_map(of_tenant)
+            .collect()
     }
 }

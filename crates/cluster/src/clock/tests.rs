@@ -244,6 +244,19 @@ fn who_hears_followers_alone_has_heard_no_leader() {
 }
 
 #[test]
+fn clocks_that_were_wrong_in_different_terms_are_no_majority() {
+    let (hands, clock) = clock_at(50_000);
+    clock.heard_follower(2, follower(50_000 + HOUR_MS, 0));
+    clock.heard_follower(3, follower(50_000, 0));
+    clock.lead(0);
+    clock.follow();
+    hands.set_ahead(HOUR_MS);
+    clock.heard_follower(3, follower(50_000, 50_000));
+    clock.lead(50_000);
+    assert_eq!(clock.dated_time().day_ms, 50_000);
+}
+
+#[test]
 fn a_belief_never_runs_far_ahead_of_what_is_heard() {
     let (hands, clock) = clock_at(0);
     clock.heard_leader(undated(1_000));

@@ -2,8 +2,9 @@
 //!
 //! Routers cannot be queried, so the reports travel with Watch requests and responses, as conditions do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use hikyaku_proto::node as wire;
 use tokio::time::Instant;
@@ -18,6 +19,13 @@ const REPORTS_MAX: usize = 1_024;
 pub struct KeyReports(Mutex<BTreeMap<u64, (Instant, wire::KeyReport)>>);
 
 impl KeyReports {
+    /// The processes whose latest Watch request is more recent than `age`.
+    pub fn senders_within(&self, age: Duration) -> BTreeSet<u64> {
+        let reports = self.0.lock().expect("no panic under this lock");
+        let recent = reports.iter().filter(|(_, (at, _))| at.elapsed() < age);
+        recent.map(|(node, _)| *node).collect()
+    }
+
     /// Records the report in a Watch request. Returns all reports and `own` if the request is for the cluster status.
     pub fn exchange(
         &self,

@@ -1,6 +1,7 @@
 //! Commands for the metadata leader, and reads that see everything committed before. They work with or
 //! without a replica of the metadata here.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -268,7 +269,8 @@ impl ControlPlane {
             known_formats: FormatLevel::LATEST.0,
             budget_ms: millis(limit),
         };
-        match self.peers.control(leader, request, limit).await {
+        let response = pin!(self.peers.control(leader, request, limit));
+        match self.route.unless_replaced(leader, response).await? {
             Ok(response) => match response.result? {
                 wire::control_response::Result::Answer(answer) => {
                     let reply = Reply::decode(&answer.reply);
@@ -394,7 +396,8 @@ impl ControlPlane {
             let request = wire::BarrierRequest {
                 budget_ms: millis(ATTEMPT_LIMIT),
             };
-            let answer = peers.barrier(leader, request, ATTEMPT_LIMIT).await;
+            let answer = pin!(peers.barrier(leader, request, ATTEMPT_LIMIT));
+            let answer = route.unless_replaced(leader, answer).await?;
             match answer.ok()?.result? {
                 wire::barrier_response::Result::Index(index) => Some(index),
                 wire::barrier_response::Result::Retry(_) => None,
@@ -438,7 +441,8 @@ impl ControlPlane {
                 budget_ms: millis(limit),
             };
             if let Some(leader) = self.route.leader().node
-                && let Ok(answer) = self.peers.delivered(leader, request, limit).await
+                && let delivery = Box::pin(self.peers.delivered(leader, request, limit))
+                && let Some(Ok(answer)) = self.route.unless_replaced(leader, delivery).await
                 && answer.delivered
             {
                 return Ok(());
@@ -496,7 +500,8 @@ impl ControlPlane {
     async fn describe_there(&self, queue: QueueId) -> Option<Option<Descriptor>> {
         let leader = self.route.leader().node?;
         let request = wire::DescribeRequest { queue: queue.0 };
-        let answer = self.peers.describe(leader, request, ATTEMPT_LIMIT).await;
+        let answer = pin!(self.peers.describe(leader, request, ATTEMPT_LIMIT));
+        let answer = self.route.unless_replaced(leader, answer).await?;
         let wire::describe_response::Result::Described(described) = answer.ok()?.result? else {
             return None;
         };

@@ -49,6 +49,7 @@ use crate::ports::{Clock, Entropy};
 use crate::relay::shared::Relays;
 use crate::router::Router;
 use crate::router::stored_bytes::StoredBytes;
+use crate::time_series::service::TimeSeries;
 use crate::usage::history::History;
 use crate::usage::meter::Meter;
 use key_use::KeyUse;
@@ -80,6 +81,7 @@ pub struct Node {
     demand: Arc<DemandReports>,
     limit_rejections: LimitRejections,
     time_keeper: Option<Arc<TimeKeeper>>,
+    time_series: Arc<TimeSeries>,
     usage_history: tokio::sync::Mutex<History>,
     stop: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
@@ -175,6 +177,11 @@ impl Node {
     /// The cluster's usage, as far as this process has read it. The lock lets one reader at a time advance it.
     pub(crate) fn usage_history(&self) -> &tokio::sync::Mutex<History> {
         &self.usage_history
+    }
+
+    /// This process's part in the console's time series.
+    pub fn time_series(&self) -> &Arc<TimeSeries> {
+        &self.time_series
     }
 
     /// The audit records that are not stored yet.

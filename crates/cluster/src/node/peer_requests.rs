@@ -28,6 +28,7 @@ use crate::router::counts::counts_to_wire;
 use crate::router::largest_groups::groups_to_wire;
 use crate::router::peek::{look_from_wire, messages_to_wire};
 use crate::router::queue_numbers::{QueueSet, numbers_to_wire};
+use crate::time_series::service::TimeSeries;
 use crate::trace;
 
 /// The longest wait that another node may ask for: the 20 seconds of SQS, and time for the way.
@@ -53,6 +54,8 @@ pub struct PeerRequestHandler {
     pub demand: Arc<DemandReports>,
     /// Fetches the keys of issuers.
     pub issuers: Arc<Fetcher>,
+    /// Collects the samples of all processes.
+    pub time_series: Arc<TimeSeries>,
 }
 
 impl PeerRequestHandler {
@@ -333,6 +336,20 @@ impl NodeCalls for PeerRequestHandler {
 
     fn report_demand(&self, request: wire::DemandRequest) -> BoxFuture<'_, wire::DemandResponse> {
         Box::pin(std::future::ready(self.demand.respond(&request)))
+    }
+
+    fn report_samples(
+        &self,
+        request: wire::SamplesRequest,
+    ) -> BoxFuture<'_, wire::SamplesResponse> {
+        Box::pin(self.time_series.record(request))
+    }
+
+    fn time_series(
+        &self,
+        request: wire::TimeSeriesRequest,
+    ) -> BoxFuture<'_, wire::TimeSeriesResponse> {
+        Box::pin(self.time_series.read(request))
     }
 
     fn tenant_load(

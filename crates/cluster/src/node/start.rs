@@ -47,6 +47,7 @@ use crate::router::leader_table::GroupRoute;
 use crate::router::return_unread::return_unread;
 use crate::router::stored_bytes::StoredBytes;
 use crate::state_machines::{METADATA_GROUP, group_of};
+use crate::time_series::service::TimeSeries;
 
 impl Node {
     /// Starts a node. Without replicas it is a router.
@@ -133,7 +134,13 @@ impl Node {
             keeper.restore();
             tasks.spawn(until(stop.subscribe(), Arc::clone(keeper).run()));
         }
+        let time_series = TimeSeries::new(
+            Arc::clone(&view),
+            Arc::clone(&parts.clock),
+            settings.memory_bytes,
+        );
         let mut node = Self {
+            time_series: Arc::new(time_series),
             memory: MemoryBudget::new(settings.memory_bytes),
             settings_sync: Arc::new(SettingsSync::new(settings.cooldown_ms)),
             relays: Arc::new(Relays::new(settings.partitions)),
@@ -226,6 +233,7 @@ impl Node {
         raft.answer(Arc::new(PeerRequestHandler {
             issuers: Arc::clone(&self.issuers.fetcher),
             demand: Arc::clone(&self.demand),
+            time_series: Arc::clone(&self.time_series),
             view: Arc::clone(view),
             dissemination: Arc::clone(dissemination),
         }));

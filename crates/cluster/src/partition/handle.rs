@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::batch::{unstamp, unstamp_with_digest};
 use super::call::{Answered, Call, SubmitError};
 use super::holders::Holders;
-use super::message_rates::{LatestRates, MessageRates};
+use super::message_rates::{LatestRates, MessageCounts, MessageRates};
 use super::unconfirmed_deliveries::UnconfirmedDeliveries;
 use crate::clock::LogClock;
 use crate::consumer::Consumer;
@@ -271,6 +271,11 @@ impl PartitionHandle {
     /// The messages that this leader takes and deletes in a second. Queues without any are missing.
     pub fn message_rates(&self) -> BTreeMap<QueueId, MessageRates> {
         self.message_rates.get()
+    }
+
+    /// The messages that this leader has counted since the last call.
+    pub(crate) fn take_message_counts(&self) -> BTreeMap<QueueId, MessageCounts> {
+        self.message_rates.take_counts()
     }
 
     /// The log index that is applied here.

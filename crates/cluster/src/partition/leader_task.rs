@@ -408,6 +408,8 @@ impl LeaderTask {
         });
         self.report_applied_memory(state_bytes);
         for (call, outcome) in calls.into_iter().zip(applied.reply) {
+            self.message_rates
+                .count_dead_letters(call.command.queue, outcome.effects.dead_letters);
             self.answer(call, outcome.reply, now_ms);
             self.follow_up(outcome.effects);
         }

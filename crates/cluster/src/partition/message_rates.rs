@@ -37,6 +37,14 @@ impl MessageRates {
     }
 }
 
+/// Messages of a queue since the last sample of its time series.
+#[derive(Clone, Copy, Default)]
+pub struct MessageCounts {
+    pub sent: usize,
+    pub deleted: usize,
+    pub dead_lettered: usize,
+}
+
 /// The rates at the end of the last period. Queues without messages are missing.
 #[derive(Clone, Default)]
 pub struct LatestRates(Arc<Mutex<Latest>>);
@@ -46,12 +54,22 @@ struct Latest {
     queues: BTreeMap<QueueId, MessageRates>,
     /// For how long their sum has exceeded [`BUSY_PARTITION_SENDS`].
     busy_for: Duration,
+    unsampled: BTreeMap<QueueId, MessageCounts>,
 }
 
 impl LatestRates {
     /// The rates of all queues.
     pub fn get(&self) -> BTreeMap<QueueId, MessageRates> {
         self.lock().queues.clone()
+    }
+
+    /// Removes what was counted since the last call.
+    pub fn take_counts(&self) -> BTreeMap<QueueId, MessageCounts> {
+        std::mem::take(&mut self.lock().unsampled)
+    }
+
+    fn count(&self, queue: QueueId, add: impl FnOnce(&mut MessageCounts)) {
+        add(self.lock().unsampled.entry(queue).or_default());
     }
 
     /// Whether the partition as a whole has been busy for long.
@@ -63,11 +81,11 @@ impl LatestRates {
     fn set(&self, queues: BTreeMap<QueueId, MessageRates>, length: Duration) {
         let sent: f64 = queues.values().map(|it| it.sent).sum();
         let mut latest = self.lock();
-        let busy_for = match sent > BUSY_PARTITION_SENDS {
+        latest.busy_for = match sent > BUSY_PARTITION_SENDS {
             true => latest.busy_for + length,
             false => Duration::ZERO,
         };
-        *latest = Latest { queues, busy_for };
+        latest.queues = queues;
     }
 
     fn lock(&self) -> MutexGuard<'_, Latest> {
@@ -99,10 +117,20 @@ impl RateCounter {
 
     pub fn count_sent(&mut self, queue: QueueId, messages: usize) {
         self.queues.entry(queue).or_default()[0].sent += messages;
+        self.latest.count(queue, |counts| counts.sent += messages);
     }
 
     pub fn count_deleted(&mut self, queue: QueueId, messages: usize) {
         self.queues.entry(queue).or_default()[0].deleted += messages;
+        self.latest
+            .count(queue, |counts| counts.deleted += messages);
+    }
+
+    pub fn count_dead_letters(&self, queue: QueueId, messages: usize) {
+        if messages > 0 {
+            self.latest
+                .count(queue, |counts| counts.dead_lettered += messages);
+        }
     }
 
     /// Closes a period of this length.

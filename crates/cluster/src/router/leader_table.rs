@@ -63,6 +63,21 @@ impl<H: Clone> GroupRoute<H> {
         self.leader.subscribe()
     }
 
+    /// Awaits a request to `leader`, but only until another node is known to lead: the connection to a frozen or
+    /// unreachable leader stays open for seconds. The request may have had its effect then.
+    pub async fn unless_replaced<T>(
+        &self,
+        leader: u64,
+        request: impl Future<Output = T>,
+    ) -> Option<T> {
+        let mut changes = self.watch();
+        tokio::select! {
+            biased;
+            response = request => Some(response),
+            _ = changes.wait_for(|now| now.node.is_some_and(|node| node != leader)) => None,
+        }
+    }
+
     /// Log time as this node knows it; `None` when it has heard none since its start.
     pub fn now_ms(&self) -> Option<u64> {
         self.clock.now_ms()

@@ -22,6 +22,7 @@ pub use in_flight::MAX_AGE as IN_FLIGHT_MAX_AGE;
 pub use request::Request;
 pub use unread_receives::UnreadReceive;
 
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -352,14 +353,10 @@ impl Router {
             Some(leader) => {
                 guard.attempted();
                 let until = (wait_until, deadline);
-                let attempt = self.attempt_remote(leader, command, (request, memory), until, span);
-                // The connection to a leader that has died may stay open. So the attempt also ends when
-                // another node leads. It may have had its effect.
-                tokio::select! {
-                    biased;
-                    attempt = attempt => attempt,
-                    () = leader_is_another(route, leader) => Attempt::Again { no_effect: false },
-                }
+                let attempt =
+                    pin!(self.attempt_remote(leader, command, (request, memory), until, span));
+                let attempt = route.unless_replaced(leader, attempt).await;
+                attempt.unwrap_or(Attempt::Again { no_effect: false })
             }
         }
     }
@@ -453,16 +450,6 @@ fn result_for_caller(
             Err(CallError::Unavailable { no_effect })
         }
         result => result,
-    }
-}
-
-/// Waits until another node is known to lead.
-async fn leader_is_another(route: &PartitionRoute, leader: u64) {
-    let mut changes = route.watch();
-    let another = changes.wait_for(|now| now.node.is_some_and(|node| node != leader));
-    if another.await.is_err() {
-        // The route was dropped. The attempt itself will end.
-        std::future::pending::<()>().await;
     }
 }
 

@@ -17,7 +17,9 @@ impl Router {
         let deadline = Instant::now() + self.budget;
         let mut backoff = BACKOFF;
         loop {
-            if let Some(value) = attempt().await {
+            if let Some(leader) = route.leader().node
+                && let Some(Some(value)) = route.unless_replaced(leader, Box::pin(attempt())).await
+            {
                 return Ok(value);
             }
             let pause = backoff.next_pause();

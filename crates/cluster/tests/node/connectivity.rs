@@ -163,3 +163,30 @@ async fn a_brief_interruption_raises_no_condition() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_router_and_its_long_polls_leave_any_unreachable_node_within_a_second() {
+    for lost in 1..=3 {
+        let wires = Wires::default();
+        let processes = start(&wires).await;
+        let router = &processes[3];
+        let orders = queue(router, "orders", false).await;
+        let clients = async {
+            sleep(Duration::from_millis(500)).await;
+            for other in EVERYONE {
+                wires.block(lost, &address(other));
+                wires.block(other, &address(lost));
+            }
+            tokio::join!(
+                send(router, &orders, vec![message(7)]),
+                queue(router, "refunds", false)
+            );
+        };
+        let all = async { tokio::join!(router.received(&orders, waiting(20)), clients) };
+        let served = timeout(Duration::from_millis(1_500), all).await;
+        let (received, ()) = served.unwrap_or_else(|_| panic!("still waiting for node {lost}"));
+        assert_eq!(bodies(&received), [7]);
+        wires.unblock_all();
+        join_all(processes.iter().map(|process| process.stop())).await;
+    }
+}

@@ -57,6 +57,8 @@ async fn the_queues_of_a_new_cluster_share_one_partition_per_node() {
     let homes = homes(&nodes[1], "orders", 24).await;
     assert_eq!(homes.len(), 3);
     let leader = |home: &PartitionId| nodes[0].router().route(*home)?.leader().node;
+    let are_elected = || homes.iter().all(|home| leader(home).is_some());
+    until("the partitions have leaders", are_elected).await;
     let leaders: BTreeSet<u64> = homes.iter().filter_map(leader).collect();
     assert_eq!(leaders.len(), 3);
     for node in nodes {

@@ -141,6 +141,10 @@ impl Metrics {
             gauge hikyaku_state_bytes_max
                 "Memory limit for queue state (limits.memory_bytes); sends are throttled near it." =>
                 node.state_bytes_max();
+            gauge hikyaku_time_series_bytes "Memory used by the console's time series on this node." =>
+                node.time_series().bytes();
+            gauge hikyaku_time_series_bytes_max "Memory limit for the console's time series." =>
+                node.time_series().bytes_max();
             counter hikyaku_sends_refused_total[shortage]
                 "Sends rejected by this node as leader, by the exhausted resource: disk space or memory." => refused_sends;
             counter hikyaku_messages_expired_total[reason]

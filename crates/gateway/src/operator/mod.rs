@@ -23,6 +23,7 @@ mod replays;
 mod resume_subscription;
 mod schedules;
 mod selection;
+mod test_filter;
 mod tick_status;
 mod topics;
 
@@ -70,6 +71,7 @@ pub(crate) async fn run(
             .map(|()| NO_OUTPUT),
         QueueRequest::Unsubscribe(request) => of_topic(topics::unsubscribe(request, sns).await),
         QueueRequest::Publish(request) => of_topic(topics::publish(request, sns).await),
+        QueueRequest::TestFilter(request) => of_topic(test_filter::test(request, sns).await),
         QueueRequest::ListScheduleGroups(_) => encode(schedules::list_groups(operator).await),
         QueueRequest::ListSchedules(request) => encode(schedules::list(request, operator).await),
         QueueRequest::DescribeSchedule(request) => {

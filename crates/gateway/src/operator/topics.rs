@@ -1,8 +1,10 @@
 //! The admin operations on topics. They run the actions of SNS as the tenant's root, whatever a topic's policy says.
 
+use std::collections::BTreeMap;
+
 use hikyaku_admin_api::topics::{
-    CreateTopic, DeleteTopic, ListTopics, Publish, Published, ResourceArn, Subscribe, TopicPage,
-    TopicSummary, Unsubscribe, UpdateSubscription, UpdateTopic,
+    CreateTopic, DeleteTopic, ListTopics, Publish, Published, PublishedAttribute, ResourceArn,
+    Subscribe, TopicPage, TopicSummary, Unsubscribe, UpdateSubscription, UpdateTopic,
 };
 use hikyaku_queue::SubscriptionId;
 use hikyaku_sns::action::Action;
@@ -189,23 +191,26 @@ pub(super) async fn unsubscribe(request: Unsubscribe, mut call: Call<'_>) -> Res
     subscriptions::remove(&call).await
 }
 
+pub(super) fn wire_attributes(
+    given: &BTreeMap<String, PublishedAttribute>,
+) -> Vec<WireAttribute<'_>> {
+    let attributes = given.iter().map(|(name, value)| WireAttribute {
+        name,
+        data_type: Some(&value.data_type),
+        string_value: value.string_value.as_deref(),
+        binary_value: value.binary_value.as_deref(),
+    });
+    attributes.collect()
+}
+
 pub(super) async fn publish(request: Publish, mut call: Call<'_>) -> Result<Published, SnsError> {
     select_topic(&mut call, Action::Publish, &request.topic).await?;
-    let attributes = request
-        .message_attributes
-        .iter()
-        .map(|(name, value)| WireAttribute {
-            name,
-            data_type: Some(&value.data_type),
-            string_value: value.string_value.as_deref(),
-            binary_value: value.binary_value.as_deref(),
-        });
     let message = WireMessage {
         message: &request.message,
         subject: request.subject.as_deref(),
         message_group_id: request.message_group_id.as_deref(),
         message_deduplication_id: request.message_deduplication_id.as_deref(),
-        attributes: attributes.collect(),
+        attributes: wire_attributes(&request.message_attributes),
         ..WireMessage::default()
     };
     let published = publish::publish_one(&call.topic_arn(call.topic()?), &message, &call).await?;

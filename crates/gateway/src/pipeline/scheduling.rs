@@ -5,11 +5,8 @@ use hikyaku_cluster::{BodyHolder, Work};
 use hikyaku_delivery::cpu_bound;
 use hikyaku_metadata::TenantId;
 
-use super::Pipeline;
+use super::{Pipeline, THROTTLING_ERRORS};
 use crate::auth::authenticate::{Caller, CheckedHead};
-
-/// The names of the throttling error in all services.
-const THROTTLING_ERRORS: [&str; 3] = ["RequestThrottled", "Throttled", "ThrottlingException"];
 
 impl Pipeline<'_> {
     /// The share of memory for a body whose signature is not verified yet.

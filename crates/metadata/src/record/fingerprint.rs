@@ -23,6 +23,11 @@ pub trait Fingerprint {
     fn event_limits_fingerprint(&self) -> u64 {
         0
     }
+
+    /// The same for the plan history and the erasure of labels, which format level 15 added.
+    fn history_fingerprint(&self) -> u64 {
+        0
+    }
 }
 
 /// 64-bit FNV-1a.

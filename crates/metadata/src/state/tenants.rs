@@ -7,7 +7,7 @@ use crate::ensure::ensure;
 use crate::record::tenant::{DEFAULT_TENANT_NAME, TenantRecord, TenantState};
 use crate::record::tenant_id::TenantId;
 use crate::record::token::TokenRecord;
-use hikyaku_queue::QueueId;
+use hikyaku_queue::{Feature, QueueId};
 use std::collections::BTreeMap;
 
 impl ClusterState {
@@ -64,7 +64,23 @@ impl ClusterState {
         }
     }
 
+    /// Records the current plans. Earlier ones are unknown, and must not be taken for the same.
+    pub(crate) fn begin_plan_histories(&mut self) {
+        let with_plan = self
+            .tenants()
+            .filter(|record| !record.state.is_gone() && record.settings.plan.is_some());
+        for tenant in Vec::from_iter(with_plan.map(|record| record.tenant)) {
+            let record = self.records.tenants[&tenant].clone();
+            self.put_tenant(record);
+        }
+    }
+
     pub(crate) fn put_tenant(&mut self, mut record: TenantRecord) {
+        if self.formats.supports(Feature::PlanHistory) {
+            let is_billed = !record.state.is_gone();
+            let plan = record.settings.plan.as_deref().filter(|_| is_billed);
+            record.plans.record(plan, self.time_of_day());
+        }
         record.revision = self.next_revision();
         self.tenants
             .index(self.records.tenants.get(&record.tenant), &record);

@@ -156,6 +156,8 @@ fn a_tenant_is_downgraded_to_the_layout_that_a_router_reads() {
         settings: hikyaku_metadata::TenantSettings::default(),
         ring: hikyaku_metadata::KeyRing::default(),
         lineage: hikyaku_metadata::Lineage::default(),
+        plans: hikyaku_metadata::PlanHistory::default(),
+        labels_erased_at_ms: None,
         extensions: Extensions::default(),
     };
     let plain = record.encode();

@@ -1,15 +1,16 @@
-//! Format level 6: plans, limits, labels, restricted keys and tokens.
+//! Format levels 6 and 15: plans, limits, labels, restricted keys and tokens.
 
 use crate::fixtures::tenant;
 use crate::harness::{Cluster, SECOND, create};
 use crate::tenants::sealed;
 use hikyaku_metadata::{
-    Attributes, Changes, Command, CreateAccessKey, CreateQueueError, CreateQueueWithin,
-    CreateRestrictedKey, CreateTenant, CreateTenantError, CreateToken, DeleteToken, FormatLevel,
-    KEY_USE_PRECISION_MS, KeyRestrictions, LABELS_MAX, Limit, Metadata, ProvisionTenant,
-    RaiseFormats, Record, RecordChange, RecordKeyUse, Records, Reply, RestrictAccessKey, SetPlan,
-    SetPlanError, SetTenantState, SettingsPatch, TENANTS_MAX, TenantId, TenantRecord, TenantState,
-    TokenDigest, TokenError, TokenRole, TypedCommand, UNLIMITED, UpdateTenant, UpdateTenantError,
+    Attributes, Change, Changes, Command, Conditional, CreateAccessKey, CreateQueueError,
+    CreateQueueWithin, CreateRestrictedKey, CreateTenant, CreateTenantError, CreateToken,
+    DeleteToken, EraseLabels, EraseLabelsError, FormatLevel, KEY_USE_PRECISION_MS, KeyRestrictions,
+    LABELS_MAX, Limit, Metadata, ProvisionTenant, RaiseFormats, Record, RecordChange, RecordKeyUse,
+    Records, Reply, RestrictAccessKey, SetPlan, SetPlanError, SetTenantState, SettingsPatch,
+    TENANTS_MAX, TenantId, TenantRecord, TenantState, TokenDigest, TokenError, TokenRole,
+    TypedCommand, UNLIMITED, UpdateTenant, UpdateTenantError,
 };
 
 const FIVE: FormatLevel = FormatLevel(5);
@@ -345,4 +346,69 @@ fn deleted_tenants_do_not_count_towards_the_maximum() {
         replies[TENANTS_MAX - 1..],
         [created, full, deleted, created]
     );
+}
+
+fn raise_to_15(cluster: &mut Cluster) {
+    let (formats, known_by) = (FormatLevel(15), cluster.metadata.members().collect());
+    run(cluster, RaiseFormats { formats, known_by });
+}
+
+#[test]
+fn plans_are_recorded_from_level_15_and_hidden_from_older_routers() {
+    let (older, tenant) = (FormatLevel(14), tenant(2));
+    let mut cluster = at_level(older);
+    let plans = |records: &Records| -> Vec<String> {
+        let spans = records.tenants[&tenant].plans.during(0..u64::MAX);
+        spans.map(|(_, plan)| plan.to_owned()).collect()
+    };
+    let assign = |name| UpdateTenant {
+        tenant,
+        patch: on_plan(name),
+    };
+    for name in ["trial", "free", "pro"] {
+        run(&mut cluster, plan(name, &[])).unwrap();
+    }
+    run(&mut cluster, provision(on_plan("trial"))).unwrap();
+    run(&mut cluster, assign("free")).unwrap();
+    assert!(plans(&copy(&cluster, FormatLevel::LATEST)).is_empty());
+
+    raise_to_15(&mut cluster);
+    run(&mut cluster, assign("pro")).unwrap();
+    run(&mut cluster, delete_tenant(tenant)).unwrap();
+    assert_eq!(plans(&copy(&cluster, FormatLevel::LATEST)), ["free", "pro"]);
+
+    let router = copy(&cluster, older);
+    assert!(plans(&router).is_empty());
+    assert_eq!(router.digest(older), cluster.metadata.digest(older));
+    let upgraded = FormatLevel::LATEST;
+    assert_ne!(router.digest(upgraded), cluster.metadata.digest(upgraded));
+}
+
+#[test]
+fn labels_are_erased_only_after_deletion_and_from_level_15() {
+    let (mut cluster, tenant) = (at_level(FormatLevel(14)), tenant(2));
+    let patch = SettingsPatch {
+        labels: [("contact".to_owned(), Some("private".to_owned()))].into(),
+        ..SettingsPatch::default()
+    };
+    run(&mut cluster, provision(patch)).unwrap();
+    let erase = || Conditional {
+        changes: vec![Change::EraseLabels(EraseLabels { tenant })],
+        ..Conditional::default()
+    };
+    let is_stored =
+        |cluster: &Cluster| String::from_utf8_lossy(&cluster.metadata.encode()).contains("private");
+    assert_eq!(
+        run(&mut cluster, erase()),
+        Err(EraseLabelsError::NotFinalized.into())
+    );
+    raise_to_15(&mut cluster);
+    assert_eq!(
+        run(&mut cluster, erase()),
+        Err(EraseLabelsError::NotDeleted(tenant).into())
+    );
+    run(&mut cluster, delete_tenant(tenant)).unwrap();
+    assert!(is_stored(&cluster));
+    run(&mut cluster, erase()).unwrap();
+    assert!(!is_stored(&cluster));
 }

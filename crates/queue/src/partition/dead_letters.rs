@@ -135,6 +135,7 @@ impl Partition {
             let message = &transfer.message;
             match &transfer.arrival {
                 Arrival::DeadLetter(source) => {
+                    outcome.effects.dead_letters += 1;
                     slice.accept_dead_letter(level, name, now, message, source)
                 }
                 Arrival::Redriven => slice.accept_redriven(name, now, message),

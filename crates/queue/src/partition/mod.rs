@@ -358,7 +358,7 @@ impl Partition {
             None => Effects {
                 receivable: vec![queue],
                 deadline_changed: vec![queue],
-                expired: Vec::new(),
+                ..Effects::default()
             },
         };
         Outcome {
@@ -499,6 +499,6 @@ fn effects(queue: QueueId, slice: &Slice, deadline_before: Option<u64>, now: u64
     Effects {
         receivable: receivable.then_some(queue).into_iter().collect(),
         deadline_changed: deadline_changed.then_some(queue).into_iter().collect(),
-        expired: Vec::new(),
+        ..Effects::default()
     }
 }

@@ -124,6 +124,15 @@ impl Partition {
         self.slices.keys().copied()
     }
 
+    /// Each queue that has messages here, by id: how many, and the log time of its last command. Much cheaper than
+    /// [`Partition::counts`].
+    pub fn depths(&self) -> impl Iterator<Item = (QueueId, (u64, u64))> {
+        let slices = self.slices.iter();
+        slices
+            .map(|(queue, Hosted { slice, .. })| (*queue, (slice.len(), slice.used_at)))
+            .filter(|(_, (depth, _))| *depth > 0)
+    }
+
     /// The messages of a slice at `now`, which may be ahead of the last entry.
     pub fn counts(&self, queue: QueueId, now: u64) -> Option<Counts> {
         self.slice(queue).map(|slice| slice.counts(now))

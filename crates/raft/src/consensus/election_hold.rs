@@ -1,8 +1,11 @@
-//! Keeps a new election from interrupting one that is waiting for disks.
+//! Keeps a new election from interrupting one that is waiting for disks or slow links.
 //!
 //! A replica neither requests nor grants pre-votes while it flushes a vote, and for as long again afterwards, since the
 //! other voters' disks are probably as slow. The hold scales with the flush, so it costs a fast disk nothing.
+//!
+//! Two replicas whose pre-votes cross would both become candidates and split the vote. So the one with the higher id yields.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,7 +18,11 @@ const AFTER_FLUSH_MAX: Duration = Duration::from_secs(4);
 
 /// Until when one replica stays out of new elections. Clones share it.
 #[derive(Clone, Default)]
-pub struct ElectionHold(Arc<Mutex<Option<Instant>>>);
+pub struct ElectionHold {
+    until: Arc<Mutex<Option<Instant>>>,
+    /// How often the replica has yielded.
+    yields: Arc<AtomicU64>,
+}
 
 impl ElectionHold {
     /// Awaits the flush of a vote under the hold.
@@ -32,9 +39,24 @@ impl ElectionHold {
         self.lock().is_some_and(|until| Instant::now() < until)
     }
 
+    /// Abandons the pre-votes that the replica has requested so far.
+    pub fn yield_to_rival(&self) {
+        self.yields.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Requests a pre-vote. Returns `None` if they are suspended, or if the replica yields before the response.
+    pub async fn pre_vote<T>(&self, request: impl Future<Output = T>) -> Option<T> {
+        if self.is_active() {
+            return None;
+        }
+        let before = self.yields.load(Ordering::Relaxed);
+        let response = request.await;
+        (self.yields.load(Ordering::Relaxed) == before).then_some(response)
+    }
+
     fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
         // One value, replaced in one step.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

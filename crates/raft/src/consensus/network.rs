@@ -89,6 +89,11 @@ impl RaftNetworkFactory<TypeConfig> for Links {
 }
 
 impl Link {
+    /// The deadline of a request that needs no flush.
+    fn control_timeout(&self) -> Duration {
+        self.rpc_timeout + 4 * self.session.control.latency().estimate()
+    }
+
     /// One request over the control stream and its answer.
     async fn ask(
         &self,
@@ -123,7 +128,7 @@ impl Link {
         });
         // A vote is flushed before the response; a pre-vote is not.
         let limit = if pre_vote {
-            self.rpc_timeout
+            self.control_timeout()
         } else {
             FLUSH_TIMEOUT
         };
@@ -172,7 +177,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let answers = log_match::replicate(self.clone(), input);
         let answers: BoxStream<'s, Appended> = if self.for_heartbeats {
             // The next heartbeat waits for this one, and must arrive before the follower's election timeout.
-            Box::pin(answers.take_until(tokio::time::sleep(self.rpc_timeout)))
+            Box::pin(answers.take_until(tokio::time::sleep(self.control_timeout())))
         } else {
             Box::pin(answers)
         };
@@ -192,10 +197,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if self.election_hold.is_active() {
-            return Ok(VoteResponse::new(Vote::new(0, 0), None, false));
-        }
-        self.request_vote(request, true).await
+        let request = self.request_vote(request, true);
+        let response = self.election_hold.pre_vote(request).await;
+        response.unwrap_or_else(|| Ok(VoteResponse::new(Vote::new(0, 0), None, false)))
     }
 
     async fn full_snapshot(
@@ -236,7 +240,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
             last: request.last_log_id().map(codec::log_id_to_wire),
         });
         match self
-            .ask(RPCTypes::TransferLeader, self.rpc_timeout, content)
+            .ask(RPCTypes::TransferLeader, self.control_timeout(), content)
             .await?
         {
             Answer::Transfer(answer) => Ok(match answer.result {

@@ -1,75 +1,157 @@
-//! Lets a replica look at its election timer only while it hears from no leader.
+//! The election timers of a node's replicas.
 //!
-//! openraft looks at the timer about ten times in a second, each time with a message to the group's core. With 33
-//! groups on three nodes that is more than half of what an idle cluster costs. So the timer is off on leaders and on
-//! replicas that a leader has sent something lately, and on otherwise. Whether the time is up is then openraft's to
-//! say, from the last message that it was told of: most heartbeats do not get that far
-//! (`transport::heartbeat_answers`).
-//!
-//! In openraft 0.10.2 `tick(false)` no longer stops elections: an upgrade must suspend them with `elect(false)` here.
+//! openraft derives its timer and the leader's lease from one fixed setting, and a leader whose round trips exceed that
+//! lease accepts no writes. So openraft gets a long lease and no timer. The timers here grow with the observed latency, and
+//! run only for replicas that have missed a heartbeat, which keeps an idle node cheap.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use openraft::ServerState;
+use futures_util::FutureExt;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use openraft::async_runtime::WatchReceiver;
-use tokio::time::Instant;
+use openraft::raft::TransferLeaderRequest;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::config::FLUSH_TIMEOUT;
-use crate::consensus::Raft;
+use crate::config::RaftConfig;
+use crate::consensus::types::Vote;
+use crate::group::GroupCore;
+use crate::group::directory::Directory;
+use crate::tick::until_tick;
+use crate::transport::sessions::Sessions;
 
-/// When something came last from a leader that the replica accepted.
-#[derive(Default)]
-pub struct LeaderContact(Mutex<Contact>);
+/// The resolution of [`countdown`].
+const STEP: Duration = Duration::from_millis(50);
 
-#[derive(Default)]
-struct Contact {
-    last: Option<Instant>,
-    /// The term of the last pre-vote granted, and when.
-    pre_vote: Option<(u64, Instant)>,
+/// What starts the elections of one node.
+pub struct Elections {
+    pub directory: Directory,
+    pub sessions: Sessions,
+    pub settings: RaftConfig,
+    /// Set while this node must not campaign because of its clock.
+    pub clock_is_far_off: Arc<AtomicBool>,
+    /// The number of timeouts drawn so far.
+    pub draws: AtomicU64,
 }
 
-impl LeaderContact {
-    /// Notes that it accepted something that came then.
-    pub fn note(&self, came: Instant) {
-        let mut contact = self.lock();
-        contact.last = contact.last.max(Some(came));
+impl Elections {
+    /// Runs until it is aborted.
+    pub async fn run_timers(self: Arc<Self>) {
+        let mut running = BTreeSet::new();
+        let mut timers = FuturesUnordered::new();
+        let mut next_check = Instant::now();
+        loop {
+            tokio::select! {
+                Some(group) = timers.next() => { running.remove(&group); }
+                () = sleep_until(next_check) => {
+                    next_check = Instant::now() + until_tick(self.settings.heartbeat());
+                    let allowance_ms = self.allowance().as_millis() as u64;
+                    for core in self.directory.all() {
+                        core.allowance_ms.store(allowance_ms, Ordering::Relaxed);
+                        let group = core.id;
+                        let is_led = core.leader_contact.is_within(self.overdue_after()) || core.leads();
+                        if !is_led && running.insert(group) {
+                            timers.push(self.run_timer(core).map(move |_| group));
+                        }
+                    }
+                }
+            }
+        }
     }
 
-    /// Forgets the last contact, unless it came after `disconnected_at`. Returns whether none is left.
-    pub fn forget_unless_after(&self, disconnected_at: Instant) -> bool {
-        let mut contact = self.lock();
-        contact.last.take_if(|last| *last <= disconnected_at);
-        contact.last.is_none()
+    /// A heartbeat waits for the response to the previous one, so a leader's knowledge can be two round trips old.
+    fn allowance(&self) -> Duration {
+        2 * self.sessions.highest_latency()
     }
 
-    /// Records that the replica, lacking a leader, agreed to an election in `term`.
-    pub fn note_pre_vote(&self, term: u64) {
-        self.lock().pre_vote = Some((term, Instant::now()));
+    /// The silence after which a heartbeat counts as missed.
+    pub fn overdue_after(&self) -> Duration {
+        self.settings.heartbeat() * 5 / 4
     }
 
-    /// Whether the replica recently agreed to an election in `term`. That holds even if the old leader has resumed its
-    /// heartbeats while the candidate was flushing its vote.
-    pub fn has_pre_voted(&self, term: u64) -> bool {
-        let pre_vote = self.lock().pre_vote;
-        pre_vote.is_some_and(|(it, at)| it == term && at.elapsed() < FLUSH_TIMEOUT)
+    /// How much of the silence since `contact` a new countdown may deduct. Checks are a heartbeat apart, so any more means
+    /// that this process was stalled.
+    pub fn observed_silence(&self, contact: Instant) -> Duration {
+        let limit = self.overdue_after() + self.settings.heartbeat();
+        contact.elapsed().min(limit)
     }
 
-    /// Switches the election timer of the replica on or off. Called with every heartbeat, so an election begins a
-    /// heartbeat after the end of `silence_max` at the latest, unless openraft waits for longer.
-    pub fn set_election_timer(&self, raft: &Raft, silence_max: Duration) {
-        let leads = raft.server_metrics().borrow_watched().state == ServerState::Leader;
-        raft.runtime_config()
-            .tick(!leads && !self.is_within(silence_max));
+    /// Whether the replica may become the leader.
+    pub fn is_eligible(&self, core: &GroupCore) -> bool {
+        core.participation.campaigns() && !self.clock_is_far_off.load(Ordering::Relaxed)
     }
 
-    /// Whether something came from the leader within `silence`.
-    pub fn is_within(&self, silence: Duration) -> bool {
-        self.lock().last.is_some_and(|at| at.elapsed() < silence)
+    /// Requests pre-votes after each timeout, until the replica's vote or its contact with a leader changes.
+    async fn run_timer(&self, core: Arc<GroupCore>) -> Option<()> {
+        let (vote, contact) = (vote_of(&core), core.leader_contact.last());
+        let allowance = || {
+            let is_unchanged = Arc::ptr_eq(&self.directory.group(core.id)?, &core)
+                && (vote_of(&core), core.leader_contact.last()) == (vote, contact)
+                && !core.leads();
+            is_unchanged.then(|| self.allowance())
+        };
+        let shortest = Duration::from_millis(self.settings.election_min_ms);
+        let longest = Duration::from_millis(self.settings.election_max_ms);
+        if let Some(contact) = contact.filter(|_| vote.committed) {
+            let lease = longest.saturating_sub(self.observed_silence(contact));
+            countdown(|| Some(lease + allowance()?)).await?;
+        }
+        end_lease(&core, vote).await?;
+        loop {
+            let share = self.draw_share();
+            let timeout =
+                |extra: Duration| shortest + extra + (longest - shortest + extra).mul_f64(share);
+            countdown(|| allowance().map(timeout)).await?;
+            end_lease(&core, vote).await?;
+            while !self.is_eligible(&core) {
+                countdown(|| allowance().and(Some(STEP))).await?;
+                end_lease(&core, vote).await?;
+            }
+            if !core.election_hold.is_active() {
+                let pre_vote = true;
+                core.raft().trigger().elect(pre_vote).await.ok()?;
+            }
+        }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Contact> {
-        // Each field is valid by itself.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// A number between 0 and 1 that differs between nodes and calls, and repeats in a simulation.
+    fn draw_share(&self) -> f64 {
+        let node = self.sessions.peers().identity().node();
+        let draw = self.draws.fetch_add(1, Ordering::Relaxed);
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one((node, draw));
+        f64::from(hash as u32) / f64::from(u32::MAX)
     }
+}
+
+/// Waits for a timeout that may change meanwhile, or be cancelled with `None`. Time in which this process is stalled
+/// hardly counts, since it cannot read what its peers send then.
+pub async fn countdown(timeout: impl Fn() -> Option<Duration>) -> Option<()> {
+    let mut waited = Duration::ZERO;
+    loop {
+        let step = timeout()?.saturating_sub(waited).min(STEP);
+        if step.is_zero() {
+            return Some(());
+        }
+        sleep(step).await;
+        waited += step;
+    }
+}
+
+/// Lets a follower of `leader` request and grant votes. Returns `None` if its core has stopped.
+pub async fn end_lease(core: &GroupCore, leader: Vote) -> Option<()> {
+    if leader.committed {
+        // A transfer to any other replica only ends the lease.
+        let transfer = TransferLeaderRequest::new(leader, !core.replica, None);
+        let handled = core.raft().handle_transfer_leader(transfer).await;
+        handled.ok()?.ok()?;
+    }
+    Some(())
+}
+
+/// The current vote of a replica.
+pub fn vote_of(core: &GroupCore) -> Vote {
+    core.raft().server_metrics().borrow_watched().vote
 }

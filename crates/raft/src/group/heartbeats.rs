@@ -1,5 +1,5 @@
 //! Sends the heartbeats of all groups that this node leads at one moment, so that those for one peer travel
-//! in one message. With them it checks who still hears from a leader and the space on the nodes' disks, and once a
+//! in one message. With them it checks the space on the nodes' disks, and once a
 //! second the wall clocks.
 //!
 //! A node whose wall clock is far from the voters' median does not campaign: log time is steered by
@@ -54,17 +54,8 @@ pub async fn run(
         if Instant::now() >= look_at {
             look_at = Instant::now() + CLOCKS_INTERVAL;
             sessions.keep_open();
-            let before = clock.far_off;
             clock.revise(sessions.clocks().skew_ms());
             clock_is_far_off.store(clock.far_off, Ordering::Relaxed);
-            for core in directory.all() {
-                let raft = core.raft();
-                // Groups campaign by default, so one that was opened since has to be stopped too.
-                if before || clock.far_off {
-                    let campaigns = !clock.far_off && core.participation.campaigns();
-                    raft.runtime_config().elect(campaigns);
-                }
-            }
             if Instant::now() >= last_resort_at {
                 last_resort_at = Instant::now() + LAST_RESORT;
                 if clock.far_off {
@@ -78,12 +69,9 @@ pub async fn run(
 
 fn beat(directory: &Directory) {
     for core in directory.all() {
-        let raft = core.raft();
-        core.leader_contact
-            .set_election_timer(&raft, core.silence_max);
         if core.leads() && core.has_others() {
             // A core whose queue is full is skipped: it is busy, and the others must not wait for it.
-            drop(raft.trigger().heartbeat().now_or_never());
+            drop(core.raft().trigger().heartbeat().now_or_never());
         }
     }
 }

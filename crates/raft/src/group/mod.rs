@@ -6,6 +6,7 @@ pub mod fast_failover;
 pub mod fetch;
 pub mod first_entry;
 pub mod heartbeats;
+pub mod leader_contact;
 pub mod maintenance;
 pub mod only_voter;
 pub mod open;
@@ -14,6 +15,7 @@ pub mod repair;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, RwLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -34,9 +36,9 @@ use crate::consensus::Raft;
 use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::state_machine::{AnyMachine, AppliedPoint, HostedMachine};
 use crate::consensus::types::{AnyReply, EntryData, Placement, TypeConfig};
-use crate::group::election_timer::LeaderContact;
 use crate::group::fetch::BodyFetcher;
 use crate::group::first_entry::FirstEntry;
+use crate::group::leader_contact::LeaderContact;
 use crate::group::only_voter::AloneOrder;
 use crate::machine::{GroupClock, Machine};
 use crate::members::space::GroupSpace;
@@ -156,6 +158,10 @@ pub struct GroupCore {
     pub work: Work,
     /// A follower that was not heard for longer is not thought to be alive.
     pub silence_max: Duration,
+    /// How much older the last response of a working member can be at the observed latency, in ms.
+    pub allowance_ms: AtomicU64,
+    /// The last term in which this replica began to transfer its leadership.
+    pub transfer_term: AtomicU64,
     pub clock: Arc<dyn GroupClock>,
     pub machine: Arc<dyn AnyMachine>,
     pub leadership: watch::Sender<Leadership>,
@@ -214,9 +220,8 @@ impl GroupCore {
     }
 }
 
-/// Lets a replica campaign when it hears from no leader; at once when it is the only voter.
+/// Elects a replica that is the only voter. Any other waits for its election timer.
 pub async fn begin_to_campaign(raft: &Raft, replica: u64) -> Result<(), Fatal<TypeConfig>> {
-    raft.runtime_config().elect(true);
     if raft.voter_ids().eq([replica]) {
         raft.trigger().elect(false).await?;
     }

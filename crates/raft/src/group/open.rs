@@ -24,9 +24,9 @@ use crate::consensus::log_store::LogStore;
 use crate::consensus::network::Links;
 use crate::consensus::state_machine::{AnyMachine, AppliedPoint, HostedMachine, StateMachine};
 use crate::group::directory::Directory;
-use crate::group::election_timer::LeaderContact;
 use crate::group::fetch::BodyFetcher;
 use crate::group::first_entry::FirstEntry;
+use crate::group::leader_contact::LeaderContact;
 use crate::group::only_voter::AloneOrder;
 use crate::group::{GroupCore, Leadership, begin_to_campaign};
 use crate::machine::{GroupClock, Machine};
@@ -301,6 +301,8 @@ impl Opener {
             log: parts.log.clone(),
             work: self.work,
             silence_max: self.settings.silence_max(),
+            allowance_ms: 0.into(),
+            transfer_term: 0.into(),
             clock: Arc::clone(&parts.spec.clock),
             machine: Arc::clone(&parts.machine),
             leadership: watch::Sender::default(),

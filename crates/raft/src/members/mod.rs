@@ -21,6 +21,7 @@ pub mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::ChangeMembers;
@@ -108,6 +109,8 @@ impl<M: Machine> Group<M> {
         if !view.is_fit(replica) {
             return Err(TransferError::Unfit(replica));
         }
+        let term = self.leadership().term;
+        self.core().transfer_term.store(term, Ordering::Relaxed);
         let transfer = self.core().raft().trigger().transfer_leader(replica).await;
         transfer.map_err(|_| TransferError::NotLeader)
     }

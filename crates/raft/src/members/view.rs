@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
@@ -66,7 +67,7 @@ impl GroupCore {
         let raft = self.raft();
         let metrics = raft.metrics();
         let seen = metrics.borrow_watched();
-        View::of(&seen, self.silence_max)
+        View::of(&seen, self.with_allowance(self.silence_max))
     }
 
     /// Whether this replica leads, and has heard from a majority lately to which `replica` does not belong.
@@ -83,6 +84,7 @@ impl GroupCore {
 
     /// Whether this replica leads, and has heard from no majority for as long as `silence`.
     pub fn is_cut_off(&self, silence: Duration) -> bool {
+        let silence = self.with_allowance(silence);
         let raft = self.raft();
         let metrics = raft.metrics();
         let seen = metrics.borrow_watched();
@@ -94,6 +96,16 @@ impl GroupCore {
             .iter();
         seen.state == ServerState::Leader
             && sets.any(|set| 2 * set.iter().filter(heard).count() <= set.len())
+    }
+
+    /// Whether this replica still leads in `term`, long after it stopped its heartbeats for a transfer.
+    pub fn has_failed_transfer(&self, term: u64) -> bool {
+        self.transfer_term.load(Ordering::Relaxed) == term && self.is_cut_off(2 * self.silence_max)
+    }
+
+    /// Extends a timeout for the observed latency.
+    pub fn with_allowance(&self, silence: Duration) -> Duration {
+        silence + Duration::from_millis(self.allowance_ms.load(Ordering::Relaxed))
     }
 }
 

@@ -475,7 +475,6 @@ impl Checker {
 /// Takes a replica out of its group.
 async fn suspend(core: &GroupCore, status: CopyStatus) {
     core.participation.set(status);
-    core.raft().runtime_config().elect(false);
     if core.leads() {
         // The core is reopened as a follower, also if it has died already.
         core.raft().shutdown().await.ok();

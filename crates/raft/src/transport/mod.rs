@@ -21,6 +21,7 @@ pub mod grpc_stream;
 pub mod heartbeat_answers;
 pub mod identity;
 pub mod inbound_streams;
+pub mod latency;
 pub mod memory_pressure;
 pub mod net;
 pub mod node_search;

@@ -111,6 +111,12 @@ node_requests! {
     /// Returns a tenant's rates and connections across the cluster; this node should lead the metadata.
     tenant_load(TenantLoadRequest) -> TenantLoadResponse;
 
+    /// Adds a process's samples to the time series on this node.
+    report_samples(SamplesRequest) -> SamplesResponse;
+
+    /// Reads the time series on this node.
+    time_series(TimeSeriesRequest) -> TimeSeriesResponse;
+
     /// Confirms what of the metadata is committed; this node should lead it.
     barrier(BarrierRequest) -> BarrierResponse;
 

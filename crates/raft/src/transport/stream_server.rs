@@ -34,6 +34,7 @@ use crate::consensus::append_check::{self, CommitAheadOfVote};
 use crate::consensus::codec::{self, CodecError};
 use crate::group::GroupCore;
 use crate::group::directory::{Directory, NoSuchReplica};
+use crate::group::election_timer::{end_lease, vote_of};
 use crate::machine::DatedTime;
 use crate::old_copy::divergence::{self, Conflict};
 use crate::old_copy::remembered::RememberedReplicas;
@@ -338,11 +339,13 @@ async fn put_append(
     };
     append_check::check(&append)?;
     let raft = core.raft();
+    let is_heartbeat = append.entries.is_empty();
+    let commit = append.leader_commit.map(|id| id.index());
     let answer = heartbeat_answers::append(&raft, &core.log, &core.confirmed, append).await;
     use wire::append_response::Result as Verdict;
     let result = match answer.map_err(stopped)? {
         AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
-            core.leader_contact.note(came);
+            core.leader_contact.note(came, is_heartbeat, commit);
             // A leader that was deposed meanwhile knows no log time.
             if leader_time.time_ms > 0 {
                 core.clock.heard_leader(leader_time);
@@ -369,7 +372,9 @@ async fn put_vote(
     // Safe, because no read relies on the lease.
     let overrides_lease = request.leadership_transfer
         || (!request.pre_vote && core.leader_contact.has_pre_voted(candidate.term));
-    if !overrides_lease && core.leader_contact.is_within(core.silence_max) {
+    // openraft's lease is no substitute: once ended, it is not renewed in that term.
+    let silence_max = core.with_allowance(core.silence_max);
+    if !overrides_lease && core.leader_contact.is_within(silence_max) {
         return Ok(refuse_vote(core));
     }
     if request.pre_vote && core.election_hold.is_active() {
@@ -387,15 +392,27 @@ async fn put_vote(
     {
         return Err(Refusal::TooShort);
     }
+    if core.leader_contact.is_suspected() {
+        end_lease(core, vote_of(core)).await;
+    }
     let raft = core.raft();
-    let answer = if request.pre_vote {
+    let candidate_last = vote.last_log_id;
+    let mut answer = if request.pre_vote {
         raft.pre_vote(vote).await
     } else {
         raft.vote(vote).await
     }
     .map_err(stopped)?;
+    let term = answer.vote.leader_id.term;
+    if request.pre_vote && core.has_failed_transfer(term) {
+        // It serves nothing any more, but openraft would reject every candidate until its lease expires.
+        answer.vote_granted = candidate.term > term && candidate_last >= answer.last_log_id;
+    }
     if request.pre_vote && answer.vote_granted {
         core.leader_contact.note_pre_vote(candidate.term);
+        if candidate.replica < core.replica {
+            core.election_hold.yield_to_rival();
+        }
     }
     Ok(wire::VoteResponse {
         vote: Some(codec::vote_to_wire(&answer.vote)),
@@ -421,6 +438,7 @@ async fn put_transfer(
     core: &GroupCore,
     request: wire::TransferRequest,
 ) -> Result<wire::TransferResponse, Refusal> {
+    let came = Instant::now();
     let transfer = TransferLeaderRequest::new(
         codec::vote_from_wire(required(request.from_leader, "the leader's vote")?),
         request.to_replica,
@@ -429,7 +447,11 @@ async fn put_transfer(
     use wire::transfer_response::Result as Verdict;
     let answer = core.raft().handle_transfer_leader(transfer).await;
     let result = match answer.map_err(stopped)? {
-        Ok(()) => Verdict::Accepted(wire::Accepted {}),
+        Ok(()) => {
+            // If the transfer fails, the election timer need not wait for the lease.
+            core.leader_contact.forget_unless_after(came);
+            Verdict::Accepted(wire::Accepted {})
+        }
         Err(refusal) => Verdict::Refused(refusal.to_string()),
     };
     Ok(wire::TransferResponse {

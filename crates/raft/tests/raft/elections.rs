@@ -109,11 +109,93 @@ async fn a_leader_is_elected_while_flushes_take_two_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn failover_on_fast_disks_takes_a_few_election_timeouts() {
+async fn an_unreachable_leader_is_replaced_in_one_term_within_a_second() {
+    for nodes in [3, 5] {
+        for phase_ms in [0, 70, 140] {
+            let cluster = Cluster::start(nodes).await;
+            sleep(Duration::from_millis(phase_ms)).await;
+            let expected: Vec<u64> = cluster.terms().iter().map(|term| term + 1).collect();
+            cluster.cut(1, 2..=nodes);
+            let elapsed = cluster.failover().await;
+            assert!(elapsed.as_millis() < 800, "{nodes} nodes: {elapsed:?}");
+            assert_eq!(cluster.terms(), expected);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_receives_nothing_is_replaced_although_its_entries_arrive() {
     let cluster = Cluster::start(3).await;
-    cluster.cut(1, [2, 3]);
+    for follower in [2, 3] {
+        cluster.setup.wires.one_way(follower, 1, LinkState::Drops);
+    }
+    let propose = async {
+        for group in cluster.members[0].groups.iter().cycle().take(200) {
+            let head = 2_u64.to_be_bytes().to_vec();
+            drop(group.submit(head.into(), Vec::new()).await);
+            sleep(Duration::from_millis(7)).await;
+        }
+    };
+    let (elapsed, ()) = tokio::join!(cluster.failover(), propose);
+    assert!(elapsed.as_millis() < 1_200, "{elapsed:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn survivors_with_a_slow_link_elect_a_leader_in_one_term() {
+    for delay in [140, 360].map(Duration::from_millis) {
+        let cluster = Cluster::start(3).await;
+        cluster.setup.wires.between(2, 3, LinkState::Slow(delay));
+        let expected: Vec<u64> = cluster.terms().iter().map(|term| term + 1).collect();
+        cluster.cut(1, [2, 3]);
+        cluster.failover().await;
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(cluster.terms(), expected, "{delay:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leaders_keep_their_terms_and_commit_while_round_trips_grow_beyond_a_second() {
+    let cluster = Cluster::start(3).await;
+    let before = cluster.terms();
+    for delay in [100, 250, 600].map(Duration::from_millis) {
+        for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+            cluster
+                .setup
+                .wires
+                .between(one, other, LinkState::Slow(delay));
+        }
+        for group in &cluster.members[0].groups {
+            sleep(Duration::from_secs(2)).await;
+            add(group, 2).await.expect("still the leader");
+        }
+    }
+    assert_eq!(cluster.terms(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_follower_supports_a_leader_that_it_once_suspected() {
+    let cluster = Cluster::start(3).await;
+    let (before, wires) = (cluster.terms(), &cluster.setup.wires);
+    cluster.cut(1, [3]);
+    sleep(Duration::from_secs(3)).await;
+    for delay in [1, 100, 250, 500].map(Duration::from_millis) {
+        wires.between(1, 3, LinkState::Slow(delay));
+        sleep(Duration::from_secs(10)).await;
+    }
+    cluster.cut(1, [2]);
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(cluster.terms(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_successor_fails_is_replaced_before_its_lease_expires() {
+    let cluster = Cluster::start(3).await;
+    cluster.cut(2, [1, 3]);
+    for group in &cluster.members[0].groups {
+        group.transfer_leader(2).await.expect("requested");
+    }
     let elapsed = cluster.failover().await;
-    assert!(elapsed < Duration::from_secs(5), "{elapsed:?}");
+    assert!(elapsed.as_millis() < 3_000, "{elapsed:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -160,6 +160,12 @@ impl NodeCalls for NoCalls {
     fn report_demand(&self, _: wire::DemandRequest) -> BoxFuture<'_, wire::DemandResponse> {
         Box::pin(async { wire::DemandResponse::default() })
     }
+    fn report_samples(&self, _: wire::SamplesRequest) -> BoxFuture<'_, wire::SamplesResponse> {
+        Box::pin(async { wire::SamplesResponse::default() })
+    }
+    fn time_series(&self, _: wire::TimeSeriesRequest) -> BoxFuture<'_, wire::TimeSeriesResponse> {
+        Box::pin(async { wire::TimeSeriesResponse::default() })
+    }
     fn tenant_load(&self, _: wire::TenantLoadRequest) -> BoxFuture<'_, wire::TenantLoadResponse> {
         Box::pin(async { wire::TenantLoadResponse::default() })
     }

@@ -67,9 +67,13 @@ impl Wires {
 
     /// From now on, both ways between two nodes.
     pub fn between(&self, one: u64, other: u64, state: LinkState) {
-        let mut hub = self.hub();
-        hub.states.insert((one, other), state);
-        hub.states.insert((other, one), state);
+        self.one_way(one, other, state);
+        self.one_way(other, one, state);
+    }
+
+    /// The same for one direction.
+    pub fn one_way(&self, from: u64, to: u64, state: LinkState) {
+        self.hub().states.insert((from, to), state);
     }
 
     /// Bytes that `from` has sent to `to` and that arrived.

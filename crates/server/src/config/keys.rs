@@ -169,7 +169,7 @@ keys! {
     topics.await_delivery =>
         "Delay the response to a publish briefly, until its messages are in the subscribed queues";
     raft.heartbeat_ms => "Interval between leader heartbeats, in ms";
-    raft.election_min_ms => "Minimum random delay added to raft.election_max_ms to form the election timeout, in ms";
+    raft.election_min_ms => "Shortest silence after which a node loses its leaderships; also the minimum random delay added to raft.election_max_ms to form the election timeout, in ms";
     raft.election_max_ms => "Base election timeout, and the maximum random delay added to it, in ms";
     raft.checkpoint_every_entries => "Number of log entries a Raft group applies between checkpoints";
     storage.segment_bytes => "Size of a log segment, in bytes";

@@ -210,6 +210,7 @@ impl Shared {
         let hot = hot.count() as u64 + 1;
         LogStats {
             batches: self.counters.batches.get(),
+            flush_us: self.counters.flush_us.get(),
             syncs: self.counters.syncs.get(),
             operations: self.counters.operations.get(),
             bytes_appended: self.counters.bytes_appended.get(),

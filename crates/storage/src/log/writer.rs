@@ -138,6 +138,7 @@ impl Writer {
             },
         };
         if let Some(batch) = &composed.batch {
+            let begun = tokio::time::Instant::now();
             match batch.write(&*self.file) {
                 Ok(()) => {}
                 Err(error) if is_full(&error) => {
@@ -158,6 +159,8 @@ impl Writer {
             self.marked = false;
             shared.counters.syncs.add(1);
             shared.counters.batches.add(1);
+            let flush_us = begun.elapsed().as_micros() as u64;
+            shared.counters.flush_us.add(flush_us);
             shared.counters.bytes_appended.add(batch.len());
         }
         shared.counters.operations.add(composed.operations);
@@ -324,6 +327,14 @@ impl Writer {
 
     /// Seals the active segment and starts the next.
     fn rotate(&mut self, shared: &Shared) -> Step {
+        // An idle mark is not synced, but the sealed length includes it.
+        if self.durable < self.position {
+            if let Err(error) = self.file.sync_data() {
+                return dead(shared, "cannot sync the log", &error);
+            }
+            self.durable = self.position;
+            shared.counters.syncs.add(1);
+        }
         let previous = Some((self.tag.epoch, self.position));
         let next = self.carry.front();
         let next_bytes = next.map_or(0, |next| cost(next.group, &next.change));

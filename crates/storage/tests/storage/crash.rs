@@ -4,8 +4,10 @@
 //! all; what a kept checkpoint names is readable; and the log can be used on.
 
 use crate::common::model::History;
-use crate::common::{GROUP, OTHER, Sim, body, checkpoint, entry, id};
-use hikyaku_storage::{CrashKind, LogConfig, SimDisk};
+use crate::common::{GROUP, OTHER, Sim, body, checkpoint, entry, id, ignore};
+use hikyaku_storage::{CrashKind, Log, LogConfig, SimDisk, Work};
+use std::sync::Arc;
+use std::time::Duration;
 
 /// Nothing runs by the clock, so that a history makes the same changes every time.
 fn config() -> LogConfig {
@@ -240,5 +242,22 @@ fn a_second_cut_during_recovery_leaves_a_dropped_replica_whole_or_gone() {
                 break;
             }
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn segments_that_end_with_an_idle_mark_survive_a_power_cut() {
+    let open = |disk: SimDisk| Log::open(Arc::new(disk), LogConfig::small(), Work::Task).unwrap();
+    for seed in 0..4 {
+        let disk = SimDisk::new(seed);
+        let log = open(disk.clone());
+        for index in 0..30 {
+            log.group(GROUP)
+                .append(vec![entry(1, index, &[10_000])], ignore());
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        let recovered = open(disk.crash(CrashKind::PowerCut));
+        recovered.scrub();
+        assert_eq!(recovered.stats().damage.total(), 0, "seed {seed}");
     }
 }

@@ -5,6 +5,7 @@ use tokio::time::sleep;
 
 use super::fixture::{self, Fixture, QUOTA_REFRESH, Workload};
 use super::tenant::{LIMIT_BYTES, MESSAGE_BYTES, QUEUE, TOPIC, Target, Tenant};
+use crate::endpoints::Behaviour;
 use crate::runner::Outcome;
 
 const WORKLOADS: &[Workload] = &[
@@ -12,6 +13,7 @@ const WORKLOADS: &[Workload] = &[
     |fixture| Box::pin(subscribe_to_each_other(fixture)),
     |fixture| Box::pin(subscribe_to_a_larger_tenant(fixture)),
     |fixture| Box::pin(replay_a_full_history(fixture)),
+    |fixture| Box::pin(dead_letter_to_a_full_tenant(fixture)),
 ];
 
 /// Enough new topics for one to be placed on each partition.
@@ -107,6 +109,27 @@ async fn replay_a_full_history(fixture: &Fixture) {
     tenant.expect_consumed(QUEUE, &sent).await;
     tenant.set_history_seconds(QUEUE, "").await;
     tenant.expect_room(Target::Queue(QUEUE), LIMIT_BYTES).await;
+}
+
+/// An endpoint rejects a message while the owner of its dead-letter queue has no room.
+async fn dead_letter_to_a_full_tenant(fixture: &Fixture) {
+    let publisher = Tenant::create(fixture, "rejected", LIMIT_BYTES).await;
+    let owner = Tenant::create(fixture, "full", LIMIT_BYTES).await;
+    let webhook = publisher.subscribe_webhook(Behaviour::Rejects).await;
+    publisher.set_dead_letter_queue(&webhook, &owner).await;
+    let sent = owner.expect_room(Target::Queue(QUEUE), LIMIT_BYTES).await;
+    sleep(QUOTA_REFRESH).await;
+    let rejected = publisher
+        .expect_room(Target::Topic(TOPIC), MESSAGE_BYTES)
+        .await;
+    publisher.expect_posted(&webhook, rejected).await;
+    // A failover before the attempt has ended would hide the message for its whole visibility timeout.
+    sleep(QUOTA_REFRESH).await;
+    fixture.start_failover().await;
+    owner.expect_consumed(QUEUE, &[sent, rejected]).await;
+    publisher
+        .expect_room(Target::Queue(QUEUE), LIMIT_BYTES)
+        .await;
 }
 
 /// Creates a topic on the partition of another tenant's [`TOPIC`], and returns its name.

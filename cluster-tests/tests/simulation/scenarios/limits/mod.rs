@@ -5,12 +5,14 @@
 //! - [`shares`]: background work, and the resources that it holds, have a budget and a fair share.
 //!
 //! [`random`] checks the first two after random operations, and [`ticks`] the schedules of an active and a suspended tenant.
+//! [`rates`] checks the limits on requests and connections.
 
 pub mod charges;
 pub mod consumption;
 mod fixture;
 mod ledger;
 pub mod random;
+pub mod rates;
 pub mod shares;
 mod tenant;
 pub mod ticks;

@@ -198,6 +198,16 @@ impl<'a> Tenant<'a> {
         }
     }
 
+    /// Makes [`QUEUE`] of `owner` the dead-letter queue of a webhook.
+    pub async fn set_dead_letter_queue(&self, webhook: &Webhook, owner: &Self) {
+        let policy = json!({ "deadLetterTargetArn": owner.arn("sqs", QUEUE) });
+        let form = Form::new("SetSubscriptionAttributes")
+            .with("SubscriptionArn", &webhook.arn)
+            .with("AttributeName", "RedrivePolicy")
+            .with("AttributeValue", &policy.to_string());
+        self.sns(form).await.expect("the policy is valid");
+    }
+
     pub async fn unsubscribe(&self, arn: &str) {
         if let Err(error) = self
             .sns(Form::new("Unsubscribe").with("SubscriptionArn", arn))

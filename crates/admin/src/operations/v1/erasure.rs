@@ -4,7 +4,7 @@ use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{Activation, TenantRecord, TenantState, Wrapper};
 
-const RETAINED: &str = "Not erased: its id, name, labels, usage and audit records. Until they are overwritten or pruned, volumes \
+const RETAINED: &str = "Not erased: its id, name, plans, usage and audit records. Until they are overwritten or pruned, volumes \
                         and backups also keep the names, attributes and tags of its queues and topics, its subscriptions, and the \
                         ids, group ids, sizes and times of its messages, and the deduplication ids in queues and topics that are \
     older than the cluster's encryption. A versioned bucket keeps pruned backups until their noncurrent versions expire.";
@@ -77,12 +77,18 @@ fn describe(
     if let Some(since) = &encrypted_since {
         report.push(format!("Messages that it stored before {since} were not encrypted, and these steps do not erase them."));
     }
+    let labels_erased_at = record.labels_erased_at_ms.map(time::format);
+    report.push(match &labels_erased_at {
+        Some(at) => format!("Its labels were erased at {at}. Earlier backups keep them, and so do stored audit records until they expire."),
+        None => format!("Its labels remain until you run `hikyaku tenant erase-labels {}`.", record.tenant),
+    });
     report.push(RETAINED.to_owned());
     Some(v1::Erasure {
         encrypted_since,
         transit_keys,
         sealing_keys,
         shared_keys,
+        labels_erased_at,
         report,
     })
 }

@@ -34,9 +34,14 @@ pub(crate) async fn put(
     let id = key.tenant.to_string();
     check_matches_path("tenant", given.tenant.as_deref(), &[&id, &request.tenant])?;
     check_matches_path("name", given.name.as_deref(), &[&key.name])?;
-    let shortcuts = [given.send.as_deref(), given.consume.as_deref()];
+    let shortcuts = [&given.send, &given.consume, &given.publish].map(Option::as_deref);
     let policy = key_policy::resolve(key.tenant, given.policy.as_ref(), shortcuts)?;
-    let missing = || invalid("policy", "is required without send, consume or full_access");
+    let missing = || {
+        invalid(
+            "policy",
+            "is required without send, consume, publish or full_access",
+        )
+    };
     let seconds = given.max_session_seconds;
     let settings = IamRoleSettings {
         issuer: given.issuer,
@@ -70,7 +75,7 @@ pub(crate) async fn update(
 ) -> Result<v1::IamRole, Status> {
     let key = role_key(call, &request.tenant, &request.name).await?;
     let (given, audit) = (request.changes, &mut call.audit);
-    let shortcuts = [given.send.as_deref(), given.consume.as_deref()];
+    let shortcuts = [&given.send, &given.consume, &given.publish].map(Option::as_deref);
     let policy = key_policy::resolve(key.tenant, given.policy.as_ref(), shortcuts)?;
     let policy = or_full_access(policy, given.full_access)?;
     let subjects = given.subjects.map(restricted).transpose()?;
@@ -176,7 +181,7 @@ fn current(call: &mut Call<'_>, key: &IamRoleKey) -> Result<v1::IamRole, Status>
 
 fn or_full_access(policy: Option<Arc<str>>, full_access: bool) -> Result<Option<Arc<str>>, Status> {
     if full_access && policy.is_some() {
-        let reason = "cannot be combined with policy, send or consume";
+        let reason = "cannot be combined with policy, send, consume or publish";
         return Err(invalid("full_access", reason));
     }
     Ok(policy.or_else(|| full_access.then(|| v1::full_access_policy().to_string().into())))

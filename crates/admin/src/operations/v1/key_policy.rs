@@ -1,8 +1,8 @@
-//! The policy of an access key or an IAM role: given as a document, or generated from the `send` and `consume` shortcuts.
+//! The policy of an access key or an IAM role: given as a document, or generated from shortcuts.
 
 use std::sync::Arc;
 
-use hikyaku_admin_api::v1::{CONSUME_ACTIONS, NewKey, SEND_ACTIONS};
+use hikyaku_admin_api::v1::{NewKey, SHORTCUTS};
 use hikyaku_aws::policy::{IdentityPolicy, PolicyFault};
 use hikyaku_metadata::{CreateAccessKeyError, KEY_POLICY_BYTES_MAX, TenantId};
 use serde_json::{Map, Value, json};
@@ -10,12 +10,12 @@ use tonic::Status;
 
 use crate::operations::request::invalid;
 
-/// The longest pattern: a queue name.
-const PATTERN_BYTES_MAX: usize = 80;
+const QUEUE_NAME_BYTES_MAX: usize = 80;
+const TOPIC_NAME_BYTES_MAX: usize = 256;
 
 /// The policy text of a new key; `None` if it has all permissions of its tenant.
 pub(super) fn of_new_key(tenant: TenantId, key: &NewKey) -> Result<Option<Arc<str>>, Status> {
-    let shortcuts = [key.send.as_deref(), key.consume.as_deref()];
+    let shortcuts = [&key.send, &key.consume, &key.publish].map(Option::as_deref);
     resolve(tenant, key.policy.as_ref(), shortcuts)
 }
 
@@ -23,23 +23,24 @@ pub(super) fn of_new_key(tenant: TenantId, key: &NewKey) -> Result<Option<Arc<st
 pub(super) fn resolve(
     tenant: TenantId,
     document: Option<&Map<String, Value>>,
-    [send, consume]: [Option<&str>; 2],
+    patterns: [Option<&str>; SHORTCUTS.len()],
 ) -> Result<Option<Arc<str>>, Status> {
     let mut statements = Vec::new();
-    for (field, pattern, actions) in [
-        ("send", send, SEND_ACTIONS),
-        ("consume", consume, CONSUME_ACTIONS),
-    ] {
+    for ((field, service, actions), pattern) in SHORTCUTS.into_iter().zip(patterns) {
         let Some(pattern) = pattern else { continue };
         if document.is_some() {
             return Err(invalid(field, "cannot be combined with policy"));
         }
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.*?".contains(&byte);
-        if !(1..=PATTERN_BYTES_MAX).contains(&pattern.len()) || !pattern.bytes().all(is_allowed) {
-            let reason = "must be a queue name, in which `*` and `?` are wildcards";
+        let (kind, bytes_max) = match service {
+            "sns" => ("topic", TOPIC_NAME_BYTES_MAX),
+            _ => ("queue", QUEUE_NAME_BYTES_MAX),
+        };
+        if !(1..=bytes_max).contains(&pattern.len()) || !pattern.bytes().all(is_allowed) {
+            let reason = format!("must be a {kind} name, in which `*` and `?` are wildcards");
             return Err(invalid(field, reason));
         }
-        let resource = format!("arn:aws:sqs:*:{tenant}:{pattern}");
+        let resource = format!("arn:aws:{service}:*:{tenant}:{pattern}");
         statements.push(json!({ "Effect": "Allow", "Action": actions, "Resource": resource }));
     }
     if statements.is_empty() {
@@ -79,11 +80,12 @@ mod tests {
 
     #[test]
     fn shortcuts_generate_a_valid_policy() {
-        let text = policy(json!({ "send": "out-*", "consume": "in.fifo" }))
+        let text = policy(json!({ "send": "out-*", "consume": "in.fifo", "publish": "news" }))
             .unwrap()
             .unwrap();
         assert!(IdentityPolicy::parse(&text).is_ok());
         assert!(text.contains("arn:aws:sqs:*:000000000000:out-*"));
+        assert!(text.contains("arn:aws:sns:*:000000000000:news"));
         assert_eq!(policy(json!({})).unwrap(), None);
     }
 
@@ -232,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_null_restriction_does_not_make_a_root_key() {
-        for field in ["policy", "send", "consume"] {
+        for field in ["policy", "send", "consume", "publish"] {
             assert!(
                 serde_json::from_value::<NewKey>(json!({ field: null })).is_err(),
                 "{field}"

@@ -154,13 +154,22 @@ pub(crate) async fn update(
     let policy = changes
         .policy
         .map(|it| it.as_ref().map(key_policy::checked).transpose());
-    let expires_at_ms = changes.expires_at.map(|it| expiry(node, it.as_deref()));
+    let current_ms = owner(call, node, &key).await?.keys[&key]
+        .restrictions
+        .expires_at_ms;
+    // An expired key can be sent back with its expiry.
+    let expires_at_ms =
+        changes
+            .expires_at
+            .map(|given| match given == current_ms.map(time::format) {
+                true => Ok(current_ms),
+                false => expiry(node, given.as_deref()),
+            });
     let restrict = RestrictAccessKey {
         key: key.clone(),
         policy: policy.transpose()?,
         expires_at_ms: expires_at_ms.transpose()?,
     };
-    owner(call, node, &key).await?;
     if let Some(policy) = &restrict.policy {
         call.audit
             .record("policy", policy.as_deref().unwrap_or_default());

@@ -7,10 +7,11 @@ use tonic::Status;
 
 use super::limits;
 use crate::operations::change::no_such_plan;
-use crate::operations::request::{page, page_size, unavailable};
+use crate::operations::request::{check_matches_path, page, page_size, unavailable};
 use crate::service::Call;
 
 pub(crate) async fn put(call: &mut Call<'_>, request: v1::PutPlan) -> Result<v1::Plan, Status> {
+    check_matches_path("name", request.plan.name.as_deref(), &[&request.name])?;
     let (name, limits) = (request.name, limits::from_json(request.plan.limits)?);
     call.audit.record("plan", &name);
     for (limit, value) in limits.iter() {
@@ -34,6 +35,7 @@ pub(crate) async fn update(
     call: &mut Call<'_>,
     request: v1::UpdatePlan,
 ) -> Result<v1::UpdatedPlan, Status> {
+    check_matches_path("name", request.changes.name.as_deref(), &[&request.name])?;
     let (name, limits) = (request.name, limits::from_patch(request.changes.limits)?);
     call.audit.record("plan", &name);
     for (limit, value) in &limits {

@@ -3,9 +3,10 @@
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AuditRule, Node};
 use hikyaku_metadata::{
-    Change, ChangeError, CreateTenant, CreateTenantError, DEFAULT_TENANT_NAME, ProvisionTenant,
-    Resource, SetTenantState, SetTenantStateError, SettingsPatch, TenantId, TenantRecord,
-    TenantSettings, TenantState, UpdateTenant, UpdateTenantError, is_label_key, is_label_value,
+    Change, ChangeError, CreateTenant, CreateTenantError, DEFAULT_TENANT_NAME, EraseLabels,
+    ProvisionTenant, Resource, SetTenantState, SetTenantStateError, SettingsPatch, TenantId,
+    TenantRecord, TenantSettings, TenantState, UpdateTenant, UpdateTenantError, is_label_key,
+    is_label_value,
 };
 use tonic::Status;
 
@@ -167,6 +168,22 @@ pub(crate) async fn delete(
     let node = &call.service.node()?;
     let tenant = call.tenant(node, &request.tenant).await?;
     set_state(call, tenant, TenantState::Deleted).await?;
+    current(call, node, tenant, &request.tenant)
+}
+
+pub(crate) async fn erase_labels(
+    call: &mut Call<'_>,
+    request: v1::EraseLabels,
+) -> Result<v1::Tenant, Status> {
+    let node = &call.service.node()?;
+    let tenant = call.tenant(node, &request.tenant).await?;
+    node.read_barrier().await.map_err(unavailable)?;
+    if node.catalogue().tenant_or_default(tenant).is_none() {
+        return Err(no_such_tenant(&request.tenant));
+    }
+    call.audit.begin(AuditRule::Buffered).await?;
+    let changes = vec![Change::EraseLabels(EraseLabels { tenant })];
+    call.change(Some(Resource::Tenant(tenant)), changes).await?;
     current(call, node, tenant, &request.tenant)
 }
 

@@ -4,10 +4,12 @@ use std::ops::Range;
 
 use hikyaku_admin_api::v1::{self, Granularity, time};
 use hikyaku_cluster::{HOUR_MS, JournalError, Node, UsageError, UsageKey, UsageQuery, UsageRow};
-use hikyaku_metadata::TenantId;
+use hikyaku_metadata::{PlanHistory, TenantId};
 use tonic::Status;
 
-use crate::operations::request::{invalid, invalid_cursor, page, page_size, time_ms, unavailable};
+use crate::operations::request::{
+    bound_ms, invalid, invalid_cursor, no_such_tenant, page, page_size, unavailable,
+};
 use crate::service::Call;
 
 const DAY_HOURS: u64 = 24;
@@ -25,6 +27,7 @@ pub(crate) async fn list(
     call: &mut Call<'_>,
     request: v1::ListUsage,
 ) -> Result<v1::Page<v1::UsageRecord>, Status> {
+    let request = without_month(request)?;
     let size = page_size(request.limit)?;
     let cursor = request.cursor.as_deref().map(Cursor::parse);
     let cursor = cursor.map(|it| it.ok_or_else(invalid_cursor)).transpose()?;
@@ -43,8 +46,9 @@ pub(crate) async fn list(
         after: cursor.map(|it| it.last),
         limit: size + 1,
     };
-    // For the current labels.
+    // For the current labels and plans.
     node.read_barrier().await.map_err(unavailable)?;
+    check_tenant(node, &query).await?;
     let rows = node.usage(query).await.map_err(failed)?;
     let rows = page(rows, size, |row| {
         let (end, last) = (hours.end, (row.hours.start, row.key.clone()));
@@ -57,14 +61,49 @@ pub(crate) async fn list(
     })
 }
 
+/// Replaces a month with its range.
+fn without_month(mut request: v1::ListUsage) -> Result<v1::ListUsage, Status> {
+    if let Some(month) = request.month.take() {
+        if request.from.is_some() || request.to.is_some() {
+            return Err(invalid("month", "cannot be combined with from or to"));
+        }
+        let month = time::Month::parse(&month).map_err(|reason| invalid("month", reason))?;
+        (request.from, request.to) = (Some(month.from), Some(month.to));
+        request.granularity.get_or_insert(Granularity::Total);
+    }
+    Ok(request)
+}
+
+/// Rejects a mistyped id, which would get an empty invoice. A tenant of the configuration is known only by its queues or usage.
+async fn check_tenant(node: &Node, query: &UsageQuery) -> Result<(), Status> {
+    let catalogue = node.catalogue();
+    let is_unknown = |tenant: &TenantId| {
+        catalogue.tenant(*tenant).is_none() && !catalogue.tenant_ids().contains(tenant)
+    };
+    let Some(tenant) = query.tenant.filter(is_unknown) else {
+        return Ok(());
+    };
+    let ever = UsageQuery {
+        hours: 0..u64::from(u32::MAX),
+        period_hours: Some(1),
+        after: None,
+        limit: 1,
+        ..query.clone()
+    };
+    match node.usage(ever).await.map_err(failed)?.is_empty() {
+        true => Err(no_such_tenant(&tenant.to_string())),
+        false => Ok(()),
+    }
+}
+
 /// The range of a request, in hours since the epoch.
 fn hours(
     request: &v1::ListUsage,
     cursor: Option<&Cursor>,
     now_ms: u64,
 ) -> Result<Range<u64>, Status> {
-    let from_ms = time_ms("from", request.from.as_deref())?;
-    let to_ms = time_ms("to", request.to.as_deref())?;
+    let from_ms = bound_ms("from", request.from.as_deref())?;
+    let to_ms = bound_ms("to", request.to.as_deref())?;
     let default_end = cursor.map_or(now_ms / HOUR_MS + 1, |cursor| cursor.end);
     let end = to_ms.map_or(default_end, |ms| ms.div_ceil(HOUR_MS));
     let start = from_ms.map_or(end.saturating_sub(DAY_HOURS), |ms| ms / HOUR_MS);
@@ -103,7 +142,22 @@ fn to_json(node: &Node, row: UsageRow, by_queue: bool) -> v1::UsageRecord {
     let suffix = queue.as_ref().map(|queue| format!("/{queue}"));
     let (requests, quantities) = (row.usage.request_count(), row.usage.quantities);
     let by_action = row.usage.requests.into_iter();
+    let period_ms = row.hours.start * HOUR_MS..row.hours.end * HOUR_MS;
+    let plans = record
+        .as_ref()
+        .map_or_else(Vec::new, |record| plans(&record.plans, period_ms));
+    // Deletion ends a plan, but the last invoice still needs it.
+    let deleted_at = record
+        .as_ref()
+        .filter(|record| record.state.is_gone() && record.settings.plan.is_some())
+        .and_then(|record| record.plans.during(0..u64::MAX).last())
+        .map(|(part, _)| time::format(part.end));
+    let last = plans
+        .last()
+        .filter(|part| part.end == end || Some(&part.end) == deleted_at.as_ref());
     v1::UsageRecord {
+        plan: last.map(|part| part.plan.clone()),
+        plans,
         id: format!("{tenant}/{start}/{end}{}", suffix.unwrap_or_default()),
         tenant: tenant.to_string(),
         tenant_name: record.as_ref().map(|it| it.name.clone()),
@@ -125,6 +179,17 @@ fn to_json(node: &Node, row: UsageRow, by_queue: bool) -> v1::UsageRecord {
         deliveries: quantities.deliveries,
         delivery_bytes: quantities.delivery_bytes,
     }
+}
+
+fn plans(history: &PlanHistory, period_ms: Range<u64>) -> Vec<v1::PlanPeriod> {
+    let parts = history
+        .during(period_ms)
+        .map(|(part, plan)| v1::PlanPeriod {
+            plan: plan.to_owned(),
+            start: time::format(part.start),
+            end: time::format(part.end),
+        });
+    parts.collect()
 }
 
 fn failed(error: UsageError) -> Status {

@@ -24,7 +24,7 @@ pub struct Flags {
     /// The faults to inject, separated by commas. Defaults to kill, pause, partition and wipe on a local cluster, and to
     /// delete, kill, partition and restart on a Helm release.
     #[arg(long, value_enum, value_name = "FAULT,...", value_delimiter = ',')]
-    faults: Vec<Fault>,
+    pub faults: Vec<Fault>,
 
     /// The seed for the order and length of the faults. Defaults to a random one.
     #[arg(long)]
@@ -144,52 +144,55 @@ impl Flags {
     }
 
     /// The target in words, its default faults, and the others that it supports.
-    fn repertoire(&self) -> (&'static str, &'static [Fault], &'static [Fault]) {
-        use Fault::{Command, Delete, External, Kill, KillAll, Partition, Pause, Restart, Wipe};
-        let others = &[Restart, KillAll, Fault::Router, Fault::Starve, Fault::None];
+    fn repertoire(&self) -> (&'static str, &'static [Fault], Vec<Fault>) {
+        use Fault::{
+            ClockJump, Combined, Command, Delete, External, FullDisk, Kill, KillAll, OneWay,
+            Partition, Pause, PowerCut, Restart, Router, SlowDisk, SlowLink, Starve, Wipe,
+        };
+        let local = |more: &[Fault]| {
+            let common = [
+                Restart, KillAll, Router, Starve, SlowDisk, FullDisk, PowerCut,
+            ];
+            [&common[..], more, &[Fault::None]].concat()
+        };
         if self.helm_release.is_some() {
-            ("a Helm release", &[Delete, Kill, Partition, Restart], &[])
+            (
+                "a Helm release",
+                &[Delete, Kill, Partition, Restart],
+                vec![],
+            )
         } else if self.inject.is_some() {
-            ("--inject", &[Command], &[])
+            ("--inject", &[Command], vec![])
         } else if self.endpoint_url.is_some() {
             (
                 "an endpoint without --helm-release or --inject",
                 &[Fault::None],
-                &[External],
+                vec![External],
             )
         } else if self.nodes < 3 {
             (
                 "a local cluster of fewer than three nodes",
                 &[Kill, Pause],
-                others,
+                local(&[]),
             )
         } else if cfg!(target_os = "linux") {
             (
                 "a local cluster",
                 &[Kill, Pause, Partition, Wipe],
-                &[
-                    Restart,
-                    KillAll,
-                    Fault::Router,
-                    Fault::SlowLink,
-                    Fault::OneWay,
-                    Fault::Starve,
-                    Fault::Combined,
-                    Fault::None,
-                ],
+                local(&[ClockJump, SlowLink, OneWay, Combined]),
             )
         } else {
             (
                 "a local cluster on this system",
                 &[Kill, Pause, Wipe],
-                others,
+                local(&[ClockJump]),
             )
         }
     }
 
     fn faults(&self) -> Result<Vec<Fault>, InvalidFlags> {
         let (target, defaults, others) = self.repertoire();
-        let supported = [defaults, others].concat();
+        let supported = [defaults, others.as_slice()].concat();
         let mut faults = if self.faults.is_empty() {
             defaults.to_vec()
         } else {
@@ -271,10 +274,12 @@ mod tests {
     #[test]
     fn each_target_has_its_default_faults() {
         for (line, expected) in [
+            #[cfg(target_os = "linux")]
+            ("", "kill, pause, partition, wipe"),
             ("--nodes 1", "kill, pause"),
             (
                 "--nodes 1 --faults all,kill",
-                "kill, pause, restart, kill-all, router, starve",
+                "kill, pause, restart, kill-all, router, starve, slow-disk, full-disk, power-cut",
             ),
             ("--faults wipe,kill,kill", "kill, wipe"),
             ("--endpoint-url u", ""),
@@ -293,6 +298,7 @@ mod tests {
         for (line, cause) in [
             ("--nodes 2 --faults wipe", "fewer than three nodes"),
             ("--nodes 2 --faults all,combined", "fewer than three nodes"),
+            ("--nodes 2 --faults clock-jump", "fewer than three nodes"),
             ("--faults none,all", "cannot be combined"),
             ("--faults none,kill", "cannot be combined"),
             ("--endpoint-url u --faults kill", "without --helm-release"),

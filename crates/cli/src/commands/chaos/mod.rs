@@ -43,11 +43,16 @@ pub struct Chaos {
 impl Chaos {
     pub fn run(self) -> anyhow::Result<ExitCode> {
         let flags = &self.flags;
-        let plan = flags.plan()?;
+        let mut plan = flags.plan()?;
         flags.report.as_deref().map(check_writable).transpose()?;
         let report = run_on(Builder::new_multi_thread().worker_threads(THREADS), async {
+            let power_cut_skipped = skip_impossible_power_cut(flags, &mut plan).await?;
             let target = target(flags, &plan).await?;
-            execute(&plan, target).await
+            let report = execute(&plan, target).await?;
+            anyhow::Ok(Report {
+                power_cut_skipped,
+                ..report
+            })
         })?;
         let saved = flags.report.as_deref().map(|path| {
             fs::write(path, page(&report))
@@ -63,6 +68,25 @@ impl Chaos {
             Verdict::Fail => ExitCode::from(EXIT_FAILED),
             Verdict::Inconclusive => ExitCode::from(EXIT_INCONCLUSIVE),
         })
+    }
+}
+
+/// Removes the power cut from `--faults all` if it is impossible here, and returns the reason.
+async fn skip_impossible_power_cut(
+    flags: &Flags,
+    plan: &mut Plan,
+) -> anyhow::Result<Option<String>> {
+    if !plan.faults.contains(&Fault::PowerCut) {
+        return Ok(None);
+    }
+    match hikyaku_chaos::probe_power_cut().await {
+        Ok(()) => Ok(None),
+        Err(error) if flags.faults.contains(&Fault::PowerCut) => Err(error),
+        Err(error) => {
+            plan.faults.retain(|fault| *fault != Fault::PowerCut);
+            note(&format!("Skipping a fault: {error:#}"));
+            Ok(Some(format!("{error:#}")))
+        }
     }
 }
 

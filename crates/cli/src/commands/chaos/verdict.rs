@@ -55,6 +55,7 @@ fn overview(report: &Report) -> Table {
         ),
     );
     line("topics", report.topics());
+    line("power loss", report.power_loss());
     line(
         "requests",
         format!(

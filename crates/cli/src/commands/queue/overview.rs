@@ -1,12 +1,12 @@
 //! The queues that `queue list` and `top` show: those of one tenant, or of all.
 
 use super::listing::Listing;
+use crate::commands::all_tenants::connect;
 use crate::connection::admin::Connection;
 use crate::connection::sqs::TenantQueues;
 use crate::connection::{DEFAULT_TENANT, TenantArgs, pages};
 use crate::output::note;
 use crate::output::table::{Cell, Table};
-use anyhow::ensure;
 use hikyaku_admin_api::{QueueStats, v1};
 use serde_json::{Value, json};
 
@@ -35,13 +35,7 @@ impl Overview {
         if !all_tenants {
             return Ok(Self::One(TenantQueues::open(args).await?));
         }
-        ensure!(
-            args.tenant.is_none() && args.endpoint_url.is_none(),
-            "--all-tenants cannot be used with --tenant or --endpoint-url"
-        );
-        Ok(Self::All(Box::new(
-            Connection::open(&args.connection).await?,
-        )))
+        Ok(Self::All(Box::new(connect(args).await?)))
     }
 
     /// The queues whose names start with `prefix`, by tenant and name, and the listing to warn with.

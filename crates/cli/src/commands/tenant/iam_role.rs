@@ -13,7 +13,7 @@ use hikyaku_admin_api::v1;
 use serde_json::json;
 use std::path::PathBuf;
 
-const POLICY_FLAGS: [&str; 4] = ["policy", "send", "consume", "full_access"];
+const POLICY_FLAGS: [&str; 5] = ["policy", "send", "consume", "publish", "full_access"];
 
 #[derive(Debug, Args)]
 pub struct IamRole {
@@ -28,7 +28,7 @@ pub struct IamRole {
 enum Command {
     /// Create an IAM role, and print its ARN and the environment variables for a pod.
     ///
-    /// Requires --issuer, --subject, and --policy, --send, --consume or --full-access. Repeating the command changes nothing.
+    /// Requires --issuer, --subject, and --policy, --send, --consume, --publish or --full-access. Repeating the command changes nothing.
     Create(Create),
     /// List IAM roles.
     List {
@@ -44,7 +44,7 @@ enum Command {
     Show(One),
     /// Change an IAM role, also for its current sessions.
     ///
-    /// Settings that are not given keep their values. Any of --policy, --send, --consume and --full-access replaces the
+    /// Settings that are not given keep their values. Any of --policy, --send, --consume, --publish and --full-access replaces the
     /// whole policy.
     Update(Settings),
     /// Explain whether a token can assume an IAM role, without starting a session. Exits with 3 if it cannot.
@@ -95,7 +95,7 @@ struct Settings {
     permissions: PolicyArgs,
 
     /// Allow every action.
-    #[arg(long, conflicts_with_all = ["policy", "send", "consume"])]
+    #[arg(long, conflicts_with_all = ["policy", "send", "consume", "publish"])]
     full_access: bool,
 
     /// The longest session that a client may request, from `15m` to `12h`. A new role has `1h`.
@@ -152,6 +152,7 @@ async fn create(args: &ConnectionArgs, new: Create) -> anyhow::Result<()> {
             policy: policy::read(given.permissions.policy.as_deref())?,
             send: given.permissions.send,
             consume: given.permissions.consume,
+            publish: given.permissions.publish,
             full_access: given.full_access,
             ..v1::IamRoleDefinition::default()
         },
@@ -192,6 +193,7 @@ async fn update(args: &ConnectionArgs, given: Settings) -> anyhow::Result<()> {
             policy: policy::read(given.permissions.policy.as_deref())?,
             send: given.permissions.send,
             consume: given.permissions.consume,
+            publish: given.permissions.publish,
             full_access: given.full_access,
         },
     };

@@ -30,7 +30,7 @@ pub struct Key {
 enum Command {
     /// Create an access key and print its secret. The secret cannot be retrieved later.
     ///
-    /// Without --policy, --send or --consume, the key has all permissions of its tenant.
+    /// Without --policy, --send, --consume or --publish, the key has all permissions of its tenant.
     Create(Create),
     /// List access keys, without their secrets.
     List {
@@ -127,6 +127,7 @@ async fn create(args: &ConnectionArgs, new: Create) -> anyhow::Result<()> {
             policy: policy::read(new.permissions.policy.as_deref())?,
             send: new.permissions.send,
             consume: new.permissions.consume,
+            publish: new.permissions.publish,
             expires_at: new.expires.map(Time::future),
             idempotency_key: new.idempotency_key,
         },

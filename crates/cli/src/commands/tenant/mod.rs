@@ -14,7 +14,7 @@ use super::queue::listing::Listing;
 use crate::connection::ConnectionArgs;
 use crate::connection::admin::{Connection, Rejected};
 use crate::output::table::{Table, duration, pairs};
-use crate::output::{names, note};
+use crate::output::{confirm, names, note};
 use crate::times::epoch_ms;
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Args, Subcommand};
@@ -69,6 +69,15 @@ enum Command {
         one: One,
 
         /// Confirm that the tenant and all its messages will be permanently deleted. Required.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Erase the labels of a deleted tenant. Its usage and audit records no longer show them.
+    EraseLabels {
+        /// The tenant's id.
+        tenant: String,
+
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
@@ -172,6 +181,7 @@ impl Tenant {
             Command::Suspend(one) => block_on(set(args, one, wire::TenantState::Suspended)),
             Command::Resume(one) => block_on(set(args, one, wire::TenantState::Active)),
             Command::Delete { one, yes } => block_on(delete(args, one, yes)),
+            Command::EraseLabels { tenant, yes } => block_on(erase_labels(args, tenant, yes)),
         }
     }
 }
@@ -354,6 +364,15 @@ async fn delete(args: &ConnectionArgs, one: One, yes: bool) -> anyhow::Result<()
     if tenant.state == TenantState::Deleting {
         note("the tenant's access keys are revoked, and its queues are being deleted");
     }
+    show_one(args, &tenant)?;
+    report_erasure(args, &tenant);
+    Ok(())
+}
+
+async fn erase_labels(args: &ConnectionArgs, tenant: String, yes: bool) -> anyhow::Result<()> {
+    confirm(&format!("erase the labels of tenant {tenant}"), yes)?;
+    let mut connection = Connection::open(args).await?;
+    let tenant = connection.request(&v1::EraseLabels { tenant }).await?;
     show_one(args, &tenant)?;
     report_erasure(args, &tenant);
     Ok(())

@@ -59,6 +59,7 @@ async fn set(args: &ConnectionArgs, name: String, changes: &LimitArgs) -> anyhow
     let update = v1::UpdatePlan {
         name: name.clone(),
         changes: v1::PlanChanges {
+            name: None,
             limits: changes.patch(),
         },
     };
@@ -91,6 +92,7 @@ async fn replace(
         result => Some(result?.limits),
     };
     let plan = v1::PlanDefinition {
+        name: None,
         limits: changes.applied_to(current.unwrap_or_default()),
     };
     let plan = connection.request(&v1::PutPlan { name, plan }).await?;

@@ -4,9 +4,9 @@ use crate::commands::block_on;
 use crate::commands::records::{self, Record};
 use crate::connection::ConnectionArgs;
 use crate::output::table::{Cell, Table};
-use crate::times::{Month, Time};
+use crate::times::Time;
 use clap::{Args, ValueEnum};
-use hikyaku_admin_api::v1;
+use hikyaku_admin_api::v1::{self, time::Month};
 
 #[derive(Debug, Args)]
 pub struct Usage {
@@ -93,6 +93,7 @@ impl Record for v1::UsageRecord {
             "EST. BYTE-HOURS",
             "COMPLETE",
             "DELIVERIES",
+            "PLAN",
         ])
         .named_by("TENANT")
         .csv_name("NAME", "tenant_name")
@@ -115,6 +116,7 @@ impl Record for v1::UsageRecord {
                 record.estimated_byte_hours.to_string().into(),
                 record.complete.to_string().into(),
                 record.deliveries.to_string().into(),
+                record.plan.as_deref().unwrap_or_default().into(),
             ]);
         }
         table

@@ -4,8 +4,8 @@ pub mod publish;
 mod view;
 
 use super::apply::topic_state::list_topics;
-use super::block_on;
 use super::queue::{arn, pair};
+use super::{all_tenants, block_on};
 use crate::connection::TenantArgs;
 use crate::connection::endpoint::is_missing_queue;
 use crate::connection::sqs::TenantQueues;
@@ -45,6 +45,10 @@ enum Command {
         /// List only topics whose names start with this prefix.
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
+
+        /// List the topics of all tenants.
+        #[arg(long)]
+        all_tenants: bool,
     },
     /// Create a topic and show it. Also succeeds if the topic already exists with the same attributes.
     Create {
@@ -126,10 +130,17 @@ enum Command {
 impl Topic {
     pub fn run(self) -> anyhow::Result<()> {
         let args = &self.args;
+        if let Command::List {
+            prefix,
+            all_tenants: true,
+        } = &self.command
+        {
+            return block_on(all_tenants::topics(args, prefix));
+        }
         block_on(async {
             let tenant = &mut TenantQueues::open(args).await?;
             match self.command {
-                Command::List { prefix } => list(args, tenant, &prefix).await,
+                Command::List { prefix, .. } => list(args, tenant, &prefix).await,
                 Command::Create { topic, attributes } => {
                     create(args, tenant, &topic, attributes).await
                 }

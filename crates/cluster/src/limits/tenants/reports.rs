@@ -131,22 +131,34 @@ impl DemandReports {
         }
     }
 
-    /// A tenant's load across the cluster; `None` if the leader does not respond.
-    pub async fn load(&self, tenant: TenantId) -> Option<TenantLoad> {
+    /// The loads of tenants across the cluster, in their order; `None` if the leader does not respond. One before 0.14.0
+    /// returns only the first.
+    pub async fn loads(&self, tenants: &[TenantId]) -> Option<Vec<TenantLoad>> {
         let leader = self.view.control.route().leader().node?;
         if leader == self.view.node {
-            return self.load_here(tenant);
+            return tenants
+                .iter()
+                .map(|tenant| self.load_here(*tenant))
+                .collect();
         }
-        let tenant = tenant.to_string();
-        let request = wire::TenantLoadRequest { tenant };
+        let (first, others) = tenants.split_first()?;
+        let request = wire::TenantLoadRequest {
+            tenant: first.to_string(),
+            others: others.iter().map(ToString::to_string).collect(),
+        };
         let peers = &self.view.peers;
         let response = peers.tenant_load(leader, request, RESPONSE_TIMEOUT).await;
         let response = response.ok()?;
-        response.is_leader.then_some(TenantLoad {
-            requests_per_second: response.requests_per_second,
-            bytes_per_second: response.bytes_per_second,
-            connections: response.connections,
-        })
+        let loads = std::iter::once(&response)
+            .chain(&response.others)
+            .map(|load| {
+                load.is_leader.then_some(TenantLoad {
+                    requests_per_second: load.requests_per_second,
+                    bytes_per_second: load.bytes_per_second,
+                    connections: load.connections,
+                })
+            });
+        loads.collect()
     }
 
     fn load_here(&self, tenant: TenantId) -> Option<TenantLoad> {
@@ -154,12 +166,24 @@ impl DemandReports {
         Some(self.ledger.load(tenant, Instant::now()))
     }
 
-    /// Responds to another node's request for a tenant's load.
+    /// Responds to another node's request for the loads of tenants.
     pub fn respond_with_load(&self, request: &wire::TenantLoadRequest) -> wire::TenantLoadResponse {
-        let tenant = TenantId::parse(&request.tenant).ok();
+        let others = request
+            .others
+            .iter()
+            .map(|tenant| self.load_response(tenant));
+        wire::TenantLoadResponse {
+            others: others.collect(),
+            ..self.load_response(&request.tenant)
+        }
+    }
+
+    fn load_response(&self, tenant: &str) -> wire::TenantLoadResponse {
+        let tenant = TenantId::parse(tenant).ok();
         let load = tenant.and_then(|tenant| self.load_here(tenant));
         load.map_or_else(Default::default, |load| wire::TenantLoadResponse {
             is_leader: true,
+            others: Vec::new(),
             requests_per_second: load.requests_per_second,
             bytes_per_second: load.bytes_per_second,
             connections: load.connections,

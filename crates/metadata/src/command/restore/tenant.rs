@@ -7,6 +7,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
 use crate::command::tenant::create_tenant::CreateTenantError;
 use crate::record::tenant::lineage::Lineage;
+use crate::record::tenant::plan_history::PlanHistory;
 use crate::record::tenant::{DEFAULT_TENANT_NAME, TENANTS_MAX, TenantRecord, TenantState, is_name};
 use crate::record::tenant_id::TenantId;
 use crate::record::tenant_settings::TenantSettings;
@@ -34,9 +35,14 @@ impl TenantRecord {
 impl RestoreTenant {
     /// The feature without which replicas cannot decode the command.
     pub fn required_feature(&self) -> Feature {
-        match self.record.lineage == Lineage::default() {
-            true => Feature::Restore,
-            false => Feature::TenantLineage,
+        if self.record.labels_erased_at_ms.is_some() {
+            Feature::LabelErasure
+        } else if self.record.plans != PlanHistory::default() {
+            Feature::PlanHistory
+        } else if self.record.lineage != Lineage::default() {
+            Feature::TenantLineage
+        } else {
+            Feature::Restore
         }
     }
 
@@ -92,6 +98,7 @@ fn merged(mut record: TenantRecord, saved: TenantRecord, merges: bool) -> Tenant
     record.lineage.merge(saved.lineage);
     if merges && is_first {
         record.created_at_ms = saved.created_at_ms;
+        record.plans.prepend(saved.plans);
         if record.is_unnamed() && is_name(&saved.name) {
             record.name = saved.name;
         }
@@ -129,6 +136,8 @@ fn admitted(
     record.ring.activation = None;
     if let Some(deleted) = state.tenant(record.tenant) {
         record.ring.merge(&deleted.ring);
+        let saved = std::mem::replace(&mut record.plans, deleted.plans.clone());
+        record.plans.prepend(saved);
         // Its values went with its keys and queues.
         let mut earlier = deleted.lineage.clone();
         earlier.values.clear();

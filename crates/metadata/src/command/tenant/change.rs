@@ -2,6 +2,7 @@
 
 use super::change_access_key::{ChangeAccessKey, ChangeAccessKeyError};
 use super::create_access_key::{CreateAccessKeyError, CreateRestrictedKey};
+use super::erase_labels::{EraseLabels, EraseLabelsError};
 use super::restrict_access_key::{RestrictAccessKey, RestrictAccessKeyError};
 use super::set_plan::{SetPlan, SetPlanError, UpdatePlan};
 use super::set_tenant_state::{SetTenantState, SetTenantStateError};
@@ -43,6 +44,8 @@ pub enum Change {
     AddDataKey(AddDataKey),
     /// Changes an issuer or IAM role.
     Identity(IdentityChange),
+    /// Erases the labels of a deleted tenant.
+    EraseLabels(EraseLabels),
 }
 
 /// Why a change was not made.
@@ -90,6 +93,9 @@ pub enum ChangeError {
     /// An issuer or IAM role was not changed.
     #[error(transparent)]
     Identity(#[from] IdentityError),
+    /// Labels were not erased.
+    #[error(transparent)]
+    Labels(#[from] EraseLabelsError),
 }
 
 impl Change {
@@ -107,6 +113,7 @@ impl Change {
             Self::CreateToken(command) => command.apply(state)?,
             Self::DeleteToken(command) => command.apply(state)?,
             Self::AddDataKey(command) => command.apply(state)?,
+            Self::EraseLabels(command) => command.apply(state)?,
             Self::Identity(change) => return Ok(change.apply(state)?),
         }
         Ok(false)
@@ -132,6 +139,7 @@ impl Change {
         let (tenant, data_key) = match self {
             Self::ProvisionTenant(command) => (Some(command.create.tenant), None),
             Self::UpdateTenant(command) => (Some(command.tenant), None),
+            Self::EraseLabels(command) => (Some(command.tenant), None),
             Self::SetTenantState(command) => (Some(command.tenant), None),
             Self::CreateRestrictedKey(command) => (Some(command.create.tenant), None),
             Self::AddDataKey(command) => (Some(command.tenant), Some(command.id)),
@@ -160,6 +168,7 @@ variants!(Change, "conditional change", {
     10 => DeleteToken(command),
     11 => AddDataKey(command),
     12 => Identity(change),
+    13 => EraseLabels(command),
 });
 
 variants!(ChangeError, "error of a conditional change", {
@@ -177,4 +186,5 @@ variants!(ChangeError, "error of a conditional change", {
     13 => DataKey(error),
     14 => LimitNotFinalized(limit),
     15 => Identity(error),
+    16 => Labels(error),
 });

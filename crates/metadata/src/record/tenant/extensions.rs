@@ -4,6 +4,7 @@
 //! its policy and expiry and treat it as the tenant's root; this way it does not know the key at all.
 
 use super::lineage::Lineage;
+use super::plan_history::PlanHistory;
 use super::{AccessKeyRecord, TenantRecord};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
@@ -18,6 +19,8 @@ const KEY_USE: ExtensionTag = ExtensionTag::new(Feature::RestrictedKeys, 3);
 const RING: ExtensionTag = ExtensionTag::new(Feature::Encryption, 16);
 const LINEAGE: ExtensionTag = ExtensionTag::new(Feature::TenantLineage, 1);
 const EVENT_LIMITS: ExtensionTag = ExtensionTag::new(Feature::Events, 64);
+const PLANS: ExtensionTag = ExtensionTag::new(Feature::PlanHistory, 1);
+const LABELS_ERASED: ExtensionTag = ExtensionTag::new(Feature::LabelErasure, 2);
 
 const VERSION: u8 = 1;
 
@@ -51,6 +54,8 @@ impl TenantRecord {
         block.set(KEY_USE, pack(&used));
         block.set(RING, pack(&self.ring));
         block.set(LINEAGE, pack(&self.lineage));
+        block.set(PLANS, pack(&self.plans));
+        block.set(LABELS_ERASED, pack(&self.labels_erased_at_ms));
         block
     }
 
@@ -61,6 +66,8 @@ impl TenantRecord {
         self.settings.limits = self.settings.limits.or(event_limits);
         self.ring = unpack(&mut self.extensions, RING)?;
         self.lineage = unpack(&mut self.extensions, LINEAGE)?;
+        self.plans = unpack(&mut self.extensions, PLANS)?;
+        self.labels_erased_at_ms = unpack(&mut self.extensions, LABELS_ERASED)?;
         let restricted: RestrictedKeys = unpack(&mut self.extensions, RESTRICTED_KEYS)?;
         for (id, (mut key, restrictions)) in restricted {
             key.restrictions = restrictions;
@@ -78,6 +85,12 @@ impl TenantRecord {
     pub(super) fn downgrade_extensions(&mut self, level: FormatLevel) {
         self.extensions.downgrade(level);
         self.settings.limits.downgrade(level);
+        if !level.supports(Feature::PlanHistory) {
+            self.plans = PlanHistory::default();
+        }
+        if !level.supports(Feature::LabelErasure) {
+            self.labels_erased_at_ms = None;
+        }
         if !level.supports(Feature::TenantLineage) {
             self.lineage = Lineage::default();
         }

@@ -10,6 +10,7 @@
 
 mod extensions;
 pub(crate) mod lineage;
+pub(crate) mod plan_history;
 
 use crate::catalogue::record::{Checkpointed, Layout, Record};
 use crate::codec::{DecodeError, Reader, Writer};
@@ -21,6 +22,7 @@ use crate::record::tenant_id::TenantId;
 use crate::record::tenant_settings::{KeyRestrictions, TenantSettings};
 use hikyaku_queue::{Extensions, Feature, FormatLevel};
 use lineage::Lineage;
+use plan_history::PlanHistory;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -83,6 +85,10 @@ pub struct TenantRecord {
     pub ring: KeyRing,
     /// Where it was restored from. This outlives its deletion.
     pub lineage: Lineage,
+    /// Its past plans and the current one.
+    pub plans: PlanHistory,
+    /// When its labels were erased after its deletion, in ms since the epoch.
+    pub labels_erased_at_ms: Option<u64>,
     /// Tagged fields that have no field of their own above.
     pub extensions: Extensions,
 }
@@ -199,6 +205,8 @@ impl TenantRecord {
             settings: TenantSettings::default(),
             ring: KeyRing::default(),
             lineage: Lineage::default(),
+            plans: PlanHistory::default(),
+            labels_erased_at_ms: None,
             extensions: Extensions::default(),
         }
     }
@@ -251,6 +259,8 @@ impl TenantRecord {
             settings: TenantSettings::default(),
             ring: KeyRing::default(),
             lineage: Lineage::default(),
+            plans: PlanHistory::default(),
+            labels_erased_at_ms: None,
             extensions: match extended {
                 true => Coded::read(reader)?,
                 false => Extensions::default(),
@@ -285,6 +295,13 @@ impl Fingerprint for TenantRecord {
 
     fn event_limits_fingerprint(&self) -> u64 {
         self.settings.limits.event_fingerprint(self.revision)
+    }
+
+    fn history_fingerprint(&self) -> u64 {
+        match self.plans == PlanHistory::default() && self.labels_erased_at_ms.is_none() {
+            true => 0,
+            false => Fnv::EMPTY.number(self.revision).0,
+        }
     }
 }
 

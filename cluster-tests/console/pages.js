@@ -1,0 +1,56 @@
+// A walk over every page of a console.
+
+import { until } from "./support.js";
+
+/** @typedef {import("playwright-core").Page} Page */
+
+/** The first rows of a list, or its statement that there are none. */
+const LIST = `.grid-space a, tbody tr, :is(.grid-empty, .panel-status):text-matches("^(?!Loading).")`;
+
+/**
+ * Each list, with the name of an item's page and a selector that matches once that page has its data.
+ *
+ * @type {[list: string, item: string, ready: string][]}
+ */
+const SECTIONS = [
+  ["queues", "queue", '.overview dd:text-matches("[0-9]")'],
+  ["topics", "topic", '.figures dd:text-matches("[0-9]")'],
+  ["buses", "bus", LIST],
+  ["schedules", "schedule", LIST],
+  ["tenants", "tenant", ".meter"],
+];
+
+/**
+ * Loads each list, its first item if it has one, and the cluster page. Yields when a page is usable.
+ *
+ * @param {Page} page
+ * @param {string} url of the admin port
+ */
+export async function* everyPage(page, url) {
+  const visible = (/** @type {string} */ selector) =>
+    page.locator("main").locator(selector).filter({ visible: true }).first();
+  /**
+   * @param {string} name
+   * @param {string} address
+   * @param {string} ready
+   */
+  async function load(name, address, ready) {
+    await page.goto("about:blank");
+    await page.goto(new URL(`console/${address}`, url).href);
+    // `waitFor` backs off to 500 ms, which would distort the time.
+    await until(`${address} shows data`, () => visible(ready).isVisible());
+    await until(`${address} has loaded`, () => visible(':text-is("Loading…")').isHidden());
+    return { name, address, ms: await page.evaluate(() => performance.now()) };
+  }
+  // The tenant of the first queue has more to show than the default one.
+  let tenant = "";
+  for (const [list, item, ready] of SECTIONS) {
+    yield await load(list, list === "buses" ? `#/buses/${tenant}` : `#/${list}`, LIST);
+    const link = visible(`:is(.grid-space, tbody) a[href^="#/${list}/"]`);
+    const first = (await link.count()) > 0 && (await link.getAttribute("href"));
+    if (!first) continue;
+    tenant ||= first.split("/")[2];
+    yield await load(item, item === "tenant" ? `#/tenants/${tenant}` : first, ready);
+  }
+  yield await load("cluster", "#/cluster", ".node");
+}

@@ -1,0 +1,49 @@
+//! Schedules across tenants.
+
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+/// Lists schedules by tenant id, group and name.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ListAllSchedules {
+    /// Only this tenant, by id or name.
+    pub tenant: Option<String>,
+    /// Only schedules whose names start with this. `GROUP/PREFIX` searches the groups of one name.
+    pub prefix: Option<String>,
+    /// The page size.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    pub cursor: Option<String>,
+}
+
+/// A schedule in a list.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Schedule {
+    /// The id of its tenant.
+    pub tenant: String,
+    /// The name of its tenant; null for a tenant that exists only in a node's configuration.
+    pub tenant_name: Option<String>,
+    /// `GROUP/NAME`, or `NAME` in the default group.
+    pub name: String,
+    /// `ENABLED` or `DISABLED`.
+    pub state: String,
+    /// Its `at`, `rate` or `cron` expression.
+    pub expression: String,
+    /// The time zone of the expression.
+    pub timezone: String,
+    /// A queue's name, `topic:NAME`, `bus:NAME` or an ARN.
+    pub target: String,
+    /// The queue that gets its undeliverable ticks.
+    pub dead_letter_queue: Option<String>,
+    /// When it last fired.
+    #[schema(format = DateTime)]
+    pub last_tick: Option<String>,
+    /// When it fires next.
+    #[schema(format = DateTime)]
+    pub next_tick: Option<String>,
+    /// Whether it is recurring and past its end.
+    pub ended: bool,
+}

@@ -1,0 +1,33 @@
+//! Topics across tenants.
+
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+/// Lists topics by tenant id and name.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct ListAllTopics {
+    /// Only this tenant, by id or name.
+    pub tenant: Option<String>,
+    /// Only topics whose names start with this.
+    pub prefix: Option<String>,
+    /// The page size.
+    #[param(minimum = 1, maximum = 1000)]
+    pub limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    pub cursor: Option<String>,
+}
+
+/// A topic in a list.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Topic {
+    /// The id of its tenant.
+    pub tenant: String,
+    /// The name of its tenant; null for a tenant that exists only in a node's configuration.
+    pub tenant_name: Option<String>,
+    /// Its name, which ends in `.fifo` for a FIFO topic.
+    pub name: String,
+    /// The number of its subscriptions.
+    pub subscriptions: u64,
+}

@@ -1,0 +1,200 @@
+//! What the console shows during an incident: the status, time series, and the resources of processes. None of it needs a
+//! quorum or waits long for a node, so names are resolved in this node's copy of the catalogue.
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use hikyaku_admin_api::{Declaration, Permission, RequestKind};
+use hikyaku_cluster::{Node, SeriesRange, SeriesSubject};
+use hikyaku_metadata::{QueueRole, TenantId};
+use serde_json::{Map, Value, json};
+use tonic::Status;
+
+use crate::audit::AuditTarget;
+use crate::caller::Caller;
+use crate::operation::{Handler, Operation};
+use crate::operations::request::{invalid, no_such_tenant};
+use crate::service::Call;
+use crate::status::names;
+use crate::{responses, status};
+
+/// How long the status waits for a node.
+const RESPONSE_LIMIT: Duration = Duration::from_millis(700);
+
+/// A read, with the parameters of its path: the range, the tenant and the queue.
+pub(super) enum Read {
+    Status,
+    Processes,
+    Traffic,
+    ClusterSeries(String),
+    TenantSeries(String, String),
+    QueueSeries(String, String, String),
+}
+
+impl Read {
+    /// The read that has this path under `/console/api/`.
+    pub(super) fn of_path(parts: &[&str]) -> Option<Self> {
+        Some(match *parts {
+            ["cluster"] => Self::Status,
+            ["processes"] => Self::Processes,
+            ["traffic"] => Self::Traffic,
+            ["series", range, "cluster"] => Self::ClusterSeries(range.into()),
+            ["series", range, "tenants", tenant] => Self::TenantSeries(range.into(), tenant.into()),
+            ["series", range, "queues", tenant, queue] => {
+                Self::QueueSeries(range.into(), tenant.into(), queue.into())
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl Operation for Read {
+    type Response = Value;
+
+    fn declaration(&self) -> Declaration<'_> {
+        let (name, permission) = match self {
+            Self::Status | Self::Processes => ("ClusterStatus", Permission::ViewCluster),
+            Self::ClusterSeries(_) => ("GetClusterSeries", Permission::ViewCluster),
+            Self::Traffic | Self::TenantSeries(..) => ("GetTenantSeries", Permission::ReadUsage),
+            Self::QueueSeries(..) => ("GetQueueSeries", Permission::View),
+        };
+        Declaration::new(name, permission, RequestKind::Repeatable)
+    }
+}
+
+impl Handler for Read {
+    fn handle<'a>(self, call: &'a mut Call<'_>) -> BoxFuture<'a, Result<Value, Status>> {
+        let (node, caller) = (call.service.node(), &call.caller);
+        Box::pin(async move {
+            let node = &node?;
+            let (range, subject) = match self {
+                Self::Status => return cluster(node).await,
+                Self::Processes => return Ok(processes(node).await),
+                Self::Traffic => return Ok(traffic(node, caller).await),
+                Self::ClusterSeries(range) => (range, SeriesSubject::Cluster),
+                Self::TenantSeries(range, tenant) => (
+                    range,
+                    SeriesSubject::Tenant(find_tenant(node, caller, &tenant)?),
+                ),
+                Self::QueueSeries(range, tenant, queue) => (
+                    range,
+                    find_queue(node, find_tenant(node, caller, &tenant)?, &queue)?,
+                ),
+            };
+            chart(node, caller, subject, &range).await
+        })
+    }
+
+    fn audit_target(&self) -> AuditTarget {
+        AuditTarget::default()
+    }
+}
+
+fn find_tenant(node: &Node, caller: &Caller, name: &str) -> Result<TenantId, Status> {
+    let tenant = TenantId::parse(name)
+        .ok()
+        .or_else(|| node.catalogue().tenant_named(name));
+    tenant
+        .filter(|tenant| caller.sees(*tenant))
+        .ok_or_else(|| no_such_tenant(name))
+}
+
+fn find_queue(node: &Node, tenant: TenantId, name: &str) -> Result<SeriesSubject, Status> {
+    let record = node
+        .catalogue()
+        .find(tenant, name)
+        .filter(|record| record.role() == QueueRole::Queue);
+    let record =
+        record.ok_or_else(|| Status::not_found(format!("queue {name:?} does not exist")))?;
+    Ok(SeriesSubject::Queue(tenant, record.descriptor.id))
+}
+
+async fn chart(
+    node: &Node,
+    caller: &Caller,
+    subject: SeriesSubject,
+    range: &str,
+) -> Result<Value, Status> {
+    let range = match range {
+        "hour" => SeriesRange::Hour,
+        "day" => SeriesRange::Day,
+        _ => {
+            return Err(invalid(
+                "range",
+                format!("must be hour or day, not {range:?}"),
+            ));
+        }
+    };
+    let mut chart = node.chart(subject, range).await;
+    if !caller.role.grants(Permission::ViewCluster) {
+        chart.events.clear();
+    }
+    let events = chart.events.iter();
+    let events = events.map(
+        |(at_ms, kind, node)| json!({ "at_ms": at_ms, "kind": kind, "node": names::id(*node) }),
+    );
+    Ok(json!({
+        "start_ms": chart.start_ms,
+        "step_ms": chart.step_ms,
+        "series": chart.series,
+        "events": events.collect::<Vec<_>>(),
+    }))
+}
+
+async fn traffic(node: &Node, caller: &Caller) -> Value {
+    let traffic = node.recent_traffic(caller.scope).await;
+    let tenants = traffic
+        .iter()
+        .flatten()
+        .filter(|(tenant, _)| caller.sees(**tenant));
+    let tenants: Map<String, Value> = tenants
+        .map(|(tenant, values)| (tenant.to_string(), json!(values)))
+        .collect();
+    json!({ "known": traffic.is_some(), "tenants": tenants })
+}
+
+async fn processes(node: &Node) -> Value {
+    let processes = node.process_samples().await.into_iter().map(|sample| {
+        let mut shown = json!({
+            "node": names::id(sample.node),
+            "router": sample.is_router,
+            "host": sample.host,
+            "release": sample.release,
+            "age_ms": sample.age_ms,
+            "uptime_ms": sample.uptime_ms,
+        });
+        for gauge in sample.resources {
+            shown[gauge.name] = json!(gauge.value);
+        }
+        shown
+    });
+    json!({ "processes": processes.collect::<Vec<_>>() })
+}
+
+/// The cluster in short with its problems, its nodes, and its groups.
+async fn cluster(node: &Node) -> Result<Value, Status> {
+    let found = node.cluster_status_within(RESPONSE_LIMIT).await;
+    let found =
+        found.ok_or_else(|| Status::unavailable("this node has no cluster metadata yet"))?;
+    let survey = responses::survey(node.id(), &found);
+    let problems = status::problems(&survey);
+    let nodes = survey.nodes.iter().map(|node| {
+        let mut shown = status::json::node(node);
+        let lags = node
+            .lags
+            .iter()
+            .map(|lag| json!({ "partition": lag.partition, "entries": lag.entries }));
+        shown["lags"] = lags.collect();
+        shown["free_bytes"] = json!(node.space.map(|space| space.free_bytes));
+        shown["refuses_sends"] = json!(node.space.is_some_and(|space| space.refuses_sends));
+        shown["release"] = json!(found.releases.get(&node.node));
+        shown
+    });
+    Ok(json!({
+        "cluster": status::json::cluster(&survey, &problems),
+        "nodes": nodes.collect::<Vec<_>>(),
+        "groups": survey.groups.iter().map(status::json::group).collect::<Vec<_>>(),
+        "last_backup_ms": node.last_backup_ms(),
+        "version": env!("CARGO_PKG_VERSION"),
+    }))
+}

@@ -1,0 +1,117 @@
+//! Lists schedules across tenants, from the pages of each tenant's own list.
+//!
+//! A cursor is `TENANT-NAME:TOKEN`: the token of such a page, and the last of its schedules that was returned.
+
+use hikyaku_admin_api::operations::QueueOperation;
+use hikyaku_admin_api::schedules::{ListSchedules, SchedulePage, ScheduleSummary, split_name};
+use hikyaku_admin_api::v1::{self, time};
+use hikyaku_cluster::Node;
+use hikyaku_metadata::{SourceKind, TenantId};
+use hikyaku_sqs::error::ErrorCode;
+use serde_json::json;
+use tonic::Status;
+
+use crate::operations::request::{
+    invalid, invalid_cursor, page_size, parse_cursor, tenants_from, unavailable,
+};
+use crate::service::{AdminService, Call};
+
+/// The most pages of tenants that one request reads, because each needs the leaders of partitions.
+const READS_MAX: usize = 100;
+
+pub(crate) async fn list(
+    call: &mut Call<'_>,
+    request: v1::ListAllSchedules,
+) -> Result<v1::Page<v1::Schedule>, Status> {
+    let size = page_size(request.limit)?;
+    let cursor = request.cursor.as_deref().map(parse_cursor).transpose()?;
+    let node = &call.service.node()?;
+    let only = call.tenant_filter(node, request.tenant.as_deref()).await?;
+    node.read_barrier().await.map_err(unavailable)?;
+    let prefix = request.prefix.unwrap_or_default();
+    let (group, _) = prefix.split_once('/').unwrap_or_default();
+    let (mut items, mut reads) = (Vec::new(), 0);
+    for (tenant, position) in tenants_from(node, only, cursor) {
+        let groups = node
+            .catalogue()
+            .sources(SourceKind::ScheduleGroup, tenant, group, None, 1);
+        let (last, token) = position
+            .unwrap_or(":")
+            .split_once(':')
+            .ok_or_else(invalid_cursor)?;
+        let mut last = last.to_owned();
+        let mut next_token = (!groups.is_empty()).then(|| token.to_owned());
+        while let Some(token) = next_token {
+            let partial = |items, last: &str| v1::Page {
+                items,
+                next_cursor: Some(format!("{tenant}-{last}:{token}")),
+            };
+            if reads == READS_MAX {
+                return Ok(partial(items, &last));
+            }
+            reads += 1;
+            let mut page = read(call.service, tenant, &prefix, &token).await?;
+            page.schedules.retain(|schedule| {
+                last.is_empty() || split_name(&schedule.name) > split_name(&last)
+            });
+            for schedule in page.schedules {
+                if items.len() == size {
+                    return Ok(partial(items, &last));
+                }
+                last.clone_from(&schedule.name);
+                items.push(to_json(node, tenant, schedule));
+            }
+            next_token = page.next_token;
+        }
+    }
+    Ok(v1::Page {
+        items,
+        next_cursor: None,
+    })
+}
+
+/// One page of a tenant's schedules. The token of the first is empty.
+async fn read(
+    service: &AdminService,
+    tenant: TenantId,
+    prefix: &str,
+    token: &str,
+) -> Result<SchedulePage, Status> {
+    let none = || Status::unimplemented("this node does not serve schedules");
+    let actions = service.actions.as_ref().ok_or_else(none)?;
+    let request = ListSchedules {
+        prefix: prefix.to_owned(),
+        next_token: (!token.is_empty()).then(|| token.to_owned()),
+    };
+    let (action, input) = (ListSchedules::DECLARATION.name, json!(request).to_string());
+    match actions.run(tenant, None, action, input.as_bytes()).await {
+        Ok(output) => {
+            serde_json::from_slice(&output).map_err(|error| Status::internal(error.to_string()))
+        }
+        Err(error) if error.code == ErrorCode::ResourceNotFound.shape().name => {
+            Ok(SchedulePage::default())
+        }
+        Err(error) if error.code != ErrorCode::InvalidParameterValue.shape().name => Err(
+            Status::unavailable(format!("tenant {tenant}: {}", error.message)),
+        ),
+        Err(error) if token.is_empty() => Err(invalid("prefix", error.message)),
+        Err(_) => Err(invalid_cursor()),
+    }
+}
+
+fn to_json(node: &Node, tenant: TenantId, schedule: ScheduleSummary) -> v1::Schedule {
+    let owner = node.catalogue().tenant_or_default(tenant);
+    v1::Schedule {
+        tenant: tenant.to_string(),
+        tenant_name: owner.map(|owner| owner.name.clone()),
+        name: schedule.name,
+        state: schedule.state,
+        expression: schedule.expression,
+        timezone: schedule.timezone,
+        target: schedule.target,
+        dead_letter_queue: schedule.dead_letter_queue,
+        last_tick: schedule.last_tick.map(time::format),
+        next_tick: schedule.next_tick.map(time::format),
+        ended: schedule.ended,
+    }
+}

@@ -1,0 +1,35 @@
+//! Lists topics across tenants.
+
+use hikyaku_admin_api::v1;
+use tonic::Status;
+
+use crate::operations::request::{page, page_size, parse_cursor, tenants_from, unavailable};
+use crate::service::Call;
+
+pub(crate) async fn list(
+    call: &mut Call<'_>,
+    request: v1::ListAllTopics,
+) -> Result<v1::Page<v1::Topic>, Status> {
+    let size = page_size(request.limit)?;
+    let cursor = request.cursor.as_deref().map(parse_cursor).transpose()?;
+    let node = &call.service.node()?;
+    let only = call.tenant_filter(node, request.tenant.as_deref()).await?;
+    node.read_barrier().await.map_err(unavailable)?;
+    let (catalogue, prefix) = (node.catalogue(), request.prefix.unwrap_or_default());
+    let records = tenants_from(node, only, cursor)
+        .into_iter()
+        .flat_map(|(tenant, after)| catalogue.topics(tenant, &prefix, after, size + 1));
+    let topics = records.take(size + 1).map(|record| {
+        let found = catalogue.topic_with_subscriptions(record.descriptor.id);
+        let owner = catalogue.tenant_or_default(record.tenant);
+        v1::Topic {
+            tenant: record.tenant.to_string(),
+            tenant_name: owner.map(|owner| owner.name.clone()),
+            name: record.own_name().to_owned(),
+            subscriptions: found.map_or(0, |(_, subscriptions)| subscriptions.len() as u64),
+        }
+    });
+    Ok(page(topics.collect(), size, |last: &v1::Topic| {
+        format!("{}-{}", last.tenant, last.name)
+    }))
+}

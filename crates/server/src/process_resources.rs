@@ -1,0 +1,110 @@
+//! Measures this process for the console. What only Linux provides is unknown elsewhere.
+
+use std::fs;
+use std::sync::Arc;
+use std::time::Instant;
+
+use hikyaku_cluster::{Node, Resources, Sampling};
+use hikyaku_gateway::Gateway;
+use hikyaku_storage::{Log, LogStats};
+use rustix::process::{Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::config::Config;
+use crate::memory_limit;
+
+struct ProcessResources {
+    gateway: Arc<Gateway>,
+    log: Option<Log>,
+    host: String,
+    limits: [(&'static str, Option<u64>); 4],
+    last: Counters,
+}
+
+#[derive(Clone, Copy)]
+struct Counters {
+    at: Instant,
+    cpu_seconds: f64,
+    log: Option<LogStats>,
+}
+
+/// Starts to report the samples of this process. A router has no log.
+pub(crate) fn start_sampling(
+    node: &Arc<Node>,
+    config: &Config,
+    gateway: Arc<Gateway>,
+    log: Option<Log>,
+) -> Sampling {
+    let cores = std::thread::available_parallelism().ok();
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let resources = ProcessResources {
+        last: Counters::read(log.as_ref()),
+        gateway,
+        log,
+        host: host.trim().to_owned(),
+        limits: [
+            ("cpu_cores_max", cores.map(|cores| cores.get() as u64)),
+            ("resident_bytes_max", memory_limit::detect()),
+            ("connections_max", Some(config.limits.connections as u64)),
+            ("descriptors_max", getrlimit(Resource::Nofile).current),
+        ],
+    };
+    Sampling::start(Arc::clone(node), Box::new(resources))
+}
+
+impl Resources for ProcessResources {
+    fn host(&self) -> String {
+        self.host.clone()
+    }
+
+    fn measure(&mut self) -> Vec<(&'static str, Option<f64>)> {
+        let now = Counters::read(self.log.as_ref());
+        let last = std::mem::replace(&mut self.last, now);
+        let cores = (now.cpu_seconds - last.cpu_seconds) / (now.at - last.at).as_secs_f64();
+        let flushed = now
+            .log
+            .zip(last.log)
+            .filter(|(now, last)| now.batches > last.batches);
+        let flush_us = flushed
+            .map(|(now, last)| (now.flush_us - last.flush_us) / (now.batches - last.batches));
+        let averages = [
+            ("cpu_cores", Some(cores)),
+            ("flush_ms", flush_us.map(|us| us as f64 / 1_000.0)),
+        ];
+        let counts = [
+            ("resident_bytes", resident_bytes()),
+            ("connections", Some(self.gateway.connections() as u64)),
+            ("descriptors", descriptors()),
+            ("disk_used_bytes", now.log.map(|log| log.disk_bytes)),
+            ("disk_free_bytes", now.log.map(|log| log.space.free_bytes)),
+        ];
+        let counts = counts.into_iter().chain(self.limits);
+        let counts = counts.map(|(name, count)| (name, count.map(|count| count as f64)));
+        counts.chain(averages).collect()
+    }
+}
+
+impl Counters {
+    fn read(log: Option<&Log>) -> Self {
+        let cpu = clock_gettime(ClockId::ProcessCPUTime);
+        Self {
+            at: Instant::now(),
+            cpu_seconds: cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9,
+            log: log.map(Log::stats),
+        }
+    }
+}
+
+fn resident_bytes() -> Option<u64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    memory_limit::field(&status, "VmRSS:").map(|kib| kib << 10)
+}
+
+fn descriptors() -> Option<u64> {
+    const DIRECTORY: &str = "/proc/self/fd";
+    // Since Linux 6.2, its size is the number of its entries.
+    match fs::metadata(DIRECTORY).ok()?.len() {
+        0 => Some(fs::read_dir(DIRECTORY).ok()?.count() as u64),
+        count => Some(count),
+    }
+}
