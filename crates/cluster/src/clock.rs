@@ -17,6 +17,7 @@
 //! hear it from the leader. It is written into messages and dates for people to read. Only delays over 900 s,
 //! ticks and the age of histories depend on it.
 
+use std::cmp::min_by_key;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -42,6 +43,9 @@ pub const HEAR_VOTERS_LIMIT: Duration = Duration::from_secs(1);
 
 /// How often it checks whether it has them.
 pub const HEAR_VOTERS_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How long the clocks of a replica count after its last response. It may have left the group.
+const READING_LIFETIME: Duration = Duration::from_secs(600);
 
 /// The longest time that counts for a stop of the whole cluster, in milliseconds.
 const STOP_MS_MAX: u64 = 15 * 60 * 1_000;
@@ -231,8 +235,12 @@ impl LogClock {
         let now = self.clock.elapsed();
         let others = state.others.values().map(|other| other.wall_ms_at(now));
         let mut walls: Vec<u64> = others.chain([self.clock.wall_ms()]).collect();
+        let (lower, upper) = (lower_median(&mut walls), walls[walls.len() / 2]);
+        // Either of two clocks may be the wrong one, so the group's time of day breaks the tie.
+        let day_ms = state.previous_day_ms(now);
+        let median = min_by_key(lower, upper, |wall_ms| wall_ms.abs_diff(day_ms));
         // Wall clocks that show more than an entry can carry must not stop the leader.
-        lower_median(&mut walls).min(LATEST_LOG_TIME)
+        median.min(LATEST_LOG_TIME)
     }
 
     /// Log time with the time of day, as far as they are known.
@@ -258,6 +266,16 @@ impl LogClock {
 }
 
 impl State {
+    /// The time of day by the current offset, or else in the volume's note; 0 without either.
+    fn previous_day_ms(&self, now: Duration) -> u64 {
+        match self.known.zip(self.day_offset_ms) {
+            Some((known, offset_ms)) => {
+                (known.extended_to(now) / 1_000).saturating_add_signed(offset_ms)
+            }
+            None => self.noted.day_ms,
+        }
+    }
+
     /// The latest log time that agrees with the median of the replicas' estimates, in microseconds; `None`
     /// when none was heard.
     fn agreed(&self, now: Duration) -> Option<u64> {
@@ -346,7 +364,9 @@ impl GroupClock for LogClock {
             noted: clock.noted,
             at,
         };
-        self.lock().others.insert(node, other);
+        let others = &mut self.lock().others;
+        others.retain(|_, other| at.saturating_sub(other.at) < READING_LIFETIME);
+        others.insert(node, other);
     }
 }
 

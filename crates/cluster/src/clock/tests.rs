@@ -264,3 +264,38 @@ fn a_belief_never_runs_far_ahead_of_what_is_heard() {
     clock.heard_leader(undated(1_050));
     assert_eq!(clock.now_ms(), Some(1_055));
 }
+
+#[test]
+fn one_wall_clock_of_two_does_not_set_the_time_of_day() {
+    for wrong_ms in [YEAR_MS - HOUR_MS, YEAR_MS + HOUR_MS] {
+        for (own_ms, other_ms) in [(YEAR_MS, wrong_ms), (wrong_ms, YEAR_MS)] {
+            for has_restarted in [false, true] {
+                let (_, clock) = clock_at(own_ms);
+                let time = DatedTime {
+                    time_ms: 20_000,
+                    day_ms: YEAR_MS,
+                };
+                match has_restarted {
+                    true => clock.remember(time),
+                    false => clock.heard_leader(time),
+                }
+                clock.heard_follower(2, follower(other_ms, 0));
+                clock.lead(19_000);
+                assert_eq!(clock.dated_time(), time, "{own_ms} and {other_ms}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_clocks_of_former_members_do_not_count() {
+    let (hands, clock) = clock_at(YEAR_MS);
+    for node in 2..6 {
+        clock.heard_follower(node, follower(YEAR_MS, 0));
+    }
+    clock.lead(0);
+    hands.pass(HOUR_MS);
+    hands.set_ahead(HOUR_MS);
+    clock.heard_follower(6, follower(YEAR_MS + 2 * HOUR_MS, 0));
+    assert_eq!(clock.dated_time().day_ms, YEAR_MS + 2 * HOUR_MS);
+}
