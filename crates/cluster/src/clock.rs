@@ -31,6 +31,10 @@ use crate::ports::Clock;
 /// rates, in microseconds.
 const AHEAD_US: u64 = 5_000;
 
+/// For how long late messages of one leader do not set an estimate back. Those that the network held arrive together,
+/// often just before an election. If they stay late, this machine's clock may be the cause.
+const LATE_BURST: Duration = Duration::from_millis(250);
+
 /// Estimates that differ by less agree: they were heard a little earlier or later. In microseconds.
 const AGREED_US: u64 = 2_000_000;
 
@@ -61,6 +65,10 @@ pub struct LogClock {
 struct State {
     /// The latest log time that was heard, or led with.
     known: Option<Point>,
+    /// The term of the leader that was last heard.
+    heard_term: Option<u64>,
+    /// The elapsed time since which its messages have been behind the estimate, and their least lag in microseconds.
+    late: Option<(Duration, u64)>,
     /// What the volume had noted at the start. Counts only while no log time was heard.
     noted: DatedTime,
     leading: bool,
@@ -252,11 +260,21 @@ impl LogClock {
         DatedTime { time_ms, day_ms }
     }
 
-    fn hear(&self, state: &mut State, time_ms: u64) {
+    fn hear(&self, state: &mut State, term: u64, time_ms: u64) {
         let now = self.clock.elapsed();
         let heard_us = time_ms.saturating_mul(1_000);
         let estimate_us = state.known.map_or(0, |known| known.extended_to(now));
-        let time_us = heard_us.max(estimate_us.min(heard_us.saturating_add(AHEAD_US)));
+        let mut lag_us = estimate_us.saturating_sub(heard_us.saturating_add(AHEAD_US));
+        let earlier = state.late.take();
+        if state.heard_term.replace(term) == Some(term) && lag_us > 0 {
+            let (since, least_us) = earlier.unwrap_or((now, lag_us));
+            lag_us = lag_us.min(least_us);
+            if now < since + LATE_BURST {
+                state.late = Some((since, lag_us));
+                return;
+            }
+        }
+        let time_us = heard_us.max(estimate_us - lag_us);
         state.known = Some(Point { time_us, at: now });
     }
 
@@ -335,11 +353,11 @@ impl GroupClock for LogClock {
         }
     }
 
-    fn heard_leader(&self, time: DatedTime) {
+    fn heard_leader(&self, term: u64, time: DatedTime) {
         let mut state = self.lock();
         // A log time that no entry can carry comes from no leader.
         if !state.leading && time.time_ms <= LATEST_LOG_TIME {
-            self.hear(&mut state, time.time_ms);
+            self.hear(&mut state, term, time.time_ms);
             state.leader_at = Some(self.clock.elapsed());
             if time.day_ms > 0 {
                 let offset_ms = time.day_ms.cast_signed() - time.time_ms.cast_signed();

@@ -74,8 +74,8 @@ pub trait GroupClock: Send + Sync + 'static {
     /// lead or does not know it yet.
     fn leader_time(&self) -> DatedTime;
 
-    /// A leader's log time was just received.
-    fn heard_leader(&self, time: DatedTime);
+    /// The log time of the leader of `term` was just received.
+    fn heard_leader(&self, term: u64, time: DatedTime);
 
     /// This replica's estimate of the log time, which it sends to the leader. 0 when it has received none
     /// since its start.

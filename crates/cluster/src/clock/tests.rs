@@ -75,7 +75,7 @@ fn a_new_group_starts_from_the_wall_clocks() {
 #[test]
 fn a_new_leader_continues_from_what_was_heard() {
     let (hands, clock) = clock_at(900_000);
-    clock.heard_leader(undated(20_000));
+    clock.heard_leader(1, undated(20_000));
     hands.pass(500);
     clock.heard_follower(2, follower(900_500, 20_700));
     clock.lead(19_000);
@@ -85,7 +85,7 @@ fn a_new_leader_continues_from_what_was_heard() {
 #[test]
 fn a_follower_whose_clock_ran_away_does_not_move_the_time() {
     let (_, clock) = clock_at(900_000);
-    clock.heard_leader(undated(20_000));
+    clock.heard_leader(1, undated(20_000));
     clock.heard_follower(2, follower(900_000, 20_000 + HOUR_MS));
     clock.lead(19_000);
     assert_eq!(clock.now_ms(), Some(20_000));
@@ -94,7 +94,7 @@ fn a_follower_whose_clock_ran_away_does_not_move_the_time() {
 #[test]
 fn a_leader_whose_clock_ran_away_takes_its_followers_word() {
     let (hands, clock) = clock_at(900_000);
-    clock.heard_leader(undated(20_000));
+    clock.heard_leader(1, undated(20_000));
     hands.pass(HOUR_MS);
     clock.heard_follower(2, follower(900_000, 20_300));
     clock.heard_follower(3, follower(900_000, 20_400));
@@ -105,7 +105,7 @@ fn a_leader_whose_clock_ran_away_takes_its_followers_word() {
 #[test]
 fn never_starts_below_what_is_applied() {
     let (_, clock) = clock_at(1_000);
-    clock.heard_leader(undated(3_000));
+    clock.heard_leader(1, undated(3_000));
     clock.lead(5_000);
     assert_eq!(clock.now_ms(), Some(5_000));
 }
@@ -198,10 +198,13 @@ fn a_time_that_was_heard_counts_more_than_a_note() {
 #[test]
 fn a_follower_has_the_time_of_day_from_the_leader() {
     let (hands, clock) = clock_at(YEAR_MS);
-    clock.heard_leader(DatedTime {
-        time_ms: 20_000,
-        day_ms: YEAR_MS + HOUR_MS,
-    });
+    clock.heard_leader(
+        1,
+        DatedTime {
+            time_ms: 20_000,
+            day_ms: YEAR_MS + HOUR_MS,
+        },
+    );
     hands.pass(300);
     let expected = DatedTime {
         time_ms: 20_300,
@@ -231,7 +234,7 @@ fn who_hears_followers_alone_has_heard_no_leader() {
     let (hands, clock) = clock_at(50_000);
     clock.heard_follower(2, follower(50_000, 20_000));
     assert_eq!(clock.leader_age(), None);
-    clock.heard_leader(undated(20_000));
+    clock.heard_leader(1, undated(20_000));
     hands.pass(700);
     clock.heard_follower(2, follower(50_700, 20_700));
     assert_eq!(clock.leader_age(), Some(Duration::from_millis(700)));
@@ -259,10 +262,23 @@ fn clocks_that_were_wrong_in_different_terms_are_no_majority() {
 #[test]
 fn a_belief_never_runs_far_ahead_of_what_is_heard() {
     let (hands, clock) = clock_at(0);
-    clock.heard_leader(undated(1_000));
+    clock.heard_leader(1, undated(1_000));
     hands.pass(100);
-    clock.heard_leader(undated(1_050));
+    clock.heard_leader(2, undated(1_050));
     assert_eq!(clock.now_ms(), Some(1_055));
+}
+
+#[test]
+fn late_messages_set_the_estimate_back_only_if_they_stay_late() {
+    let (hands, clock) = clock_at(0);
+    clock.heard_leader(1, undated(1_000));
+    hands.pass(1_500);
+    clock.heard_leader(1, undated(1_100));
+    clock.heard_leader(1, undated(1_200));
+    assert_eq!(clock.now_ms(), Some(2_500));
+    hands.pass(300);
+    clock.heard_leader(1, undated(1_500));
+    assert_eq!(clock.now_ms(), Some(1_505));
 }
 
 #[test]
@@ -277,7 +293,7 @@ fn one_wall_clock_of_two_does_not_set_the_time_of_day() {
                 };
                 match has_restarted {
                     true => clock.remember(time),
-                    false => clock.heard_leader(time),
+                    false => clock.heard_leader(1, time),
                 }
                 clock.heard_follower(2, follower(other_ms, 0));
                 clock.lead(19_000);

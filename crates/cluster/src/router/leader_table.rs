@@ -150,10 +150,13 @@ impl<H: Clone> GroupRoute<H> {
         }
         if now_ms > 0 && !hosted {
             let day_ms = 0;
-            self.clock.heard_leader(DatedTime {
-                time_ms: now_ms,
-                day_ms,
-            });
+            self.clock.heard_leader(
+                term,
+                DatedTime {
+                    time_ms: now_ms,
+                    day_ms,
+                },
+            );
         }
         let leader = Leader {
             term,

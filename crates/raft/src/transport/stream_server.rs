@@ -339,6 +339,7 @@ async fn put_append(
     };
     append_check::check(&append)?;
     let raft = core.raft();
+    let term = append.vote.leader_id.term;
     let is_heartbeat = append.entries.is_empty();
     let commit = append.leader_commit.map(|id| id.index());
     let answer = heartbeat_answers::append(&raft, &core.log, &core.confirmed, append).await;
@@ -348,7 +349,7 @@ async fn put_append(
             core.leader_contact.note(came, is_heartbeat, commit);
             // A leader that was deposed meanwhile knows no log time.
             if leader_time.time_ms > 0 {
-                core.clock.heard_leader(leader_time);
+                core.clock.heard_leader(term, leader_time);
             }
             Verdict::Success(wire::Accepted {})
         }

@@ -203,7 +203,7 @@ impl GroupClock for Still {
     fn leader_time(&self) -> DatedTime {
         DatedTime::default()
     }
-    fn heard_leader(&self, _time: DatedTime) {}
+    fn heard_leader(&self, _term: u64, _time: DatedTime) {}
     fn believed_time_ms(&self) -> u64 {
         0
     }
