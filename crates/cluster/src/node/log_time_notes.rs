@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_raft::DatedTime;
+use hikyaku_raft::{DatedTime, GroupClock};
+use tokio::time::{Instant, sleep};
 
 use crate::clock::LogClock;
 use crate::metadata::control_plane::ControlPlane;
@@ -17,6 +18,9 @@ use crate::router::Router;
 
 /// How often log time is noted.
 const INTERVAL: Duration = Duration::from_secs(60);
+
+/// How soon the first log time of a group is noted.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Log time by the number of the group.
 pub type TimeNote = BTreeMap<u64, DatedTime>;
@@ -54,19 +58,28 @@ impl TimeKeeper {
         }
     }
 
-    /// Notes log time every minute, until it is dropped.
+    /// Notes log time when it becomes known and then every minute, until it is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
+        let (mut noted_groups, mut noted_at) = (0, Instant::now());
         loop {
-            tokio::time::sleep(INTERVAL).await;
-            self.note().await;
+            sleep(CHECK_INTERVAL).await;
+            let groups = self
+                .clocks()
+                .filter_map(|(_, clock)| clock.now_ms())
+                .count();
+            if groups > noted_groups || noted_at.elapsed() >= INTERVAL {
+                (noted_groups, noted_at) = (groups, Instant::now());
+                self.note().await;
+            }
         }
     }
 
-    /// Notes log time for the groups where it is known.
+    /// Notes log time for the groups where it is known. The others keep their last note.
     pub(crate) async fn note(&self) {
-        let times = self
-            .clocks()
-            .map(|(group, clock)| (group, clock.dated_time()));
+        let times = self.clocks().map(|(group, clock)| match clock.now_ms() {
+            Some(_) => (group, clock.dated_time()),
+            None => (group, clock.noted_time()),
+        });
         let note: TimeNote = times.filter(|(_, time)| time.time_ms > 0).collect();
         if note.is_empty() {
             return; // the last note says more

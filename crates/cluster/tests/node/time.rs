@@ -172,6 +172,23 @@ async fn a_stop_of_the_whole_cluster_costs_no_message_and_ends_deduplication() {
     node.stop().await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_power_cut_in_the_first_minute_counts_as_time() {
+    let mut machine = Machine::new();
+    let node = machine.start().await;
+    let orders = queue(&node, "orders.fifo", true).await;
+    send(&node, &orders, vec![ordered("a", 1)]).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    drop(node);
+    machine.lose_power();
+    machine.set_wall_clock(HOUR_MS);
+
+    let node = machine.start().await;
+    let again = try_send(&node, &orders, vec![ordered("a", 1)]).await;
+    assert!(!again.expect("sent")[0].duplicate);
+    node.stop().await;
+}
+
 /// Volumes of the first release have no note.
 #[tokio::test(start_paused = true)]
 async fn without_a_note_the_time_goes_on_from_the_last_entry() {
@@ -181,6 +198,7 @@ async fn without_a_note_the_time_goes_on_from_the_last_entry() {
     send(&node, &orders, vec![message(1)]).await;
     drop(node);
     machine.lose_power();
+    machine.notes = Arc::default();
     machine.set_wall_clock(30 * DAY_MS);
 
     let node = machine.start().await;
