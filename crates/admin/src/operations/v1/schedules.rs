@@ -2,6 +2,9 @@
 //!
 //! A cursor is `TENANT-NAME:TOKEN`: the token of such a page, and the last of its schedules that was returned.
 
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
 use hikyaku_admin_api::operations::QueueOperation;
 use hikyaku_admin_api::schedules::{ListSchedules, SchedulePage, ScheduleSummary, split_name};
 use hikyaku_admin_api::v1::{self, time};
@@ -19,6 +22,16 @@ use crate::service::{AdminService, Call};
 /// The most pages of tenants that one request reads, because each needs the leaders of partitions.
 const READS_MAX: usize = 100;
 
+/// The most tenants that are read at once. Each read holds up to 4 MiB of definitions.
+const CONCURRENT_READS: usize = 33;
+
+/// Where the list of one tenant starts or continues.
+struct Start<'a> {
+    tenant: TenantId,
+    last: &'a str,
+    token: &'a str,
+}
+
 pub(crate) async fn list(
     call: &mut Call<'_>,
     request: v1::ListAllSchedules,
@@ -30,17 +43,37 @@ pub(crate) async fn list(
     node.read_barrier().await.map_err(unavailable)?;
     let prefix = request.prefix.unwrap_or_default();
     let (group, _) = prefix.split_once('/').unwrap_or_default();
-    let (mut items, mut reads) = (Vec::new(), 0);
+    let mut starts = Vec::new();
     for (tenant, position) in tenants_from(node, only, cursor) {
-        let groups = node
-            .catalogue()
-            .sources(SourceKind::ScheduleGroup, tenant, group, None, 1);
         let (last, token) = position
             .unwrap_or(":")
             .split_once(':')
             .ok_or_else(invalid_cursor)?;
-        let mut last = last.to_owned();
-        let mut next_token = (!groups.is_empty()).then(|| token.to_owned());
+        let groups = node
+            .catalogue()
+            .sources(SourceKind::ScheduleGroup, tenant, group, None, 1);
+        if !groups.is_empty() {
+            starts.push(Start {
+                tenant,
+                last,
+                token,
+            });
+        }
+        if starts.len() > READS_MAX {
+            break;
+        }
+    }
+    let (mut items, mut reads, mut prefetched) = (Vec::new(), 0, BTreeMap::new());
+    for (index, start) in starts.iter().enumerate() {
+        // The first tenant is read alone, because it may fill the page.
+        if index > 0 && prefetched.is_empty() {
+            let end = starts
+                .len()
+                .min(index + CONCURRENT_READS.min(READS_MAX - reads));
+            prefetched = prefetch(call.service, &starts[index..end], &prefix).await;
+        }
+        let (tenant, mut last) = (start.tenant, start.last.to_owned());
+        let mut next_token = Some(start.token.to_owned());
         while let Some(token) = next_token {
             let partial = |items, last: &str| v1::Page {
                 items,
@@ -50,7 +83,10 @@ pub(crate) async fn list(
                 return Ok(partial(items, &last));
             }
             reads += 1;
-            let mut page = read(call.service, tenant, &prefix, &token).await?;
+            let mut page = match prefetched.remove(&tenant) {
+                Some(page) => page?,
+                None => read(call.service, tenant, &prefix, &token).await?,
+            };
             page.schedules.retain(|schedule| {
                 last.is_empty() || split_name(&schedule.name) > split_name(&last)
             });
@@ -68,6 +104,20 @@ pub(crate) async fn list(
         items,
         next_cursor: None,
     })
+}
+
+/// Reads one page of each tenant concurrently.
+async fn prefetch(
+    service: &AdminService,
+    starts: &[Start<'_>],
+    prefix: &str,
+) -> BTreeMap<TenantId, Result<SchedulePage, Status>> {
+    let reads: Vec<_> = starts
+        .iter()
+        .map(|start| read(service, start.tenant, prefix, start.token))
+        .collect();
+    let pages = join_all(reads).await;
+    starts.iter().map(|start| start.tenant).zip(pages).collect()
 }
 
 /// One page of a tenant's schedules. The token of the first is empty.
