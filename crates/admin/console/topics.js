@@ -159,7 +159,7 @@ function topicRow(tenant) {
     link.href = topicAddress(topic.tenant, topic.name);
     link.title = topic.name;
     tag.hidden = !topic.name.endsWith(".fifo");
-    setText(arn, topic.arn ?? "");
+    setText(arn, topic.arn);
     setText(owner, ownerName(topic));
     owner.href = topicsAddress(topic.tenant);
     setText(subscriptions, count(topic.subscriptions));

@@ -110,11 +110,11 @@ export interface Owned {
   tenant_name?: string | null;
 }
 
-/** An item of `/v1/topics`. Only the list of one tenant has ARNs. */
+/** An item of `/v1/topics`. */
 export interface ListedTopic extends Owned {
   name: string;
   subscriptions: number;
-  arn?: string;
+  arn: string;
 }
 
 /** An item of `/v1/schedules`. */

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use futures_util::future::BoxFuture;
-use hikyaku_metadata::TenantId;
+use hikyaku_metadata::{QueueRecord, TenantId};
 
 /// The largest request, in bytes: a message of one mebibyte as JSON. It is read after its token was checked.
 pub(crate) const REQUEST_BYTES_MAX: usize = 8 << 20;
@@ -12,6 +12,9 @@ pub(crate) const REQUEST_BYTES_MAX: usize = 8 << 20;
 pub trait TenantActions: Send + Sync + 'static {
     /// Charges an operation of `bytes` bytes to a tenant's rate limits. The error names the exceeded limit.
     fn admit(&self, tenant: TenantId, operation: &str, bytes: u64) -> Result<(), String>;
+
+    /// The ARN that actions return for a topic.
+    fn topic_arn(&self, topic: &QueueRecord) -> String;
 
     /// Runs an action with its JSON input. Gives the JSON output, empty for an action without one. Queue
     /// policies see `source` as the client's address, or loopback if it is `None`.

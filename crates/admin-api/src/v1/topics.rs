@@ -28,6 +28,8 @@ pub struct Topic {
     pub tenant_name: Option<String>,
     /// Its name, which ends in `.fifo` for a FIFO topic.
     pub name: String,
+    /// Its ARN.
+    pub arn: String,
     /// The number of its subscriptions.
     pub subscriptions: u64,
 }

@@ -51,6 +51,7 @@ pub async fn topics(args: &TenantArgs, prefix: &str) -> anyhow::Result<()> {
     for topic in pages::all(&mut connect(args).await?, request).await? {
         objects.push(json!({
             "Name": topic.name,
+            "Arn": topic.arn,
             "Subscriptions": topic.subscriptions,
             "Tenant": topic.tenant,
             "TenantName": topic.tenant_name,

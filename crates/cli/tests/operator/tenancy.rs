@@ -171,6 +171,20 @@ fn queues_of_all_tenants_are_listed_and_suggested() {
 }
 
 #[test]
+fn a_list_of_all_tenants_has_the_fields_of_one_tenants_list() {
+    let server = multi_tenant();
+    server.ok("queue create orders --tenant acme");
+    server.ok("topic create news --tenant acme");
+    server.ok("schedule create once at(2190-01-01T00:00:00) orders --tenant acme");
+    for kind in ["topic", "schedule"] {
+        let mut expected = server.json(&format!("{kind} list --tenant acme"));
+        expected[0]["Tenant"] = "100000000001".into();
+        expected[0]["TenantName"] = "acme".into();
+        assert_eq!(server.json(&format!("{kind} list --all-tenants")), expected);
+    }
+}
+
+#[test]
 fn a_token_runs_the_commands_of_its_role() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use hikyaku_admin_api::QueueRequest;
 use hikyaku_aws::protocol::{Input, Protocol};
 use hikyaku_cluster::Turn;
-use hikyaku_metadata::TenantId;
+use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use tokio::sync::watch;
@@ -20,10 +20,17 @@ use crate::metering::Tally;
 use crate::operator;
 use crate::pipeline::unknown_target;
 use crate::service::Service;
+use crate::services::sns::regions::home_arn;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::{self, Sqs, actions, authorise};
 
 impl Gateway {
+    /// The ARN of a topic, as operators see it.
+    #[must_use]
+    pub fn topic_arn(&self, topic: &QueueRecord) -> String {
+        home_arn(topic, &self.access(), &self.config.region).to_string()
+    }
+
     /// Runs an action as the root of a tenant: an SQS action or an admin operation. Input and output
     /// are JSON; the output is empty for an action without one.
     pub async fn operate(

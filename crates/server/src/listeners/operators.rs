@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use hikyaku_admin::{ActionError, AdminPort, AdminService, StartupState, StopOrder, TenantActions};
 use hikyaku_cluster::{Founding, Node};
 use hikyaku_gateway::{Gateway, bind_tcp};
-use hikyaku_metadata::{SealingKeys, TenantId};
+use hikyaku_metadata::{QueueRecord, SealingKeys, TenantId};
 use rustls::ServerConfig;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -46,6 +46,10 @@ impl TenantActions for GatewayActions {
             .gateway
             .admit_operation(self.effective(tenant), operation, bytes);
         admitted.map_err(|error| error.message.into_owned())
+    }
+
+    fn topic_arn(&self, topic: &QueueRecord) -> String {
+        self.gateway.topic_arn(topic)
     }
 
     fn run<'a>(

@@ -15,6 +15,8 @@ pub(crate) async fn list(
     let node = &call.service.node()?;
     let only = call.tenant_filter(node, request.tenant.as_deref()).await?;
     node.read_barrier().await.map_err(unavailable)?;
+    let none = || Status::unimplemented("this node does not serve topics");
+    let actions = call.service.actions.as_ref().ok_or_else(none)?;
     let (catalogue, prefix) = (node.catalogue(), request.prefix.unwrap_or_default());
     let records = tenants_from(node, only, cursor)
         .into_iter()
@@ -26,6 +28,7 @@ pub(crate) async fn list(
             tenant: record.tenant.to_string(),
             tenant_name: owner.map(|owner| owner.name.clone()),
             name: record.own_name().to_owned(),
+            arn: actions.topic_arn(&record),
             subscriptions: found.map_or(0, |(_, subscriptions)| subscriptions.len() as u64),
         }
     });

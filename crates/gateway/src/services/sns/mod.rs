@@ -7,7 +7,7 @@ pub(crate) mod call;
 mod confirmations;
 mod errors;
 pub(crate) mod publish;
-mod regions;
+pub(crate) mod regions;
 pub(crate) mod replays;
 mod storage_quota;
 pub(crate) mod subscriptions;

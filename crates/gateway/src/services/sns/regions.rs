@@ -9,12 +9,20 @@ use hikyaku_queue::ExtensionTag;
 use hikyaku_sns::arn::TopicArn;
 
 use super::call::Call;
+use crate::auth::authenticate::Access;
 
 /// The home region in a topic's descriptor; absent for the configured one.
 const HOME_REGION: ExtensionTag = ExtensionTag::new(Feature::TopicRegion, 40);
 
 /// The client chooses the name, and it is copied into every partition of the topic.
 const REGION_BYTES_MAX: usize = 64;
+
+/// The ARN of a topic in its home region.
+pub(crate) fn home_arn(topic: &QueueRecord, access: &Access, configured_region: &str) -> TopicArn {
+    let stored = topic.descriptor.extensions.text(HOME_REGION);
+    let stored = stored.filter(|_| access.uses_signed_region());
+    records::arn_of(topic, stored.unwrap_or(configured_region))
+}
 
 impl Call<'_> {
     /// The ARN of a topic of any tenant.
@@ -25,11 +33,8 @@ impl Call<'_> {
         }
     }
 
-    /// The ARN of a topic in its home region.
     pub(super) fn home_arn(&self, topic: &QueueRecord) -> TopicArn {
-        let stored = topic.descriptor.extensions.text(HOME_REGION);
-        let stored = stored.filter(|_| self.access.uses_signed_region());
-        records::arn_of(topic, stored.unwrap_or(self.configured_region()))
+        home_arn(topic, self.access, self.configured_region())
     }
 
     /// Whether a confirmation for this topic may name this region.
