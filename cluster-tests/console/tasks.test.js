@@ -11,7 +11,7 @@ import { SHOW_MS, intercept, runCopied, startBrowser, startServer, until } from 
 /** @typedef {import("playwright-core").Route} Route */
 
 const MARKUP = "<img src=x onerror=alert(1)>";
-const ACME = "111111111111";
+const [ACME, CONFIGURED, UNKNOWN] = ["111111111111", "222222222222", "333333333333"];
 
 let folder = "";
 /** @type {Awaited<ReturnType<typeof startServer>>} */
@@ -27,7 +27,11 @@ let fault;
 
 before(async () => {
   folder = await mkdtemp(join(tmpdir(), "hikyaku-console-"));
-  const variables = { HIKYAKU_AUTH_SEALING_KEY_FILE: join(folder, "sealing-key") };
+  const variables = {
+    HIKYAKU_AUTH_SEALING_KEY_FILE: join(folder, "sealing-key"),
+    HIKYAKU_AUTH_ACCEPT_ANY_CREDENTIALS: "false",
+    HIKYAKU_AUTH_KEYS: `${CONFIGURED}:CONFIGUREDKEY0000001:${randomBytes(20).toString("hex")}`,
+  };
   await writeFile(variables.HIKYAKU_AUTH_SEALING_KEY_FILE, randomBytes(64).toString("hex"));
   [server, browser] = await Promise.all([startServer(variables), startBrowser()]);
   for (const plan of ["starter", "team", "scale"]) {
@@ -237,6 +241,23 @@ test("a topic is created, subscribed to with a tested filter, and deleted", asyn
   await fill({ Type: "events.fifo" });
   await confirm();
   await assert.rejects(describe(), /does not exist/);
+});
+
+test("queues and topics are created only in a tenant that is stored or configured", async () => {
+  await open("admin", `queues/${UNKNOWN}`);
+  await button("Create queue").click();
+  await fill({ Name: "stray" });
+  await fail(`tenant "${UNKNOWN}" does not exist`);
+  await page.keyboard.press("Escape");
+  await go("topics");
+  await button("Create topic").click();
+  for (const Tenant of [UNKNOWN, "amce"]) {
+    await fill({ Name: "stray", Tenant });
+    await fail(`tenant "${Tenant}" does not exist`);
+  }
+  await fill({ Tenant: CONFIGURED });
+  await confirm();
+  await see(`${CONFIGURED}:stray`);
 });
 
 test("settings are edited in readable units, and keep concurrent changes", async () => {

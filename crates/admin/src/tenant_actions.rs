@@ -13,6 +13,9 @@ pub trait TenantActions: Send + Sync + 'static {
     /// Charges an operation of `bytes` bytes to a tenant's rate limits. The error names the exceeded limit.
     fn admit(&self, tenant: TenantId, operation: &str, bytes: u64) -> Result<(), String>;
 
+    /// Whether this node's configuration names the tenant, which then needs no record.
+    fn is_configured(&self, tenant: TenantId) -> bool;
+
     /// The ARN that actions return for a topic.
     fn topic_arn(&self, topic: &QueueRecord) -> String;
 

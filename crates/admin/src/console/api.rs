@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
+use hikyaku_admin_api::Role;
 use hikyaku_cluster::LimitUsage;
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::admin as wire;
@@ -17,6 +18,7 @@ use super::monitoring::Read;
 use crate::caller::Caller;
 use crate::http_error::HttpError;
 use crate::json_body::{self, JSON};
+use crate::operations::request::{no_such_tenant, unavailable};
 use crate::service::AdminService;
 use crate::status;
 use crate::tenant_actions::REQUEST_BYTES_MAX;
@@ -39,6 +41,10 @@ pub(super) async fn answer(
                 action: (*action).to_owned(),
                 input: json_body::read(head, body, REQUEST_BYTES_MAX).await?.into(),
             };
+            // Other roles can create nothing outside their tenant, and must not learn which tenants exist.
+            if action.starts_with("Create") && caller.role == Role::Admin {
+                check_tenant_exists(service, tenant).await?;
+            }
             action_output(service.run(caller, request).await?)?
         }
         (["tenants"] | ["sqs", _, _], ..) | (.., Some(_)) => {
@@ -56,6 +62,20 @@ pub(super) async fn answer(
         content_type: JSON,
         text,
     })
+}
+
+/// Actions accept any tenant id, so a mistyped one would get resources that no client can reach. They do check a name.
+async fn check_tenant_exists(service: &AdminService, tenant: &str) -> Result<(), Status> {
+    let (Ok(id), Some(actions)) = (TenantId::parse(tenant), &service.actions) else {
+        return Ok(());
+    };
+    let node = service.node()?;
+    node.read_barrier().await.map_err(unavailable)?;
+    let catalogue = node.catalogue();
+    let exists = catalogue.tenant_or_default(id).is_some()
+        || actions.is_configured(id)
+        || catalogue.tenant_ids().contains(&id);
+    exists.then_some(()).ok_or_else(|| no_such_tenant(tenant))
 }
 
 /// All tenants, with their stored bytes and the limit of which each uses the largest share.

@@ -158,6 +158,17 @@ impl Access {
         matches!(self.0, Kind::Anyone(_))
     }
 
+    /// Whether this node's configuration gives clients access as this tenant.
+    pub(crate) fn is_configured(&self, tenant: TenantId) -> bool {
+        match &self.0 {
+            Kind::Anyone(only) => only.id == tenant,
+            Kind::Keys(keys) => keys
+                .holders
+                .values()
+                .any(|holder| holder.tenant.id == tenant),
+        }
+    }
+
     /// The keys that seal sessions.
     pub(crate) fn sealing_keys(&self) -> Option<&SealingKeys> {
         match &self.0 {

@@ -25,6 +25,12 @@ use crate::services::sqs::call::Call;
 use crate::services::sqs::{self, Sqs, actions, authorise};
 
 impl Gateway {
+    /// Whether this node's configuration gives clients access as this tenant.
+    #[must_use]
+    pub fn is_configured_tenant(&self, tenant: TenantId) -> bool {
+        self.access().is_configured(tenant)
+    }
+
     /// The ARN of a topic, as operators see it.
     #[must_use]
     pub fn topic_arn(&self, topic: &QueueRecord) -> String {

@@ -48,6 +48,10 @@ impl TenantActions for GatewayActions {
         admitted.map_err(|error| error.message.into_owned())
     }
 
+    fn is_configured(&self, tenant: TenantId) -> bool {
+        self.gateway.is_configured_tenant(tenant)
+    }
+
     fn topic_arn(&self, topic: &QueueRecord) -> String {
         self.gateway.topic_arn(topic)
     }
