@@ -2,7 +2,7 @@
 
 import { drawing, element } from "./dom.js";
 import { count, duration, rate, size } from "./format.js";
-import { NEAR } from "./tenant_limits.js";
+import { levelOf } from "./tenant_limits.js";
 
 /** @typedef {import("./types.js").Process} Process */
 
@@ -47,7 +47,7 @@ export function resourceMeters(process) {
  */
 function meter(title, format, used, limit) {
   const share = used !== null && limit ? Math.min(1, used / limit) : 0;
-  const level = share >= 1 ? "blocked" : share >= NEAR ? "delayed" : "";
+  const level = levelOf(share);
   const percent = `${Math.floor(100 * share)}%`;
   return element(
     "div",

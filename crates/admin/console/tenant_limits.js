@@ -12,7 +12,7 @@ import { poll } from "./polling.js";
 const INTERVAL_MS = 3_000;
 
 /** The share of a limit from which it is marked. */
-export const NEAR = 0.8;
+const NEAR = 0.8;
 
 /** The class that marks a share of a limit. @param {number} share */
 export const levelOf = (share) => (share >= 1 ? "blocked" : share >= NEAR ? "delayed" : "");
