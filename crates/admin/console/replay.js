@@ -83,7 +83,7 @@ function startReplay(tenant, queue) {
       commandLine(tenant, "queue replay", [queue], {
         from: from.value ? timestamp(Date.parse(from.value)) : "start",
         until: until.value && timestamp(Date.parse(until.value)),
-        to: target.value,
+        to: target.value.trim(),
         rate: rate.value,
       }),
     act: async () => {

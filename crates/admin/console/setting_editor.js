@@ -60,7 +60,11 @@ export async function editSetting(tenant, queue, setting) {
     title: `${title} of ${queue}`,
     content: [element("p", {}, hint), isOptional && enabled.element, fields, consent.element],
     action: "Save",
-    command: () => commandLine(tenant, "queue set", [queue, `${name}=${wanted()}`]),
+    command: () => {
+      // The command for an empty field would turn the setting off.
+      if (fields.matches(":invalid")) throw new Error("Enter a valid value first.");
+      return commandLine(tenant, "queue set", [queue, `${name}=${wanted()}`]);
+    },
     isUnchanged: () => wanted() === unchanged,
     act: async () => {
       const value = wanted();

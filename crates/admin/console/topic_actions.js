@@ -45,7 +45,7 @@ function createTopic(tenant) {
     ],
     action: "Create",
     command: () =>
-      commandLine(owner.value, "topic create", [name.value, ...operands(attributes())]),
+      commandLine(owner.value.trim(), "topic create", [name.value, ...operands(attributes())]),
     act: async () => {
       const request = { Name: name.value, Attributes: attributes() };
       const { Arn } = await run(owner.value.trim(), "CreateTopic", request);
