@@ -39,6 +39,8 @@ struct Coverage {
     /// The term and the sequence number of the last one.
     position: (u64, u64),
     slot: Slot,
+    /// From this slot on, only a full sample is accepted.
+    full_sample_due: Option<Slot>,
     /// For each bucket, one bit per slot: whether it has a sample, and whether that has counts.
     buckets: BTreeMap<u32, (u32, u32)>,
 }
@@ -106,13 +108,19 @@ impl Collector {
                 .entry(PartitionId(sample.partition))
                 .or_default();
             let (term, sequence) = coverage.position;
-            let continues = (sample.term, sample.sequence) == (term, sequence + 1);
+            let continues = (sample.term, sample.sequence) == (term, sequence + 1)
+                && coverage.full_sample_due.is_none_or(|due| slot < due);
             // The catalogue may lag. A backlog that it cannot attribute yet must not read as an empty queue.
             let mut backlogs = sample.queues.iter().filter(|queue| queue.depth > 0);
             let knows_queues = backlogs.all(|queue| queue.queue <= highest);
             if slot <= coverage.slot || !knows_queues || !(sample.is_full || continues) {
                 response.full_samples_needed.push(sample.partition);
                 continue;
+            }
+            if sample.is_full {
+                coverage.full_sample_due = None;
+            } else if coverage.full_sample_due.is_some() {
+                response.full_samples_needed.push(sample.partition);
             }
             let former = coverage.leader.replace(node);
             // A collector that missed the leader's first sample does not know when it took over.
@@ -164,6 +172,11 @@ impl Collector {
             let is_complete = |slot| self.processes.is_complete(slot);
             self.store
                 .compact(slot, is_complete, |queue| queues.owner(queue).is_some());
+            if self.store.readmit_backlogs(slot + MINUTE) {
+                for coverage in self.partitions.values_mut() {
+                    coverage.full_sample_due.get_or_insert(slot + MINUTE);
+                }
+            }
         }
     }
 

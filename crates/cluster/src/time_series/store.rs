@@ -154,6 +154,25 @@ impl Store {
         self.bytes = self.tenants.values().map(TenantSeries::bytes).sum();
     }
 
+    /// If backlogs were evicted and there is room again, lets a slice without a series read as empty from a slot on.
+    /// Returns whether it did. Every partition then owes a full sample by that slot.
+    pub fn readmit_backlogs(&mut self, from: Slot) -> bool {
+        if self.bytes > self.bytes_max / 4 * 3 {
+            return false;
+        }
+        let mut has_changed = false;
+        let tenants = self
+            .tenants
+            .values_mut()
+            .map(|tenant| &mut tenant.known_from);
+        for known_from in tenants.chain([&mut self.known_from]) {
+            if *known_from == Slot::MAX {
+                (*known_from, has_changed) = (from, true);
+            }
+        }
+        has_changed
+    }
+
     fn entry(&mut self, tenant: TenantId, slot: Slot) -> &mut TenantSeries {
         self.tenants.entry(tenant).or_insert_with(|| {
             self.bytes += TENANT_BYTES;
@@ -224,7 +243,7 @@ impl TenantSeries {
         depths.sort_unstable();
         for (depth, key) in &depths[..depths.len().div_ceil(4)] {
             self.slices.remove(key);
-            // An idle backlog is not reported again, so it could never be told from an empty queue.
+            // An idle backlog is only in full samples. Until it is readmitted, it looks like an empty queue.
             let known_from = if *depth > 0 { Slot::MAX } else { now + 1 };
             self.known_from = self.known_from.max(known_from);
         }

@@ -321,6 +321,26 @@ fn many_queues_evict_only_their_own_tenant_and_never_read_as_empty() {
 }
 
 #[test]
+fn idle_queues_are_known_again_once_evicted_backlogs_fit() {
+    let mut world = World::new();
+    let queues: Vec<_> = (10..2_000).map(|id| (id, 6, 0)).collect();
+    world.tick(&[world.report(1, &queues)]);
+    world.ends_with(queue(10), "depth", "-");
+    let drained: Vec<_> = (11..2_000).map(|id| (id, 0, 0)).collect();
+    world.tick(&[world.report(1, &drained)]);
+    world.idle(&[1], DAY + HOUR);
+    world.ends_with(queue(10), "depth", "-");
+
+    assert_eq!(world.tick(&[world.report(1, &[])]), [1]);
+    let mut full = world.report(1, &queues[..1]);
+    full.partitions[0].is_full = true;
+    world.tick(&[full]);
+    world.idle(&[1], 1);
+    world.ends_with(queue(10), "depth", "- 6 6");
+    world.ends_with(queue(1), "depth", "- 0 0");
+}
+
+#[test]
 fn the_limit_holds_for_any_number_of_tenants() {
     let mut world = World::new();
     let queues: Vec<_> = (0..1_000).map(|tenant| (tenant * 10_000, 6, 0)).collect();
