@@ -43,7 +43,8 @@ fn total(chart: &Value, name: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_past_survives_the_leader_of_a_queue() -> anyhow::Result<()> {
+async fn the_past_survives_the_leader_of_a_queue_and_a_restart_of_all_nodes() -> anyhow::Result<()>
+{
     let mut nodes = Server::partitioned_cluster(3, 1)?;
     Server::restart_all(&mut nodes).await?;
     let router = Server::start_router(&nodes).await?;
@@ -76,7 +77,8 @@ async fn the_past_survives_the_leader_of_a_queue() -> anyhow::Result<()> {
             leader = Some(index);
         }
     }
-    nodes[leader.context("a leader")?].kill()?;
+    nodes.swap(0, leader.context("a leader")?);
+    nodes[0].kill()?;
 
     let has_recovered = |chart: &Value| {
         let has = |kind: &str| list(&chart["events"]).any(|event| event["kind"] == kind);
@@ -96,5 +98,14 @@ async fn the_past_survives_the_leader_of_a_queue() -> anyhow::Result<()> {
     let processes = read_when(&router, "processes", |_| true).await?;
     let measured = list(&processes["processes"]).filter(|process| process["cpu_cores"].is_number());
     assert_eq!(measured.count(), 4, "{processes}");
+
+    nodes[0].restart().await?;
+    for node in &mut nodes[1..] {
+        node.terminate().await?;
+        node.restart().await?;
+    }
+    for path in [ORDERS, TENANT] {
+        read_when(&router, path, |chart| total(chart, "sent") == 4).await?;
+    }
     Ok(())
 }

@@ -15,6 +15,7 @@ mod memory_limit;
 mod open_files;
 mod process_resources;
 pub mod run;
+mod saved_series;
 mod serve;
 mod shutdown;
 mod startup;

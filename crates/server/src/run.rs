@@ -18,6 +18,7 @@ use crate::listeners::clients::{ClientListener, Tls};
 use crate::listeners::operators::OperatorListener;
 use crate::listeners::peers::PeerNetwork;
 use crate::process_resources::start_sampling;
+use crate::saved_series::SavedSeries;
 use crate::shutdown::{Shutdown, StopReason, stop_requested};
 use crate::startup::{self, LocalTenant, StartupHook};
 use crate::storage_metrics;
@@ -293,6 +294,7 @@ async fn run_storage(
     founding.set_node(&node);
     node.start_issuer_fetcher(Arc::new(HttpIssuers::from_environment()));
     let metering = Metering::start(Arc::clone(&node));
+    let series = SavedSeries::load(Arc::clone(&node), &config.data_dir);
     let sampling = start_sampling(&node, &config, clients.gateway(), Some(log.clone()));
     clients.set_node(&node);
     operators.set_node(&node);
@@ -316,6 +318,7 @@ async fn run_storage(
     node.stop().await;
     level_marker.update(&node).await;
     log.close().await;
+    series.save().await;
     traces.stop().await;
     shutdown.finish().map_err(RunError::Refused)
 }

@@ -7,6 +7,7 @@ use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::time_series_request::Subject;
 use hikyaku_queue::{PartitionId, QueueId};
+use serde::{Deserialize, Serialize};
 
 use super::processes::Processes;
 use super::series::{QUEUE_COLUMNS, Slice, Traffic, rate};
@@ -26,14 +27,15 @@ pub trait Queues {
 }
 
 /// See the module.
+#[derive(Serialize, Deserialize)]
 pub struct Collector {
     store: Store,
     processes: Processes,
-    partitions: BTreeMap<PartitionId, Coverage>,
+    partitions: BTreeMap<u32, Coverage>,
 }
 
 /// The samples of a partition that were accepted.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 struct Coverage {
     leader: Option<u64>,
     /// The term and the sequence number of the last one.
@@ -79,6 +81,10 @@ impl Collector {
         self.store.bytes()
     }
 
+    pub fn set_limit(&mut self, bytes_max: usize, now: Slot) {
+        self.store.set_limit(bytes_max, now);
+    }
+
     pub fn record(
         &mut self,
         report: &wire::SamplesRequest,
@@ -103,10 +109,7 @@ impl Collector {
         let node = report.process.as_ref().map_or(0, |process| process.node);
         let (highest, mut accepted) = (queues.highest().0, Vec::new());
         for sample in &report.partitions {
-            let coverage = self
-                .partitions
-                .entry(PartitionId(sample.partition))
-                .or_default();
+            let coverage = self.partitions.entry(sample.partition).or_default();
             let (term, sequence) = coverage.position;
             let continues = (sample.term, sample.sequence) == (term, sequence + 1)
                 && coverage.full_sample_due.is_none_or(|due| slot < due);
@@ -252,7 +255,7 @@ impl Collector {
         for partition in partitions {
             let coverage = self
                 .partitions
-                .get(partition)
+                .get(&partition.0)
                 .and_then(|coverage| coverage.within(step));
             let slice = self.store.slice(tenant, (queue, *partition), step);
             let Some(((last, counted), slice)) = coverage.zip(slice) else {

@@ -11,6 +11,7 @@
 //! - Nothing here writes to a log or needs a quorum.
 
 mod collector;
+mod entries;
 mod partitions;
 mod processes;
 pub mod reader;
@@ -18,6 +19,7 @@ pub mod sampler;
 mod series;
 pub mod service;
 pub mod slots;
+mod snapshot;
 mod store;
 #[cfg(test)]
 mod tests;

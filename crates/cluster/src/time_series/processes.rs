@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
+use serde::{Deserialize, Serialize};
 
 use super::slots::{BUCKET, DAY, HOUR, MINUTE, SLOT_MS, Slot, bucket_before};
 
@@ -15,13 +16,16 @@ const REMEMBERED_MAX: usize = 1_024;
 const SILENT_ROUTER_MS: u64 = 10 * 60_000;
 
 /// See the module.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Processes {
+    /// Not saved: to a restarted collector, every process would seem to have been down.
+    #[serde(skip)]
     latest: BTreeMap<u64, Process>,
     slots: BTreeMap<Slot, Attendance>,
     /// The reports of the last minute that may still arrive.
+    #[serde(skip)]
     awaited: BTreeSet<(Slot, u64)>,
-    events: BTreeSet<(Slot, &'static str, u64)>,
+    events: BTreeSet<(Slot, String, u64)>,
 }
 
 struct Process {
@@ -33,7 +37,7 @@ struct Process {
     has_stopped: bool,
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
 struct Attendance {
     reports: u16,
     missing: u16,
@@ -54,7 +58,11 @@ impl Processes {
             .find(|row| row.tenant == TenantId::NONE.number());
         let requests = total.map_or(0, |total| total.requests);
         let (has_started, lost) = match self.latest.get(&node) {
-            None => (sample.uptime_ms < 2 * SLOT_MS, None),
+            None => {
+                let marked = (slot.saturating_sub(1), "start".to_owned(), node);
+                let is_marked = sample.uptime_ms > SLOT_MS && self.events.contains(&marked);
+                (sample.uptime_ms < 2 * SLOT_MS && !is_marked, None)
+            }
             Some(last) if last.sample.started_at_ms != sample.started_at_ms => {
                 // Its report must not pass for that of the process that crashed in the same slot.
                 let has_crashed = !last.has_stopped && slot == last.slot + 1;
@@ -138,7 +146,7 @@ impl Processes {
     }
 
     pub fn add_event(&mut self, slot: Slot, kind: &'static str, node: u64) {
-        self.events.insert((slot, kind, node));
+        self.events.insert((slot, kind.to_owned(), node));
         if self.events.len() > REMEMBERED_MAX {
             self.events.pop_first();
         }
@@ -161,10 +169,10 @@ impl Processes {
 
     pub fn events(&self, slots: &Range<Slot>) -> Vec<wire::SeriesEvent> {
         let events = self.events.iter().filter(|(slot, ..)| slots.contains(slot));
-        let events = events.map(|&(slot, kind, node)| wire::SeriesEvent {
+        let events = events.map(|(slot, kind, node)| wire::SeriesEvent {
             slots_ago: slots.end - slot,
-            kind: kind.to_owned(),
-            node,
+            kind: kind.clone(),
+            node: *node,
         });
         events.collect()
     }

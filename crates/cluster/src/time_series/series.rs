@@ -1,8 +1,9 @@
-//! One series, and the two kinds of values that it can hold.
+//! One series, and the two kinds of values that it can hold. Their saved names are short, because each point repeats them.
 
 use std::ops::Range;
 
 use hikyaku_proto::node as wire;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::slots::{BUCKET, SLOT_SECONDS, Slot};
 
@@ -29,10 +30,12 @@ pub const QUEUE_COLUMNS: [&str; 5] = [
 ];
 
 /// The slots in which something happened, in order.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
+#[serde(bound(deserialize = "V: Deserialize<'de>"))]
 pub struct Series<V> {
     /// Points before this slot may have been evicted.
     pub known_from: Slot,
+    #[serde(deserialize_with = "without_spare_capacity")]
     pub points: Vec<(Slot, V)>,
 }
 
@@ -42,23 +45,30 @@ pub trait Merge: Copy + Default {
 }
 
 /// Requests and their messages.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Traffic {
     /// The first of [`TRAFFIC_COLUMNS`].
+    #[serde(rename = "c")]
     counts: [f32; 7],
+    #[serde(rename = "t")]
     timed: f32,
+    #[serde(rename = "s")]
     latency_sum_us: f32,
     /// The highest that any process reported for any slot.
+    #[serde(rename = "p")]
     latency_p99_us: f32,
 }
 
 /// A queue in one partition.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Slice {
+    #[serde(rename = "d")]
     pub depth: u32,
     /// Since when the oldest message waits, in seconds since the epoch; 0 if there is none.
+    #[serde(rename = "o")]
     pub oldest_since: u32,
     /// The last of [`QUEUE_COLUMNS`].
+    #[serde(rename = "c")]
     pub counts: [f32; 3],
 }
 
@@ -205,6 +215,12 @@ pub fn rate(count: f32, slots: u32) -> f64 {
         0 => f64::NAN,
         _ => f64::from(count) / f64::from(slots * SLOT_SECONDS),
     }
+}
+
+fn without_spare_capacity<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    Box::<[T]>::deserialize(deserializer).map(Vec::from)
 }
 
 fn end_seconds(slot: Slot) -> u32 {

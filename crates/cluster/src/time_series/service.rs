@@ -1,6 +1,7 @@
 //! Connects this process to the collectors, and runs its own collector.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,7 +12,8 @@ use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
 
 use super::collector::{Collector, Queues};
-use super::slots::Slot;
+use super::slots::{Slot, slot_at};
+use super::snapshot;
 use super::traffic::{ServedRequest, TrafficCounter};
 use crate::clock::millis;
 use crate::metadata::catalogue::Catalogue;
@@ -70,6 +72,20 @@ impl TimeSeries {
     /// The limit of [`Self::bytes`].
     pub fn bytes_max(&self) -> usize {
         self.bytes_max
+    }
+
+    /// Writes the series on this node. Blocks.
+    pub fn save(&self, cluster: u128, writer: impl io::Write) -> io::Result<()> {
+        let collector = self.collector.lock().expect("no panic under this lock");
+        snapshot::write(writer, cluster, slot_at(self.now_ms()), &collector)
+    }
+
+    /// Replaces the series on this node with saved ones. The time since they were saved is a gap. Blocks.
+    pub fn load(&self, cluster: u128, reader: impl io::Read) -> io::Result<()> {
+        let loaded = snapshot::read(reader, cluster, slot_at(self.now_ms()), self.bytes_max)?;
+        self.bytes.store(loaded.bytes(), Ordering::Relaxed);
+        *self.collector.lock().expect("no panic under this lock") = loaded;
+        Ok(())
     }
 
     /// The wall clock, without its jumps since this process started.
@@ -148,6 +164,10 @@ impl TimeSeries {
     /// Ends a slot. `running` has the other processes that this one hears from, including those of older releases.
     pub(super) async fn close(self: &Arc<Self>, slot: Slot, mut running: BTreeSet<u64>) {
         let (collectors, bytes_max) = (self.collectors(), self.bytes_max);
+        // Loaded series must outlast a rebuild of the catalogue.
+        if collectors.is_empty() {
+            return;
+        }
         running.insert(self.view.node);
         // A minority cannot tell whether the others are down, or serve clients without it.
         if !self.view.control.has_leader() {

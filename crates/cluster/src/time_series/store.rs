@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::{PartitionId, QueueId};
+use serde::{Deserialize, Serialize};
 
 use super::series::{Series, Slice, Traffic};
 use super::slots::{DAY, HOUR, Slot, bucket_before};
@@ -21,7 +22,9 @@ const SLICE_BYTES: usize = 128;
 pub type SliceKey = (QueueId, PartitionId);
 
 /// See the module. [`TenantId::NONE`] has the traffic of the whole cluster, which is never evicted.
+#[derive(Serialize, Deserialize)]
 pub struct Store {
+    #[serde(with = "super::entries")]
     tenants: BTreeMap<TenantId, TenantSeries>,
     /// From this slot on, a tenant without an entry was idle and had no messages.
     known_from: Slot,
@@ -29,8 +32,10 @@ pub struct Store {
     bytes_max: usize,
 }
 
+#[derive(Serialize, Deserialize)]
 struct TenantSeries {
     traffic: Series<Traffic>,
+    #[serde(with = "super::entries")]
     slices: BTreeMap<SliceKey, Series<Slice>>,
     /// From this slot on, a slice without a series was idle and empty.
     known_from: Slot,
@@ -48,6 +53,11 @@ impl Store {
 
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub fn set_limit(&mut self, bytes_max: usize, now: Slot) {
+        (self.bytes, self.bytes_max) = (0, bytes_max);
+        self.charge(self.tenants.values().map(TenantSeries::bytes).sum(), now);
     }
 
     pub fn add_traffic(&mut self, tenant: TenantId, slot: Slot, traffic: Traffic) {

@@ -11,6 +11,7 @@ use super::collector::{Collector, Queues};
 use super::reader::{Chart, SeriesSubject, chart_request, combine};
 use super::slots::SeriesRange::{self, Day, Hour};
 use super::slots::{BUCKET, DAY, HOUR, Slot, start_ms};
+use super::snapshot;
 use super::traffic::{RequestFailure, ServedRequest, TrafficCounter};
 
 const FIRST: Slot = 20_000 * DAY;
@@ -252,6 +253,28 @@ fn only_a_graceful_restart_loses_no_traffic() {
         world.tick(&reports[usize::from(!is_graceful)..]);
         world.ends_with(CLUSTER, "requests", expected);
         assert_eq!(world.events().join(","), events);
+    }
+}
+
+#[test]
+fn a_snapshot_keeps_the_past_and_leaves_the_downtime_a_gap() {
+    let mut world = World::new();
+    let queues: Vec<_> = (1..100).map(|id| (id, 4, 0)).collect();
+    world.tick(&[world.report(1, &queues)]);
+    let mut saved = Vec::new();
+    snapshot::write(&mut saved, 7, FIRST, &world.collectors[0]).unwrap();
+    let load = |bytes_max| snapshot::read(&saved[..], 7, FIRST, bytes_max).unwrap();
+    world.collectors = [BYTES_MAX; 2].map(load);
+    world.slot += 2;
+    let mut full = world.report(1, &[]);
+    full.partitions[0].is_full = true;
+    world.tick(&[full]);
+    world.ends_with(queue(1), "depth", "4 - - 0");
+    world.ends_with(CLUSTER, "requests", "1 - - 1");
+
+    assert!(load(4_096).bytes() <= 4_096);
+    for (cut, cluster, now) in [(1, 7, FIRST), (0, 8, FIRST), (0, 7, FIRST - HOUR)] {
+        assert!(snapshot::read(&saved[..saved.len() - cut], cluster, now, BYTES_MAX).is_err());
     }
 }
 

@@ -14,7 +14,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// What a volume has at its top. `lost+found` is the file system's.
-const OWN: [&str; 10] = [
+const OWN: [&str; 11] = [
     "catalogue.sled",
     "ckpt",
     "cluster",
@@ -25,6 +25,7 @@ const OWN: [&str; 10] = [
     "lost+found",
     "node",
     "time",
+    "time-series",
 ];
 
 /// The permission bits of others, and those of the group.

@@ -1,0 +1,63 @@
+//! Keeps the console's time series in a file between a graceful shutdown and the next start. A failure loses only charts.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use hikyaku_cluster::Node;
+use tokio::task::{JoinHandle, spawn_blocking};
+
+const FILE: &str = "time-series.json";
+
+pub(crate) struct SavedSeries {
+    node: Arc<Node>,
+    path: PathBuf,
+    loading: JoinHandle<()>,
+}
+
+impl SavedSeries {
+    /// Loads and removes the file in the background.
+    pub(crate) fn load(node: Arc<Node>, data_dir: &Path) -> Self {
+        let path = data_dir.join(FILE);
+        let (target, source) = (Arc::clone(&node), path.clone());
+        let loading = spawn_blocking(move || {
+            if let Err(error) = read(&target, &source)
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                tracing::warn!(%error, "failed to load the console's time series");
+            }
+        });
+        Self {
+            node,
+            path,
+            loading,
+        }
+    }
+
+    /// Call it after the log has closed, so that they do not compete for space.
+    pub(crate) async fn save(self) {
+        // A panic of either task is logged by its hook.
+        let _ = self.loading.await;
+        let saving = spawn_blocking(move || {
+            if let Err(error) = write(&self.node, &self.path) {
+                tracing::warn!(%error, "failed to save the console's time series");
+                // Otherwise the next start removes it.
+                let _ = fs::remove_file(&self.path);
+            }
+        });
+        let _ = saving.await;
+    }
+}
+
+fn read(node: &Node, path: &Path) -> io::Result<()> {
+    let reader = BufReader::new(File::open(path)?);
+    fs::remove_file(path)?;
+    node.time_series().load(node.cluster_id(), reader)
+}
+
+fn write(node: &Node, path: &Path) -> io::Result<()> {
+    let mut writer = BufWriter::new(File::create(path)?);
+    node.time_series().save(node.cluster_id(), &mut writer)?;
+    writer.flush()
+}
