@@ -107,5 +107,24 @@ async fn the_past_survives_the_leader_of_a_queue_and_a_restart_of_all_nodes() ->
     for path in [ORDERS, TENANT] {
         read_when(&router, path, |chart| total(chart, "sent") == 4).await?;
     }
+    check_slow_node(&nodes).await
+}
+
+/// A node that takes a second to respond is not down.
+async fn check_slow_node(nodes: &[Server]) -> anyhow::Result<()> {
+    let all_respond = |status: &Value| {
+        list(&status["nodes"])
+            .filter(|node| node["release"].is_string())
+            .count()
+            == 3
+    };
+    read_when(&nodes[0], "cluster", all_respond).await?;
+    nodes[2].pause(true)?;
+    let resume = async {
+        sleep(Duration::from_secs(1)).await;
+        nodes[2].pause(false)
+    };
+    let (status, ()) = tokio::try_join!(read_when(&nodes[0], "cluster", |_| true), resume)?;
+    assert!(all_respond(&status), "{status}");
     Ok(())
 }

@@ -1,7 +1,5 @@
 //! What the console shows during an incident: the status, time series, and the resources of processes. None of it needs a
-//! quorum or waits long for a node, so names are resolved in this node's copy of the catalogue.
-
-use std::time::Duration;
+//! quorum, so names are resolved in this node's copy of the catalogue.
 
 use futures_util::future::BoxFuture;
 use hikyaku_admin_api::{Declaration, Permission, RequestKind};
@@ -17,9 +15,6 @@ use crate::operations::request::{invalid, no_such_tenant};
 use crate::service::Call;
 use crate::status::names;
 use crate::{responses, status};
-
-/// How long the status waits for a node.
-const RESPONSE_LIMIT: Duration = Duration::from_millis(700);
 
 /// A read, with the parameters of its path: the range, the tenant and the queue.
 pub(super) enum Read {
@@ -173,7 +168,7 @@ async fn processes(node: &Node) -> Value {
 
 /// The cluster in short with its problems, its nodes, and its groups.
 async fn cluster(node: &Node) -> Result<Value, Status> {
-    let found = node.cluster_status_within(RESPONSE_LIMIT).await;
+    let found = node.cluster_status().await;
     let found =
         found.ok_or_else(|| Status::unavailable("this node has no cluster metadata yet"))?;
     let survey = responses::survey(node.id(), &found);

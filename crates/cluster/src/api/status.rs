@@ -101,18 +101,13 @@ impl Node {
     /// Asks the whole cluster; `None` when this node knows of none yet. Takes a few seconds at most, even if
     /// nodes do not answer.
     pub async fn cluster_status(&self) -> Option<ClusterStatus> {
-        self.cluster_status_within(ANSWER_LIMIT).await
-    }
-
-    /// The same, where the metadata leader and each node have `limit` to respond.
-    pub async fn cluster_status_within(&self, limit: Duration) -> Option<ClusterStatus> {
-        let current = is_current(self.control(), limit).await;
+        let current = is_current(self.control()).await;
         let (mut cluster, mut groups) = known(self.catalogue()).await?;
         // The metadata of a cluster of copied volumes have the id of the original cluster.
         cluster.cluster_id = self.cluster_id();
         let asked = cluster.nodes.iter().filter(|record| record.is_member());
         let asked: Vec<u64> = asked.map(|record| record.node).collect();
-        let answers = self.ask_all(asked, limit).await;
+        let answers = self.ask_all(asked).await;
         for (node, answer) in &answers {
             for group in &answer.old_copies {
                 if let Some(replicas) = groups.get_mut(group) {
@@ -129,7 +124,7 @@ impl Node {
             }
             tokio::time::sleep(pause).await;
             // A node that does not answer now keeps its first lag.
-            for (node, answer) in self.ask_all(lags.keys().copied().collect(), limit).await {
+            for (node, answer) in self.ask_all(lags.keys().copied().collect()).await {
                 lags.insert(node, behind(node, &answer, &reached, &groups));
             }
             retain_voters(&mut lags, &self.catalogue().groups());
@@ -178,17 +173,17 @@ impl Node {
             .collect()
     }
 
-    async fn ask_all(&self, nodes: Vec<u64>, limit: Duration) -> BTreeMap<u64, NodeAnswer> {
+    async fn ask_all(&self, nodes: Vec<u64>) -> BTreeMap<u64, NodeAnswer> {
         futures_util::stream::iter(nodes)
-            .map(|node| async move { Some((node, self.ask(node, limit).await?)) })
+            .map(|node| async move { Some((node, self.ask(node).await?)) })
             .buffer_unordered(ASKED_AT_ONCE)
             .filter_map(std::future::ready)
             .collect()
             .await
     }
 
-    async fn ask(&self, node: u64, limit: Duration) -> Option<NodeAnswer> {
-        let answer = self.dissemination().progress_of(node, limit).await?;
+    async fn ask(&self, node: u64) -> Option<NodeAnswer> {
+        let answer = self.dissemination().progress_of(node, ANSWER_LIMIT).await?;
         let led = answer.led.iter();
         let applied = answer.applied.iter();
         let old_copies = answer.old_copies.iter();
@@ -263,8 +258,8 @@ fn retain_voters(
     });
 }
 
-async fn is_current(control: &ControlPlane, limit: Duration) -> bool {
-    let barrier = tokio::time::timeout(limit, control.barrier()).await;
+async fn is_current(control: &ControlPlane) -> bool {
+    let barrier = tokio::time::timeout(ANSWER_LIMIT, control.barrier()).await;
     matches!(barrier, Ok(Ok(())))
 }
 
