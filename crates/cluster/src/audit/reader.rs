@@ -10,8 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
+use std::time::Duration;
 
-use hikyaku_metadata::Feature;
+use hikyaku_metadata::{Feature, TenantId};
 
 use super::record::{AuditRecord, decode_entry};
 use super::writer::JOURNAL;
@@ -22,6 +23,9 @@ use crate::node::Node;
 /// How far the time of an append may be from the start of its request before the record counts as late, in ms. It
 /// covers the default request budget and clock skew.
 const WINDOW_MS: u64 = 30_000;
+
+/// How long a page waits for the latest erasures of labels. Longer than an election.
+const ERASURES_LIMIT: Duration = Duration::from_secs(2);
 
 /// The reads of the journal that fill one page. Each has up to 1,000 entries and about one MiB.
 const PAGE_READS_MAX: usize = 16;
@@ -186,6 +190,29 @@ impl Node {
                 return Ok(AuditPage { records, next });
             }
             query.cursor = None;
+        }
+    }
+
+    /// The log cannot be rewritten, so its readers apply an erasure.
+    pub async fn omit_erased_labels(&self, records: &mut [AuditRecord]) {
+        let is_label = |name: &str| name.starts_with("labels.");
+        if !records
+            .iter()
+            .any(|record| record.details.keys().any(|name| is_label(name)))
+        {
+            return;
+        }
+        // Without a metadata quorum, the erasures that this node knows of apply.
+        let _ = tokio::time::timeout(ERASURES_LIMIT, self.read_barrier()).await;
+        for record in records {
+            let id = record
+                .tenant
+                .as_deref()
+                .and_then(|id| TenantId::parse(id).ok());
+            let tenant = id.and_then(|id| self.catalogue().tenant(id));
+            if tenant.is_some_and(|tenant| tenant.labels_erased_at_ms.is_some()) {
+                record.details.retain(|name, _| !is_label(name));
+            }
         }
     }
 

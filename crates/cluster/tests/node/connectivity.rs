@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_cluster::ConditionKind::{InboundUnreachable, PeerUnreachable};
-use hikyaku_cluster::{ConditionKind, Node};
+use hikyaku_cluster::{AuditRecord, ConditionKind, Node};
 use hikyaku_metadata::GroupKey;
 use tokio::time::{sleep, timeout};
 
@@ -189,4 +189,19 @@ async fn a_router_and_its_long_polls_leave_any_unreachable_node_within_a_second(
         wires.unblock_all();
         join_all(processes.iter().map(|process| process.stop())).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn audit_records_keep_their_labels_without_a_metadata_quorum() {
+    let processes = start(&Wires::default()).await;
+    join_all(processes[1..].iter().map(|process| process.stop())).await;
+    assert!(processes[0].read_barrier().await.is_err());
+    let mut records = [AuditRecord::default()];
+    records[0].set_detail("labels.team", "billing");
+    let omitted = processes[0].omit_erased_labels(&mut records);
+    timeout(Duration::from_secs(3), omitted)
+        .await
+        .expect("no quorum is needed");
+    assert_eq!(records[0].details["labels.team"], "billing");
+    processes[0].stop().await;
 }

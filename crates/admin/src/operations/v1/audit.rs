@@ -2,13 +2,12 @@
 
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_admin_api::{OPERATION_NAMES, Permission};
-use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError, Node};
-use hikyaku_metadata::TenantId;
+use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
 use hikyaku_sns::action::Action as SnsAction;
 use hikyaku_sns::redaction;
 use tonic::Status;
 
-use crate::operations::request::{bound_ms, invalid, invalid_cursor, page_size, unavailable};
+use crate::operations::request::{bound_ms, invalid, invalid_cursor, page_size};
 use crate::service::Call;
 
 /// The length of a range without a start.
@@ -71,7 +70,7 @@ pub(crate) async fn list(
     };
     let page = node.read_audit_log(&query, is_wanted).await;
     let mut page = page.map_err(not_read)?;
-    omit_erased_labels(node, &mut page.records).await?;
+    node.omit_erased_labels(&mut page.records).await;
     if !call.caller.role.grants(Permission::ManageQueues) {
         let records = page.records.iter_mut();
         for id in records.filter_map(|record| record.details.get_mut("subscription")) {
@@ -89,29 +88,6 @@ pub(crate) async fn list(
         items: records.collect(),
         next_cursor: page.next.map(|it| it.to_string()),
     })
-}
-
-/// The log cannot be rewritten, so its readers apply an erasure.
-async fn omit_erased_labels(node: &Node, records: &mut [AuditRecord]) -> Result<(), Status> {
-    let is_label = |name: &str| name.starts_with("labels.");
-    if !records
-        .iter()
-        .any(|record| record.details.keys().any(|name| is_label(name)))
-    {
-        return Ok(());
-    }
-    node.read_barrier().await.map_err(unavailable)?;
-    for record in records {
-        let id = record
-            .tenant
-            .as_deref()
-            .and_then(|id| TenantId::parse(id).ok());
-        let tenant = id.and_then(|id| node.catalogue().tenant(id));
-        if tenant.is_some_and(|tenant| tenant.labels_erased_at_ms.is_some()) {
-            record.details.retain(|name, _| !is_label(name));
-        }
-    }
-    Ok(())
 }
 
 /// What a tenant may see of a request that an operator or another tenant made.
