@@ -39,8 +39,9 @@ export async function* everyPage(page, url) {
     await page.goto(new URL(`console/${address}`, url).href);
     // `waitFor` backs off to 500 ms, which would distort the time.
     await until(`${address} shows data`, () => visible(ready).isVisible());
+    const dataMs = await page.evaluate(() => performance.now());
     await until(`${address} has loaded`, () => visible(':text-is("Loading…")').isHidden());
-    return { name, address, ms: await page.evaluate(() => performance.now()) };
+    return { name, address, dataMs, ms: await page.evaluate(() => performance.now()) };
   }
   // The tenant of the first queue has more to show than the default one.
   let tenant = "";

@@ -29,8 +29,13 @@ try {
     (value) => location.host && sessionStorage.setItem("hikyaku.token", value),
     token,
   );
-  for await (const { name, address, ms } of everyPage(page, url)) {
-    console.log(`${name.padEnd(10)}${ms.toFixed(0).padStart(6)} ms  ${address}`);
+  for await (const { name, address, dataMs, ms } of everyPage(page, url)) {
+    const slowest = await page.evaluate(() => {
+      const requests = performance.getEntriesByType("resource");
+      return new URL(requests.sort((one, other) => other.duration - one.duration)[0].name).pathname;
+    });
+    const times = `data at ${dataMs.toFixed(0)} ms, all panels at ${ms.toFixed(0)} ms`;
+    console.log(`${name.padEnd(10)}${times}  ${address}  slowest request: ${slowest}`);
     for (const [look, colorScheme, { width, height }] of directory ? LOOKS : []) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height });
