@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hikyaku_client::SqsConnector;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::backlog::Backlog;
 use super::backups::{Backups, create_backlogs};
@@ -89,12 +89,17 @@ impl SideLoads {
                 never = self.webhook.receive(context, &inbox.webhooks) => match never {},
             }
         };
+        let stopped = async {
+            session.unless_stopped(std::future::pending::<()>()).await;
+            Instant::now()
+        };
         let side = Box::pin(async {
             // The start of the main load has a short time limit, so nothing competes with it.
             while session.meter.acknowledged() == 0 && !*session.halt.borrow() {
                 sleep(PERIOD).await;
             }
             Ok(tokio::join!(
+                stopped,
                 consume,
                 Backups::run(context, &self.backlogs),
                 priorities::run(context, self.priorities),
@@ -106,10 +111,12 @@ impl SideLoads {
                 self.webhook.send(context, &inbox.webhooks),
             ))
         });
-        let ((mut findings, log), (drained, backups, priority, cap, rate, ..)) =
+        let ((mut findings, log), (stopped_at, drained, backups, priority, cap, rate, ..)) =
             tokio::try_join!(main, side)?;
         let arrivals = inbox.finish(drained.is_ok());
         for tally in [priority, cap, rate].into_iter().chain(arrivals) {
+            let stall = tally.stall(session.epoch..stopped_at);
+            findings.doubts.extend(stall);
             tally.add_to(&mut findings);
         }
         let doubt = |cause| format!("the side loads were not checked for losses: {cause}");
