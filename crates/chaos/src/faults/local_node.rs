@@ -37,6 +37,8 @@ pub struct Server {
     /// The task that starves the process.
     throttle: JoinSet<rustix::io::Result<()>>,
     child: Option<Child>,
+    /// Whether the process was signalled to exit, and has not been waited for.
+    is_stopping: bool,
 }
 
 impl Server {
@@ -57,6 +59,7 @@ impl Server {
             data_dir,
             throttle: JoinSet::new(),
             child: None,
+            is_stopping: false,
         }
     }
 
@@ -76,6 +79,7 @@ impl Server {
     /// Fails if the process has exited by itself.
     pub fn check(&mut self) -> anyhow::Result<()> {
         if let Some(child) = &mut self.child
+            && !self.is_stopping
             && let Some(status) = child.try_wait()?
         {
             let log = fs::read(&self.log).unwrap_or_default();
@@ -140,8 +144,11 @@ impl Server {
             .is_some_and(|offset| read_from(offset).is_ok_and(|log| log.contains(EFFECT_MESSAGE)))
     }
 
-    /// Ends a pause, starvation, or a fault of the disk or the clock.
+    /// Ends a pause, starvation, or a fault of the disk or the clock. Completes a stop that was cancelled.
     pub async fn resume(&mut self) -> anyhow::Result<()> {
+        if self.is_stopping {
+            self.stop(Signal::KILL).await?;
+        }
         if self.fault_offset.take().is_some() {
             self.write_line("none").await;
         }
@@ -149,11 +156,16 @@ impl Server {
         self.signal(Signal::CONT)
     }
 
+    /// Sends a signal that ends the process.
+    pub fn begin_stop(&mut self, signal: Signal) -> anyhow::Result<()> {
+        self.is_stopping = true;
+        self.signal(signal)
+    }
+
     /// Sends a signal that ends the process, and waits for that.
     pub async fn stop(&mut self, signal: Signal) -> anyhow::Result<()> {
-        self.signal(signal)?;
-        // If this is cancelled, the process is killed, and `start` replaces it.
-        if let Some(mut child) = self.child.take() {
+        self.begin_stop(signal)?;
+        if let Some(child) = &mut self.child {
             let ended = tokio::time::timeout(STOP_LIMIT, child.wait()).await;
             ensure!(
                 ended.is_ok(),
@@ -162,11 +174,31 @@ impl Server {
                 STOP_LIMIT.as_secs()
             );
         }
+        (self.child, self.is_stopping) = (None, false);
         Ok(())
     }
 
     /// Deletes the volume of a stopped node.
     pub fn wipe(&self) -> anyhow::Result<()> {
         Ok(fs::remove_dir_all(&self.data_dir)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_server_restarts_after_an_interrupted_kill() -> anyhow::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let mut command = Command::new("sh");
+        command.args(["-c", "read -r line", "sh"]);
+        let [data, log] = ["data", "log"].map(|name| directory.path().join(name));
+        let mut server = Server::new("node 1".to_owned(), command, data, log);
+        let first = server.start()?;
+        server.begin_stop(Signal::KILL)?;
+        server.resume().await?;
+        assert_ne!(server.start()?, first);
+        server.check()
     }
 }

@@ -81,8 +81,8 @@ impl Injector for LocalCluster {
 
     async fn undo(&mut self, _: Fault) -> anyhow::Result<()> {
         self.links.heal();
-        for node in &mut self.nodes {
-            node.server.resume().await?;
+        for server in self.servers() {
+            server.resume().await?;
         }
         self.victims.clear();
         self.actions.clear();
@@ -185,7 +185,7 @@ impl LocalCluster {
     async fn begin(&mut self, action: Action, node: usize) -> anyhow::Result<()> {
         let server = &mut self.nodes[node].server;
         match action {
-            Action::Kill | Action::Wipe | Action::PowerCut => server.signal(Signal::KILL)?,
+            Action::Kill | Action::Wipe | Action::PowerCut => server.begin_stop(Signal::KILL)?,
             Action::Pause => server.signal(Signal::STOP)?,
             Action::Starve => server.starve()?,
             Action::Partition(direction) => {
