@@ -1,5 +1,7 @@
-// A walk over every page of a console.
+// A walk over every page of a console, and the checks that each must pass.
 
+import assert from "node:assert/strict";
+import { contrasts } from "./contrast.js";
 import { until } from "./support.js";
 
 /** @typedef {import("playwright-core").Page} Page */
@@ -21,7 +23,7 @@ const SECTIONS = [
 ];
 
 /**
- * Loads each list, its first item if it has one, and the cluster page. Yields when a page is usable.
+ * Loads each list, its first item if it has one, a search, and the cluster page. Yields when a page is usable.
  *
  * @param {Page} page
  * @param {string} url of the admin port
@@ -53,5 +55,33 @@ export async function* everyPage(page, url) {
     tenant ||= first.split("/")[2];
     yield await load(item, item === "tenant" ? `#/tenants/${tenant}` : first, ready);
   }
+  // Without a match, it reads the schedules of every tenant.
+  yield await load("search", "#/schedules?find=no-such-name", ':text("No schedules match")');
   yield await load("cluster", "#/cluster", ".node");
+}
+
+/**
+ * Checks the page and its open dialog in light and dark, and at a phone's width.
+ *
+ * @param {Page} page
+ * @param {string} name
+ */
+export async function checkLegible(page, name) {
+  assert.equal(await page.locator("main img, dialog img").count(), 0, name);
+  const backgrounds = new Set();
+  for (const colorScheme of /** @type {const} */ (["dark", "light"])) {
+    await page.emulateMedia({ colorScheme });
+    backgrounds.add(await page.evaluate(() => getComputedStyle(document.body).backgroundColor));
+    const texts = await page.evaluate(contrasts);
+    assert.ok(texts.length > 10, name);
+    const faint = texts.filter(({ contrast }) => contrast < 4.5);
+    assert.deepEqual(faint, [], `${name}, ${colorScheme}`);
+  }
+  assert.equal(backgrounds.size, 2);
+  await page.setViewportSize({ width: 360, height: 640 });
+  for (const part of await page.locator("html, main, dialog").all()) {
+    const overflow = await part.evaluate((node) => node.scrollWidth - node.clientWidth);
+    assert.equal(overflow, 0, `${name} is ${overflow} pixels too wide`);
+  }
+  await page.setViewportSize({ width: 1280, height: 720 });
 }

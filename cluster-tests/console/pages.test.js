@@ -2,8 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, afterEach, before, beforeEach, test } from "node:test";
-import { contrasts } from "./contrast.js";
-import { everyPage } from "./pages.js";
+import { checkLegible, everyPage } from "./pages.js";
 import { SHOW_MS, intercept, startBrowser, startServer } from "./support.js";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
@@ -24,12 +23,16 @@ before(async () => {
   const queue = `${LONG}.fifo`;
   await server.run("CreateQueue", {
     QueueName: queue,
-    Attributes: { FifoQueue: "true", VisibilityTimeout: "3600" },
+    Attributes: { FifoQueue: "true", VisibilityTimeout: "3600", "Hikyaku.HistorySeconds": "3600" },
+    tags: { owner: MARKUP },
   });
   const ids = { MessageGroupId: LONG, MessageDeduplicationId: "1" };
   await server.run("SendMessage", { QueueUrl: queue, MessageBody: MARKUP, ...ids });
   await server.run("ReceiveMessage", { QueueUrl: queue });
   await server.run("CreateTopic", { Name: LONG });
+  await server.run("Subscribe", { Topic: LONG, Endpoint: LONG });
+  await server.api("PUT", `plans/${LONG}`, { limits: {} });
+  await server.api("POST", "tenants", { name: LONG, plan: LONG });
   const Attributes = { ScheduleExpression: "rate(1 day)", Target: LONG, Input: MARKUP };
   await server.run("CreateSchedule", { Name: LONG, Attributes });
 });
@@ -58,29 +61,6 @@ after(async () => {
 /** @param {string} address */
 const open = (address) => page.goto(`${server.url}console/#/${address}`);
 
-/** @param {string} name */
-async function checkLegible(name) {
-  assert.equal(await page.locator("main img").count(), 0, name);
-  const backgrounds = new Set();
-  for (const colorScheme of /** @type {const} */ (["dark", "light"])) {
-    await page.emulateMedia({ colorScheme });
-    backgrounds.add(await page.evaluate(() => getComputedStyle(document.body).backgroundColor));
-    const texts = await page.evaluate(contrasts);
-    assert.ok(texts.length > 10, name);
-    const faint = texts.filter(({ contrast }) => contrast < 4.5);
-    assert.deepEqual(faint, [], `${name}, ${colorScheme}`);
-  }
-  assert.equal(backgrounds.size, 2);
-  await page.setViewportSize({ width: 360, height: 640 });
-  for (const part of ["html", "main"]) {
-    const overflow = await page
-      .locator(part)
-      .evaluate((node) => node.scrollWidth - node.clientWidth);
-    assert.equal(overflow, 0, `${name} is ${overflow} pixels too wide`);
-  }
-  await page.setViewportSize({ width: 1280, height: 720 });
-}
-
 test("every page is legible in light and dark, and fits a phone", async () => {
   let pages = 0;
   for await (const { name } of everyPage(page, server.url)) {
@@ -89,10 +69,10 @@ test("every page is legible in light and dark, and fits a phone", async () => {
       [],
       name,
     );
-    await checkLegible(name);
+    await checkLegible(page, name);
     pages += 1;
   }
-  assert.equal(pages, 11);
+  assert.equal(pages, 12);
   await open(QUEUE);
   for (const [name, text] of [
     ["Messages", MARKUP],
@@ -102,7 +82,27 @@ test("every page is legible in light and dark, and fits a phone", async () => {
   ]) {
     await page.getByRole("tab", { name }).click();
     await page.getByRole("tabpanel").getByText(text).first().waitFor();
-    await checkLegible(name);
+    await checkLegible(page, name);
+  }
+});
+
+test("every dialog opens and closes by keyboard, is legible and fits a phone", async () => {
+  for (const [address, ...buttons] of [
+    ["tenants", "Create tenant"],
+    [`tenants/${LONG}`, "Change plan", "Suspend", "Delete", "Create key"],
+    ["topics", "Create topic"],
+    [`topics/000000000000/${LONG}`, "Add subscription", "Edit filter", "Unsubscribe", "Delete"],
+    [`${QUEUE}?tab=settings`, "Replay", "Edit Rate limit per group", "Edit Access policy"],
+  ]) {
+    await open(address);
+    for (const name of buttons) {
+      const button = page.getByRole("button", { name: new RegExp(`^${name}`) });
+      await button.press("Enter");
+      await page.locator("dialog :focus").waitFor();
+      await checkLegible(page, name);
+      await page.keyboard.press("Escape");
+      await button.and(page.locator(":focus")).waitFor();
+    }
   }
 });
 
@@ -164,10 +164,30 @@ test("a problem has its runbook, which stays open while the problem changes", as
   await intercept(page, "**/api/cluster", (route) => route.fulfill({ json }));
   await open("cluster");
   await page.getByRole("listitem").filter({ hasText: MARKUP }).getByText("Runbook").press("Enter");
-  await checkLegible("runbook");
+  await checkLegible(page, "runbook");
   json.cluster.troubles = ["router 2 reports key_missing (acme): restore the key"];
   await page.getByText("router 2 reports").waitFor();
   assert.ok(await page.getByText("Do not restart nodes or routers").isVisible());
+});
+
+test("a lost node and a silent router show their last values, and their names as text", async () => {
+  const json = await (await fetch(`${server.url}console/api/cluster`)).json();
+  Object.assign(json.nodes[0], { answers: false, zone: MARKUP, address: `${LONG}:9325` });
+  await intercept(page, "**/api/cluster", (route) => route.fulfill({ json }));
+  await intercept(page, "**/api/processes", async (route) => {
+    const { processes: reports } = await (await fetch(route.request().url())).json();
+    const processes = reports.flatMap((/** @type {object} */ report) => [
+      { ...report, age_ms: 120_000, descriptors: 90, descriptors_max: 100 },
+      { ...report, age_ms: 60_000, node: "0123456789abcdef", router: true, host: MARKUP },
+    ]);
+    return route.fulfill({ json: { processes } });
+  });
+  await open("cluster");
+  await page.getByRole("heading", { name: MARKUP }).waitFor();
+  const [node, router] = await page.getByRole("article").allInnerTexts();
+  assert.match(node, /unreachable.*zone <img.*values from 2 min ago.*Descriptors\s*90%/s);
+  assert.match(router, /not reporting.*values from 1 min ago/s);
+  await checkLegible(page, "cluster");
 });
 
 test("a single node shows its own samples, and no replication factor", async () => {

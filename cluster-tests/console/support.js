@@ -173,5 +173,6 @@ export async function runCopied(page, selector, { tenant = "000000000000", token
   const { PATH, HIKYAKU_BIN } = process.env;
   const script = `hikyaku() { "$HIKYAKU_BIN" -o json "$@"; }; ${line}`;
   const env = { PATH, HIKYAKU_BIN, HOME: "/nonexistent", HIKYAKU_ADMIN_TOKEN_FILE: tokenFile };
-  return JSON.parse(execFileSync("bash", ["--norc", "-c", script], { env, encoding: "utf8" }));
+  const output = execFileSync("bash", ["--norc", "-c", script], { env, encoding: "utf8" });
+  return output ? JSON.parse(output) : null;
 }

@@ -6,6 +6,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, afterEach, before, beforeEach, test } from "node:test";
+import { checkLegible } from "./pages.js";
 import { SHOW_MS, intercept, runCopied, startBrowser, startServer, until } from "./support.js";
 
 /** @typedef {import("playwright-core").Route} Route */
@@ -91,7 +92,9 @@ async function open(role, address) {
   const name = `t${randomBytes(4).toString("hex")}`;
   const tenant = role === "tenant" ? ACME : undefined;
   const { secret } = await server.api("POST", "tokens", { name, role, tenant });
-  await page.addInitScript((token) => sessionStorage.setItem("hikyaku.token", token), secret);
+  // Any file of the origin gives access to its storage.
+  await page.goto(`${server.url}console/style.css`);
+  await page.evaluate((token) => sessionStorage.setItem("hikyaku.token", token), secret);
   await go(address);
 }
 
@@ -168,6 +171,7 @@ test("a key is created once, its secret is shown once, and it is disabled and re
   await button("Done").dispatchEvent("click", { detail: 2 });
   await page.getByRole("group", { name: "Secret access key" }).getByRole("button").click();
   await see("Copied.");
+  await checkLegible(page, "secret");
   const secret = await page.evaluate(() => navigator.clipboard.readText());
   assert.match(secret, /^\S{40}$/);
   await confirm();
@@ -234,9 +238,19 @@ test("a topic is created, subscribed to with a tested filter, and deleted", asyn
   assert.deepEqual([saved.FilterPolicy, saved.RawMessageDelivery], [nested, "true"]);
   assert.match(saved.RedrivePolicy, /:failed"/);
 
+  await button("Edit filter: orders").click();
+  await fill({ "Filter policy": "" });
+  await confirm();
+  assert.equal((await describe()).Subscriptions[0].Attributes.FilterPolicy, undefined);
+
   await button("Unsubscribe: orders").click();
   await confirm();
   await see("has no subscriptions");
+  await button("Add subscription").click();
+  await fill({ Endpoint: "failed" });
+  await runCopied(page, "dialog", { tenant: ACME });
+  await confirm();
+  await button("Unsubscribe: failed").waitFor();
   await button("Delete").click();
   await fill({ Type: "events.fifo" });
   await confirm();
@@ -285,6 +299,14 @@ test("settings are edited in readable units, and keep concurrent changes", async
   }
   assert.ok(await button("Edit In-flight limit").isHidden(), "a tag sets it");
 
+  await button("Edit Large batches").click();
+  await dialog().getByRole("button", { name: "Copy as command" }).click();
+  await see("Enter a valid value");
+  await fill({ Large: "50" });
+  await runCopied(page, "dialog", { tenant: ACME });
+  assert.equal((await attributesOf("jobs"))["Hikyaku.MaximumBatchSize"], "50");
+  await confirm();
+
   await button("Edit Replay history").click();
   await dialog().getByLabel("Enabled").uncheck();
   await dialog().getByLabel("Permanently delete").and(page.locator(":invalid")).check();
@@ -312,19 +334,40 @@ test("a replay is started once, even if it completes before the retry", async ()
   assert.deepEqual([(await latest()).Id, first.Rate], [first.Id, 50]);
 });
 
+test("a running replay is watched by a reader, and cancelled by its tenant", async () => {
+  const Attributes = { "Hikyaku.HistorySeconds": "3600", "Hikyaku.MaximumBatchSize": "500" };
+  await run("CreateQueue", { QueueName: "slow", Attributes });
+  const Entries = Array.from({ length: 500 }, (_, id) => ({ Id: `${id}`, MessageBody: "again" }));
+  await run("SendMessageBatch", { QueueUrl: "slow", Entries });
+  await run("StartReplay", { QueueUrl: "slow", Rate: 1 });
+  for (const role of ["read_only", "tenant"]) {
+    await open(role, `queues/${ACME}/slow?tab=settings`);
+    await page.getByRole("progressbar", { name: "Messages copied" }).waitFor();
+    assert.equal(await button("Cancel replay").isVisible(), role === "tenant");
+  }
+  await button("Cancel replay").press("Enter");
+  await button("Replay").waitFor();
+  assert.equal((await run("DescribeReplay", { QueueUrl: "slow" })).Replay.Status, "Cancelled");
+});
+
 /** Each page, a text that shows it has loaded, and its buttons with their roles besides `admin`. @type {[string, string, Record<string, string>][]} */
 // prettier-ignore
 const OFFERS = [
   ["tenants", "acme", { "Create tenant": "provisioning" }],
-  [`tenants/${ACME}`, "Access keys", { "Change plan": "provisioning", "Create key": "provisioning tenant" }],
+  [`tenants/${ACME}`, "Access keys", { "Change plan": "provisioning", Suspend: "provisioning", Delete: "provisioning", "Create key": "provisioning tenant" }],
   ["topics", "shared", { "Create topic": "tenant" }],
-  [`topics/${ACME}/shared`, "confirmed", { "Add subscription": "tenant", "Unsubscribe: orders": "tenant", "Edit filter: orders": "tenant" }],
+  [`topics/${ACME}/shared`, "confirmed", { Delete: "tenant", "Add subscription": "tenant", "Unsubscribe: orders": "tenant", "Edit filter: orders": "tenant" }],
   [`queues/${ACME}/failed?tab=settings`, "History since", { Replay: "tenant", "Edit Priorities": "tenant" }],
 ];
 
 for (const role of ["admin", "provisioning", "billing", "read_only", "tenant"]) {
   test(`the role ${role} is offered only its tasks`, async () => {
-    await open(role, "tenants");
+    const key = await server.api("POST", "tenants/acme/keys", {});
+    await open(role, `tenants/${ACME}`);
+    await page.locator(".plot[aria-valuetext]").first().waitFor();
+    await see(role === "billing" ? "may not read" : key.id);
+    const mayRevoke = !["billing", "read_only"].includes(role);
+    assert.equal(await button(`Revoke ${key.id}`).isVisible(), mayRevoke);
     for (const [address, loaded, buttons] of role === "billing" ? OFFERS.slice(0, 2) : OFFERS) {
       await go(address);
       await see(loaded);

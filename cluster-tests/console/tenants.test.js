@@ -231,9 +231,11 @@ test("topics and schedules are listed across tenants", async () => {
   for (const list of ["topics", "schedules"]) {
     await open(list);
     await page.getByRole("row", { name: /news\s*acme/ }).waitFor();
-    await page.getByRole("searchbox").fill("rep");
+    await page.keyboard.type("/rep");
     await page.getByRole("link", { name: "news" }).waitFor({ state: "hidden" });
-    await page.getByRole("link", { name: "reports" }).click();
+    if (list === "topics") await page.keyboard.press("ArrowDown");
+    else await page.getByRole("link", { name: "reports" }).focus();
+    await page.keyboard.press("Enter");
     await page.getByRole("link", { name: "Tenant globex" }).waitFor();
   }
 });
@@ -313,4 +315,22 @@ test("a partly loaded list of topics reports neither totals nor a failed search"
   await open("topics?find=reports");
   await page.getByText("Loading topics…").waitFor();
   assert.equal(await page.locator(".totals").textContent(), "");
+});
+
+test("a search finds each schedule among more tenants than one response covers", async () => {
+  const Attributes = { ScheduleExpression: "at(2190-01-01T00:00:00)", Target: "orders" };
+  const names = Array.from(
+    { length: 105 },
+    (_, index) => `${index % 4 ? "other" : "rare"}-${index}`,
+  );
+  for (const [index, name] of names.entries()) {
+    const { id } = await server.api("POST", "tenants", { name, id: String(9e11 + index) });
+    await server.run("CreateSchedule", { Name: name, Attributes }, id);
+  }
+  await open("schedules?find=rare");
+  await page.getByText(/^As of /).waitFor();
+  assert.deepEqual(
+    await page.locator("td:first-child").allTextContents(),
+    names.filter((name) => name.startsWith("rare")),
+  );
 });
