@@ -28,6 +28,7 @@ class Load:
     def __init__(self, endpoint: str) -> None:
         self.endpoint = endpoint
         self.stopping = threading.Event()
+        self.senders_finished = threading.Event()
         self.lock = threading.Lock()
         self.sent: set[str] = set()
         self.received: set[str] = set()
@@ -74,7 +75,7 @@ class Load:
         """Receives and deletes until everything that was sent has come, or does not come any more."""
         client = self.client()
         last_news = time.monotonic()
-        while not (self.stopping.is_set() and self.is_over(last_news)):
+        while not (self.senders_finished.is_set() and self.is_over(last_news)):
             messages = self.call(client.receive_message, MaxNumberOfMessages=10, WaitTimeSeconds=2).get("Messages", [])
             for message in messages:
                 last_news = time.monotonic()
@@ -96,7 +97,11 @@ class Load:
         while not (self.sent or self.stopping.is_set()):
             time.sleep(0.1)
         print(STARTED, file=sys.stderr, flush=True)
-        for thread in threads:
+        for thread in threads[:senders]:
+            thread.join()
+        # A send that is in flight at the signal is acknowledged after it, so the receivers must outlast the senders.
+        self.senders_finished.set()
+        for thread in threads[senders:]:
             thread.join()
         lost = self.sent - self.received
         report = {
