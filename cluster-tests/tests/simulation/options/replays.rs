@@ -123,10 +123,15 @@ impl History {
         let originals = self.originals.iter();
         let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
         let numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
+        let sent_ms = self
+            .originals
+            .values()
+            .map(|original| original.number("SentTimestamp"));
+        let sent_ms: Vec<u64> = sent_ms.collect();
         assert_eq!(
             (replay.status, replay.copied),
             (ReplayStatus::Completed, numbers.len() as u64),
-            "{replay:?} of {numbers:?}"
+            "{replay:?} of messages sent at {sent_ms:?}"
         );
         let destination = replay.destination.expect("the destination exists");
         let url = client.create_queue(&destination, json!({})).await;
