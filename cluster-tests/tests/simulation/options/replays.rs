@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -65,17 +65,19 @@ impl History {
             .extend(consume(client, &self.url, &numbers).await);
     }
 
-    /// Starts the replay of the period from one message to another. A queue is replayed only once.
-    pub async fn start_replay(
-        &self,
-        client: &mut Client,
-        (first, last): (usize, usize),
-        rate: u32,
-    ) {
+    /// The shortest period that includes the timestamps from one message to another.
+    fn period(&self, (first, last): (usize, usize)) -> RangeInclusive<u64> {
         let originals = self.originals.range(first..=last);
-        let period: Vec<u64> = originals
-            .map(|(_, it)| it.number("SentTimestamp"))
+        let mut sent_ms: Vec<u64> = originals
+            .map(|(_, original)| original.number("SentTimestamp"))
             .collect();
+        sent_ms.sort_unstable();
+        sent_ms[0]..=sent_ms[sent_ms.len() - 1]
+    }
+
+    /// Starts the replay of the period from one message to another. A queue is replayed only once.
+    pub async fn start_replay(&self, client: &mut Client, bounds: (usize, usize), rate: u32) {
+        let period = self.period(bounds);
         let mut retry = Retry::new("the start of a replay");
         // A start that seems to fail may take effect later, so each attempt has a destination of its own.
         for attempt in 0.. {
@@ -83,8 +85,8 @@ impl History {
             let start = StartReplay {
                 queue_url: self.url.clone(),
                 destination_queue_url: Some(client.create_queue(&name, json!({})).await),
-                from_ms: period.iter().copied().min(),
-                until_ms: period.iter().copied().max(),
+                from_ms: Some(*period.start()),
+                until_ms: Some(*period.end()),
                 rate: NonZeroU32::new(rate),
             };
             let Err(error) = client.operator.call(&start).await else {
@@ -110,7 +112,7 @@ impl History {
     }
 
     /// Waits for the end of the replay. Its destination has to have each message of the period once. Returns their number.
-    pub async fn expect_replayed(&self, client: &mut Client) -> usize {
+    pub async fn expect_replayed(&self, client: &mut Client, bounds: (usize, usize)) -> usize {
         let mut retry = Retry::new("the end of a replay");
         let replay = loop {
             match self.describe(client).await {
@@ -119,7 +121,7 @@ impl History {
             }
             sleep(POLL).await;
         };
-        let period = replay.from_ms..=replay.until_ms;
+        let period = self.period(bounds);
         let originals = self.originals.iter();
         let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
         let numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();

@@ -205,7 +205,7 @@ async fn history(mut client: Client) {
     history.start_replay(&mut client, PERIOD, RATE).await;
     println!(
         "{FIRED}Replayed {}",
-        history.expect_replayed(&mut client).await
+        history.expect_replayed(&mut client, PERIOD).await
     );
 }
 

@@ -57,7 +57,8 @@ impl Histories {
 
         let mut client = cluster.client(router);
         cluster.call(router, async move |_, _| {
-            assert_eq!(history.expect_replayed(&mut client).await, MESSAGES);
+            let copied = history.expect_replayed(&mut client, (0, MESSAGES - 1));
+            assert_eq!(copied.await, MESSAGES);
             consume(&mut client, &url, &Vec::from_iter(0..MESSAGES)).await;
             Some(())
         });
