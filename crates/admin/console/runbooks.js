@@ -45,7 +45,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["entries behind", "snapshot_failing", "join_stalled"],
-    manual: "cluster.md#replica-catch-up",
+    manual: "architecture.md#replica-catch-up",
     steps: [
       "Watch the node's lag below. If it decreases, wait.",
       "Otherwise check its free disk space, flush latency and version, and search the leader's log for `cannot send a snapshot`.",
@@ -61,7 +61,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["peer_unreachable", "inbound_unreachable", "catalogue_stale"],
-    manual: "cluster.md#partial-network-partitions",
+    manual: "architecture.md#partial-network-partitions",
     steps: [
       "Check that each node's `cluster.advertise` resolves to it from the other nodes and routers.",
       "Check that firewalls and network policies open the peer port in both directions.",
