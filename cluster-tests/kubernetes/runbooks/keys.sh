@@ -17,7 +17,7 @@ trial_key_rotation() {
     export AWS_ACCESS_KEY_ID
     expect "the new access key is rejected" client queue list
     start_load
-    runbook kubernetes.md#upgrades 'cluster finalize'
+    runbook upgrading.md#kubernetes 'cluster finalize'
     runbook kubernetes.md#encryption 'encryption enable'
     prints "enabled since" in_node 0 encryption status || fail "encryption is off"
     store_backlog

@@ -77,6 +77,8 @@ def check_coverage() -> None:
     """Exits with the changing commands that no trial executes, if there are any."""
     executed = {select(*call) for script in HERE.glob("*.sh") for call in CALL.findall(script.read_text())}
     changing = [code for page in PAGES for code in snippets(page) if code.changes_cluster()]
+    upgrade = [code for code in snippets("upgrading.md") if code.section.endswith("#kubernetes")]
+    changing += [code for code in upgrade if code.changes_cluster()]
     missing = [f"no trial executes {code.section}: {code.text.strip()}" for code in changing if code not in executed]
     if missing or not changing:
         sys.exit("\n".join(missing) or "the pages have no commands")

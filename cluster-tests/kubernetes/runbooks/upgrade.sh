@@ -33,14 +33,14 @@ trial_upgrade() {
     store_backlog
     begin_load
     use_chart "$root/helm/hikyaku" "$image_tag"
-    runbook kubernetes.md#upgrades 'helm upgrade'
+    runbook upgrading.md#kubernetes 'helm upgrade'
     check_image "$image_tag"
-    runbook kubernetes.md#upgrades 'helm rollback'
+    runbook upgrading.md#kubernetes 'helm rollback'
     check_image "$image_tag-previous"
     check_canary
     check_image "$image_tag"
     [[ -z ${PREVIOUS_BINARY:-} ]] || prints finalize in_node 0 cluster status || fail "finalization is not pending"
-    runbook kubernetes.md#upgrades 'cluster finalize'
+    runbook upgrading.md#kubernetes 'cluster finalize'
     ! prints finalize in_node 0 cluster status || fail "finalization is still pending"
     end_load "upgraded, rolled back, upgraded and finalized"
     check_backlog
