@@ -17,7 +17,7 @@ const PROBLEMS_SHOWN = 3;
 const RUNBOOKS = [
   {
     signs: ["quorum is lost", "did not respond", "has no leader", "queue_creation_blocked"],
-    manual: "operations.md#lost-nodes",
+    manual: "recovery.md#lost-nodes",
     steps: [
       "Start or reconnect the nodes that `hikyaku node list` shows as unreachable, and finish any upgrade. Service resumes with a majority.",
       "Only if a majority of the volumes is permanently lost, preview a recovery: `hikyaku cluster recover --lost ID --dry-run`.",
@@ -26,7 +26,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["is unreachable"],
-    manual: "operations.md#lost-nodes",
+    manual: "recovery.md#lost-nodes",
     steps: [
       "Postpone upgrades and restarts of the other nodes.",
       "Find the cause in the node's log (`kubectl logs POD --previous` or `journalctl -u hikyaku`), and start it. It catches up automatically.",
@@ -36,7 +36,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["accepts no new messages"],
-    manual: "operations.md#full-disk",
+    manual: "recovery.md#full-disk",
     steps: [
       "Keep consumers running: receives and deletes still work.",
       "Expand the volume, or drain the largest queues. The Tenants page shows who stores the most.",
@@ -70,7 +70,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["stale_volume"],
-    manual: "operations.md#volumes-from-older-images",
+    manual: "recovery.md#volumes-from-older-images",
     steps: [
       "The volume is older than what the node acknowledged. Start all other nodes.",
       "Wait until its replicas are rebuilt before you stop any node.",
@@ -78,7 +78,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["diverged_replica"],
-    manual: "operations.md#diverged-replicas",
+    manual: "recovery.md#diverged-replicas",
     steps: [
       "Stop the node and move its volume aside. Keep it: it may hold the only copy of some messages.",
       "Start the node with an empty volume, and decommission its former ID.",
@@ -87,7 +87,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["orphaned_messages"],
-    manual: "operations.md#metadata-rollback",
+    manual: "recovery.md#metadata-rollback",
     steps: [
       "Open the queues of the tenant `lost-and-found`. The tag `origin` or the messages identify the owner.",
       "Within 14 days, create a key for that tenant, receive the messages and send them to the owner's queue.",

@@ -70,7 +70,7 @@ async fn follow(
 
 #[tokio::test]
 async fn a_node_of_three_is_replaced_on_its_host_and_on_a_new_one() -> anyhow::Result<()> {
-    let page = Page::read("docs/operations.md");
+    let page = Page::read("docs/recovery.md");
     let mut blocks = page.blocks();
     blocks.retain(|block| block.info == "sh run=replacement");
     let [discard, start, decommission] = &blocks[..] else {
