@@ -5,7 +5,7 @@ fullnameOverride: ""
 
 image:
   repository: hikyaku
-  # Must be 0.3.0 or later; defaults to the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
   # Image digest (sha256:...); overrides the tag.
   digest: ""

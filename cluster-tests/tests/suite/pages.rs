@@ -10,6 +10,7 @@
 //! - `skip="REASON"`: not run, or not from the page.
 
 mod commands;
+mod history;
 mod links;
 mod messages;
 mod replacement;

@@ -6,7 +6,7 @@ use super::{Page, docs, manual};
 use crate::architecture::root;
 
 /// Pages beside the manual that it links to, and that link to it.
-const OTHERS: [&str; 3] = [
+pub(super) const OTHERS: [&str; 3] = [
     "crates/README.md",
     "crates/bench/README.md",
     "helm/hikyaku/README.md",

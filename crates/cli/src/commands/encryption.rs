@@ -36,7 +36,7 @@ enum Command {
     /// Data keys move to Transit if it is configured. Fails unless all nodes and routers use the same keys. Exits with 3 if a
     /// key is missing. If you use IAM roles, keep the previous sealing key for 12 hours, until its sessions have expired.
     Reseal {
-        /// Proceed although the keys of a node or router are unknown, because it is down or runs a release before 0.10.0.
+        /// Proceed although the keys of a node or router are unknown, because it is down or too old to report them.
         #[arg(long)]
         allow_unchecked: bool,
     },
