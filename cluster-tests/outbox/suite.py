@@ -369,13 +369,13 @@ class Outbox(Case):
         check("sslmode=require", "does not support TLS", user="app")
 
     def test_the_example_of_the_page_works(self) -> None:
-        script = re.search(r"^```sh .*\n((?:.*\n)*?)```", PAGE.read_text(), re.MULTILINE)
+        script = "".join(re.findall(r"^```sh .*\n((?:.*\n)*?)```", PAGE.read_text(), re.MULTILINE))
         assert script
         (servers.directory / "bin").mkdir()
         (servers.directory / "bin/hikyaku").symlink_to(BINARY)
         example = Process(
             servers,
-            ["bash", "-euo", "pipefail", "-c", script[1].replace("http://127.0.0.1:9324", servers.endpoint)],
+            ["bash", "-euo", "pipefail", "-c", script.replace("http://127.0.0.1:9324", servers.endpoint)],
             PATH=f"{servers.directory}/bin:{os.environ['PATH']}",
             DATABASE_URL=servers.relay_url,
             HIKYAKU_ADMIN_ADDRESS=f"127.0.0.1:{servers.admin_port}",
