@@ -150,3 +150,33 @@ fn operation_ids_are_unique() {
     let ids: BTreeSet<_> = routes.iter().map(|it| it.operation_id).collect();
     assert_eq!(ids.len(), routes.len());
 }
+
+/// The texts in backquotes.
+fn code_spans(cell: &str) -> impl Iterator<Item = &str> {
+    cell.split('`').skip(1).step_by(2)
+}
+
+#[tokio::test]
+async fn the_manual_lists_the_routes_of_the_document() {
+    let page = include_str!("../../../../docs/admin-api.md");
+    let mut listed = BTreeSet::new();
+    for row in page.lines().filter(|line| line.starts_with("| `/")) {
+        let cells: Vec<&str> = row.split('|').collect();
+        for path in code_spans(cells[1]) {
+            listed.extend(code_spans(cells[2]).map(|method| format!("{method} /v1{path}")));
+        }
+    }
+
+    let (_, _, document) = send(None, "GET /v1/openapi.json", &[], "").await;
+    let mut served = BTreeSet::new();
+    for (path, operations) in document["paths"].as_object().unwrap() {
+        for method in operations.as_object().unwrap().keys() {
+            served.insert(format!("{} {path}", method.to_uppercase()));
+        }
+    }
+
+    let missing: Vec<&String> = served.difference(&listed).collect();
+    assert!(missing.is_empty(), "the page omits {missing:?}");
+    let unknown: Vec<&String> = listed.difference(&served).collect();
+    assert!(unknown.is_empty(), "the API lacks {unknown:?}");
+}
