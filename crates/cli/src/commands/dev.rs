@@ -266,6 +266,15 @@ fn preset(data_dir: &Path, operators: SocketAddr) -> Preset {
     }
 }
 
+/// Shell commands that direct an SDK to the server. `AWS_ENDPOINT_URL` would also redirect other services, such as S3.
+fn endpoint_exports(endpoint: &str, region: impl std::fmt::Display) -> String {
+    format!(
+        "  export AWS_ENDPOINT_URL_SQS={endpoint} AWS_REGION={region} AWS_DEFAULT_REGION={region} \
+         AWS_ENDPOINT_URL_SNS={endpoint}\n  \
+         export AWS_ENDPOINT_URL_EVENTBRIDGE={endpoint} AWS_ENDPOINT_URL_SCHEDULER={endpoint}"
+    )
+}
+
 /// Prints the endpoint, the console, the data directory and the variables for an SDK to standard error, before the log output.
 fn print_startup_hint(config: &Config, ephemeral: bool) -> std::io::Result<()> {
     let endpoint = config.public_url.as_ref().map(|it| it.0.clone());
@@ -285,12 +294,7 @@ fn print_startup_hint(config: &Config, ephemeral: bool) -> std::io::Result<()> {
     }
     writeln!(err, "data in {}{note}", config.data_dir.display())?;
     writeln!(err)?;
-    writeln!(
-        err,
-        "  export AWS_ENDPOINT_URL_SQS={endpoint} AWS_REGION={region} AWS_DEFAULT_REGION={region} \
-         AWS_ENDPOINT_URL_SNS={endpoint}",
-        region = config.region
-    )?;
+    writeln!(err, "{}", endpoint_exports(&endpoint, &config.region))?;
     if config.auth.accept_any_credentials {
         writeln!(
             err,
@@ -356,10 +360,19 @@ impl Drop for Temporary {
 
 #[cfg(test)]
 mod tests {
-    use super::{OPERATORS, preset};
+    use super::{OPERATORS, endpoint_exports, preset};
     use std::path::Path;
 
     const PAGE: &str = include_str!("../../../../docs/configuration.md");
+
+    #[test]
+    fn the_startup_hint_sets_the_endpoint_of_every_messaging_api() {
+        let exports = endpoint_exports("http://127.0.0.1:9324", "us-east-1");
+        for service in ["SQS", "SNS", "EVENTBRIDGE", "SCHEDULER"] {
+            let variable = format!(" AWS_ENDPOINT_URL_{service}=http://127.0.0.1:9324");
+            assert!(exports.contains(&variable), "{exports}");
+        }
+    }
 
     #[test]
     fn the_page_of_keys_has_these_defaults() {
