@@ -10,13 +10,13 @@ trial_certificate_leak() {
     save_certificate "$release-peers-tls" leaked
     [[ $(peer_handshake leaked) == accepted ]] || fail "the peer port rejects the current key"
     AWS_MAX_ATTEMPTS=1 begin_load
-    runbook kubernetes.md#replace-the-peer-certificate 'kubectl patch'
+    runbook certificates.md#replace-the-peer-certificate 'kubectl patch'
     quietly kubectl delete pod --selector app.kubernetes.io/component=controller
     expect "the certificate is not switched" rotation_is switching-certificate
     # It returns with the new certificate, before the others have it.
     quietly kubectl delete pod "$release-1"
     healthy
-    runbook kubernetes.md#certificate-rotation 'kubectl wait'
+    runbook certificates.md#certificate-rotation 'kubectl wait'
     pods_use "$release-peers-tls" || fail "the rotation was complete before all pods had the certificate"
     healthy
     end_load "the peer certificate was replaced"
@@ -32,7 +32,7 @@ trial_certificate_source() {
     pods=$(node_pods metadata.uid)
     AWS_MAX_ATTEMPTS=1 begin_load
     issue_certificate . '1 year' other.example
-    runbook kubernetes.md#change-the-source 'tls.peersSecret=peers'
+    runbook certificates.md#change-the-source 'tls.peersSecret=peers'
     expect "no event names the missing name" has_event CertificateRotationBlocked "server certificate for $release-0"
     rotation_is complete || fail "an unusable certificate was passed on"
     issue_certificate . '1 year'
@@ -50,12 +50,12 @@ trial_cert_manager() {
     define_cert_manager_kind Issuer
     install_release
     AWS_MAX_ATTEMPTS=1 begin_load
-    runbook kubernetes.md#change-the-source 'tls.certManager.enabled=true'
+    runbook certificates.md#change-the-source 'tls.certManager.enabled=true'
     issue_certificate issued '90 days'
     store_certificate "$(kubectl get certificate "$release-peers-tls" -o 'jsonpath={.spec.secretName}')" issued
     expect "the certificate is not switched" rotation_is switching-certificate
     [[ $(secret_value "$release-peers-active" tls.crt) == "$(<issued/tls.crt)" ]] || fail "another certificate is active"
-    runbook kubernetes.md#change-the-source 'tls.certManager.enabled=false'
+    runbook certificates.md#change-the-source 'tls.certManager.enabled=false'
     rotates_to "$release-peers-tls"
     [[ $(secret_value "$release-peers-active" tls.crt) != "$(<issued/tls.crt)" ]] || fail "the issued certificate is still active"
     end_load "moved to cert-manager and back"

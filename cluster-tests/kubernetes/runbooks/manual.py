@@ -12,7 +12,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 DOCS = HERE.parents[2] / "docs"
-PAGES = ["kubernetes.md", "alerts.md"]
+PAGES = ["kubernetes.md", "certificates.md", "alerts.md"]
 
 CODE = re.compile(
     r"^#+ (?P<heading>[^\n]+)|^ *```(?P<language>\w*)[^\n]*\n(?P<block>.*?)^ *```|`(?P<span>[^`]+)`", re.M | re.S

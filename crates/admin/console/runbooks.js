@@ -113,7 +113,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["certificate_mismatch"],
-    manual: "cluster.md#tls-between-nodes",
+    manual: "three-machines.md#tls-between-nodes",
     steps: [
       "Check that both certificates are unexpired and have the cluster name, and on a node its host name.",
       "Add the CAs of both to `cluster.tls.ca_file` everywhere. The files are reloaded without a restart.",
