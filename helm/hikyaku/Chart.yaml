@@ -1,6 +1,6 @@
 apiVersion: v2
 name: hikyaku
-description: A replicated queue service with the Amazon SQS API
+description: A replicated queue service with the Amazon SQS and SNS APIs
 type: application
 version: 0.14.0
 appVersion: 0.14.0
