@@ -11,8 +11,9 @@ from case import ACTIVE, STANDBY, Case, by_group, numbers, servers, sql
 from connections import Connections
 from servers import BINARY, PASSWORD, Process, StallingProxy, eventually, free_port, request
 from tables import Tables
+from walkthrough import Walkthrough
 
-__all__ = ["Connections", "Outbox", "Tables"]
+__all__ = ["Connections", "Outbox", "Tables", "Walkthrough"]
 
 PAGE = Path(__file__).parents[2] / "docs/outbox.md"
 
@@ -388,4 +389,5 @@ class Outbox(Case):
 if __name__ == "__main__":
     with servers:
         servers.start()
+        Walkthrough.start_installation()
         unittest.main(verbosity=2)

@@ -6,9 +6,10 @@ use super::{Page, docs, manual};
 use crate::architecture::root;
 
 /// Pages beside the manual that it links to, and that link to it.
-pub(super) const OTHERS: [&str; 3] = [
+pub(super) const OTHERS: [&str; 4] = [
     "crates/README.md",
     "crates/bench/README.md",
+    "docs/examples/orders/README.md",
     "helm/hikyaku/README.md",
 ];
 
