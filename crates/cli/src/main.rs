@@ -25,7 +25,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// A self-hosted, replicated queue service with the Amazon SQS API.
+/// A self-hosted, replicated queue service with the Amazon SQS and SNS APIs.
 #[derive(Debug, Parser)]
 #[command(version, arg_required_else_help = true)]
 struct Cli {

@@ -50,6 +50,7 @@ fn has_anchor(page: &Page, wanted: &str) -> bool {
 fn links_lead_to_files_and_headings() {
     let mut pages = manual();
     pages.extend(OTHERS.map(Page::read));
+    pages.extend(["CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(Page::read));
     let mut checked = 0;
     for page in &pages {
         for link in links(page) {

@@ -275,7 +275,12 @@ async fn wait(
                     let text = format!("the operation was cancelled: node {id} is now {state}");
                     return Err(Error::new(Unhealthy(text)));
                 }
-                progress.show(&format!("node {id}: {} replicas left", now.replicas));
+                let noun = if now.replicas == 1 {
+                    "replica"
+                } else {
+                    "replicas"
+                };
+                progress.show(&format!("node {id}: {} {noun} left", now.replicas));
             }
             Err(error) => {
                 connection = None;
