@@ -44,7 +44,9 @@ def batch_handler(process: Callable[[int], None]) -> Callable[[Json, object], Js
 def bill(order_id: int) -> None:
     """Schedules the reminder of a new order, and cancels that of a paid one."""
     with connect() as database:
-        (order,) = database.execute("SELECT * FROM orders WHERE id = %s", (order_id,))
+        order = database.execute("SELECT * FROM orders WHERE id = %s", (order_id,)).fetchone()
+    if order is None:
+        raise LookupError(f"order {order_id} does not exist")
     name = f"order-{order.id}"
     if order.status != "placed":
         with suppress(scheduler.exceptions.ResourceNotFoundException):

@@ -82,6 +82,8 @@ def main() -> None:
     commands.add_parser("pay", help="pay orders").add_argument("id", type=int, nargs="+")
     commands.add_parser("list", help="list all orders")
     arguments = parser.parse_args()
+    if arguments.command == "place" and arguments.due_in < 0:
+        parser.error("--due-in must not be negative")
     if "DATABASE_URL" not in os.environ:
         parser.error("DATABASE_URL is not set")
 
@@ -92,7 +94,7 @@ def main() -> None:
             orders = pay(arguments.id)
         else:
             orders = list_orders()
-    except (LookupError, OverflowError, psycopg.Error) as error:
+    except (LookupError, OverflowError, UnicodeError, psycopg.Error) as error:
         sys.exit(f"error: {error}")
     for order in orders:
         print(order.id, order.customer, order.item, order.status)
