@@ -21,6 +21,13 @@ impl Slice {
         {
             return Err("no slice is ahead of log time");
         }
+        let ids = match &self.messages {
+            Messages::Fifo(fifo) => Some(&fifo.deduplication),
+            Messages::Standard(_) => self.option_state.as_ref().map(|state| &state.deduplication),
+        };
+        if ids.is_some_and(|ids| ids.is_ahead_of(now)) {
+            return Err("no deduplication id is ahead of log time");
+        }
         if matches!(self.messages, Messages::Fifo(_)) && self.by_priority().count() > 1 {
             return Err("a FIFO queue has no priorities");
         }

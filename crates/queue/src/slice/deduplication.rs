@@ -77,6 +77,11 @@ impl Deduplication {
         Some(oldest.sent_at.saturating_add(window_ms))
     }
 
+    /// Whether an id was sent after the log time `now`.
+    pub fn is_ahead_of(&self, now: u64) -> bool {
+        self.in_order.iter().any(|(_, first)| first.sent_at > now)
+    }
+
     /// Forgets expired ids, at most `budget`.
     pub fn forget_expired(&mut self, window_ms: u64, now: u64, budget: &mut usize) {
         while *budget > 0 && self.next_end(window_ms).is_some_and(|end| end <= now) {

@@ -148,6 +148,21 @@ fn a_received_message_is_not_delayed_again() {
 }
 
 #[test]
+fn a_checkpoint_with_a_deduplication_id_from_the_future_is_rejected() {
+    let mut queue = Queue::fifo();
+    queue.send_to(5, "a", "order");
+    let mut checkpoint = queue.partition.encode();
+    // The time of the send follows the id.
+    let id = checkpoint
+        .windows(6)
+        .position(|bytes| bytes == b"order\x05");
+    checkpoint[id.unwrap() + 5] = 6;
+
+    let error = Partition::decode(&checkpoint).unwrap_err().to_string();
+    assert!(error.contains("deduplication id is ahead"), "{error}");
+}
+
+#[test]
 fn a_duplicate_is_answered_with_the_first_id_and_number() {
     let mut queue = Queue::fifo();
     let first = queue.send_to(0, "a", "a1");
