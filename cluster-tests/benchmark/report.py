@@ -1,4 +1,4 @@
-"""The results, and their tables for docs/benchmarks.md."""
+"""The results as Markdown tables, from which docs/benchmarks.md takes its figures."""
 
 from dataclasses import dataclass, field
 
