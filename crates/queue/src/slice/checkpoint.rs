@@ -21,6 +21,9 @@ impl Slice {
         {
             return Err("no slice is ahead of log time");
         }
+        if self.by_priority().any(|messages| messages.is_ahead_of(now)) {
+            return Err("no message is ahead of log time");
+        }
         let ids = match &self.messages {
             Messages::Fifo(fifo) => Some(&fifo.deduplication),
             Messages::Standard(_) => self.option_state.as_ref().map(|state| &state.deduplication),

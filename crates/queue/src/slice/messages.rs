@@ -5,7 +5,7 @@ use crate::ids::PackedName;
 use crate::messages::expiries::Expiries;
 use crate::messages::live_run::LiveRun;
 use crate::messages::sizes::Sizes;
-use crate::messages::tracked::{TrackedMessage, TrackedMessages};
+use crate::messages::tracked::{STAMP_MS, TrackedMessage, TrackedMessages};
 use crate::messages::transferred::TransferredMessages;
 use crate::options::Priority;
 use crate::slice::counts::{Counts, QuietCounts};
@@ -132,6 +132,15 @@ impl Messages {
     /// Log time at which the oldest was sent, however often it was received.
     pub fn oldest(&self) -> Option<u64> {
         either!(self, it => it.oldest())
+    }
+
+    /// Whether an untouched message has a later stamp than a send at the log time `now` would get.
+    pub fn is_ahead_of(&self, now: u64) -> bool {
+        let latest_stamp = match self {
+            Self::Standard(_) => now.next_multiple_of(STAMP_MS),
+            Self::Fifo(_) => now,
+        };
+        either!(self, messages => messages.untouched().any(|range| range.sent_at() > latest_stamp))
     }
 
     pub fn first_name(&self) -> Option<PackedName> {

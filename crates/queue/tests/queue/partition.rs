@@ -5,7 +5,7 @@ use hikyaku_queue::{
     QueueState, Reply, RequestId, encode_head,
 };
 
-use crate::support::{MINUTE, QUEUE, Queue, SECOND, descriptor, message};
+use crate::support::{MINUTE, QUEUE, Queue, SECOND, descriptor, grouped, message};
 
 fn receive() -> Operation {
     Operation::Receive {
@@ -322,4 +322,38 @@ fn a_refused_send_may_be_tried_again_when_the_partition_is_back() {
     queue.put(2, |descriptor| descriptor.spread = vec![PartitionId(3)]);
     assert!(matches!(queue.apply_command(3, send), Reply::Sent(_)));
     assert_eq!(queue.counts(4), (1, 0, 0));
+}
+
+/// A range of one unreceived message with this stamp, as a checkpoint stores it.
+fn encoded_range(stamp: u64) -> Vec<u8> {
+    let mut rest = stamp << 20 | 1 << 12 | 1;
+    let mut bytes = Vec::new();
+    while rest >= 0x80 {
+        bytes.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    bytes.push(rest as u8);
+    bytes
+}
+
+#[test]
+fn a_checkpoint_with_a_message_from_the_future_is_rejected() {
+    // A standard queue rounds the time of a send up to four seconds.
+    for (mut queue, sent, stamp) in [
+        (Queue::standard(), message("second"), 4 * SECOND),
+        (Queue::standard(), grouped("a", "second"), 4 * SECOND),
+        (Queue::fifo(), grouped("a", "second"), SECOND),
+    ] {
+        queue.send_to(0, "a", "first");
+        queue.send_messages(SECOND, vec![sent]);
+        let mut checkpoint = queue.partition.encode();
+        assert!(Partition::decode(&checkpoint).is_ok());
+        let range = encoded_range(stamp);
+        let mut windows = checkpoint.windows(range.len());
+        let start = windows.position(|bytes| bytes == range).unwrap();
+        checkpoint.splice(start..start + range.len(), encoded_range(stamp + 1));
+
+        let error = Partition::decode(&checkpoint).unwrap_err().to_string();
+        assert!(error.contains("no message is ahead of log time"), "{error}");
+    }
 }
