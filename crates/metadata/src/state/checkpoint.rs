@@ -69,6 +69,11 @@ impl ClusterState {
         if version >= WITH_LEVEL {
             state.formats = FormatLevel::read(&mut reader)?;
             state.day_offset_ms = reader.i64()?;
+            if !state.formats.supports(Feature::MetadataLevel) {
+                return Err(DecodeError::Impossible(
+                    "a checkpoint stores its format level from level 2 on",
+                ));
+            }
         }
         let layout = Layout {
             version,

@@ -120,6 +120,31 @@ fn a_checkpoint_is_of_the_first_release_until_every_member_knows_more() {
 }
 
 #[test]
+fn a_checkpoint_whose_version_contradicts_its_level_is_rejected() {
+    let mut cluster = Cluster::founded();
+    let formats = Feature::MetadataLevel.level();
+    let known_by = cluster.metadata.members().collect();
+    cluster.ask(1, Command::RaiseFormats(RaiseFormats { formats, known_by }));
+    cluster.ask(2, Command::SetTimeOfDay(SetTimeOfDay { offset_ms: -5 }));
+    let mut checkpoint = cluster.metadata.encode();
+    // The four bytes of the level precede the offset.
+    let mut windows = checkpoint.windows(8);
+    let offset = windows.position(|bytes| bytes == (-5i64).to_le_bytes());
+    let level = offset.unwrap() - 4;
+    assert_eq!(checkpoint[level], 2);
+
+    for lower in [0, 1] {
+        checkpoint[level] = lower;
+        assert_eq!(
+            Metadata::decode(&checkpoint).err(),
+            Some(DecodeError::Impossible(
+                "a checkpoint stores its format level from level 2 on"
+            ))
+        );
+    }
+}
+
+#[test]
 fn the_time_of_day_is_kept_apart_only_where_a_checkpoint_has_room_for_it() {
     let mut cluster = Cluster::founded();
     cluster.ask(1, Command::SetTimeOfDay(SetTimeOfDay { offset_ms: 7 }));
