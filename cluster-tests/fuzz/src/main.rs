@@ -11,8 +11,8 @@
 //! it fail again.
 //!
 //! ```sh
-//! cargo run --release -p hikyaku-fuzz -- --seconds 600 sigv4     # ten minutes for each target named so
-//! cargo run --release -p hikyaku-fuzz -- --replay FILE sqs_json  # one input again
+//! cargo run --profile fuzz -p hikyaku-fuzz -- --seconds 600 sigv4     # ten minutes for each target named so
+//! cargo run --profile fuzz -p hikyaku-fuzz -- --replay FILE sqs_json  # one input again
 //! ```
 
 #![expect(clippy::print_stdout, reason = "a test tool: its output is its result")]
@@ -133,7 +133,7 @@ fn survives(target: &Target, arguments: &Arguments, seed: u64) -> anyhow::Result
     fs::write(&file, &bytes)?;
     let file = file.display();
     println!("FAILED {name}: {status}\n  bytes: {}", bytes.escape_ascii());
-    println!("  again: cargo run --release -p hikyaku-fuzz -- --replay {file} {name}");
+    println!("  again: cargo run --profile fuzz -p hikyaku-fuzz -- --replay {file} {name}");
     Ok(false)
 }
 
