@@ -163,12 +163,12 @@ fn quote(text: &str, out: &mut String) {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::{Config, RngSeed};
+    use proptest::test_runner::Config;
 
     use super::*;
 
     proptest! {
-        #![proptest_config(Config { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })]
+        #![proptest_config(Config { failure_persistence: None, ..Config::default() })]
 
         #[test]
         fn an_envelope_is_json_that_a_queue_can_hold(text in "[\\x00-\\x7fé\u{fffe}\u{ffff}😀]{0,30}") {

@@ -128,7 +128,6 @@ mod tests {
     use super::UnitError::{Fraction, InvalidDuration, OutOfRange, TooLarge, TooPrecise};
     use super::{bytes, duration, milliseconds, seconds, within};
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     #[test]
     fn a_duration_is_exact_or_rejected() {
@@ -152,8 +151,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_bare_number_keeps_its_value(number: u64) {
             for parse in [seconds::<u64>, milliseconds, bytes::<u64>] {

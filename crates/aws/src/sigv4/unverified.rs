@@ -29,12 +29,9 @@ pub fn unverified_region<'a>(
 #[cfg(test)]
 mod tests {
     use super::{is_region, unverified_region};
-    use proptest::prelude::{ProptestConfig, proptest};
-    use proptest::test_runner::RngSeed;
+    use proptest::prelude::proptest;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn finds_a_valid_region_after_any_key(key in "[^&]{0,9}", region in "[a-z0-9:\"é-]{0,9}") {
             let expected = Some(&*region).filter(|it| is_region(it));

@@ -57,8 +57,7 @@ impl AdminAddress {
 #[cfg(test)]
 mod tests {
     use super::AdminAddress;
-    use proptest::prelude::{ProptestConfig, proptest};
-    use proptest::test_runner::RngSeed;
+    use proptest::prelude::proptest;
 
     #[test]
     fn accepts_addresses_and_urls() {
@@ -80,8 +79,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn an_accepted_url_round_trips(text in "https?://[aB1.:/#é ]{0,6}") {
             if let Ok(address) = AdminAddress::parse(&text, false) {

@@ -10,7 +10,6 @@ use hikyaku_queue::PartitionId;
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy, any, prop_oneof, proptest};
 use proptest::sample::Index;
-use proptest::test_runner::RngSeed;
 
 const GROUP: GroupKey = GroupKey::Partition(PartitionId(0));
 
@@ -122,7 +121,6 @@ fn a_leaving_replica_can_be_the_last_one() {
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 256,
-        rng_seed: RngSeed::Fixed(1),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]

@@ -1,7 +1,6 @@
 //! Numbers against the standard library's integers and floats.
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use crate::number::Number;
 
@@ -11,7 +10,7 @@ const DIGITS_38: i128 = 10_i128.pow(38) - 1;
 const SHORT: &str = r"[+-]?[0159]{1,7}(\.[0159]{0,7})?([eE][+-]?[0-2]{1,2})?";
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 2_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
 
     #[test]
     fn integers_of_38_digits_keep_their_order(one in -DIGITS_38 + 1..DIGITS_38, step in -1..=1_i128) {

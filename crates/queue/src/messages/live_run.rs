@@ -118,8 +118,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_union_has_each_body_once(shapes in prop::collection::vec((1..30_u64, 0..8_u32, 1..9_u64, 1..5_u32), 0..12)) {
             let runs = shapes.into_iter().map(|(first_index, ordinal, entries, count)| LiveRun { first_index, ordinal, entries, count });

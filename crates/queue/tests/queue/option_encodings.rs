@@ -5,7 +5,6 @@ use hikyaku_queue::{
     QueueOptions, ReplayOrder, ReplayProgress, ReplayState, ReplayStep, Reply,
 };
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use crate::encodings::{hex, unhex};
 use crate::options::{
@@ -215,7 +214,7 @@ fn a_queue_without_options_stores_what_it_did_at_level_8() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, rng_seed: RngSeed::Fixed(9), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
     #[test]
     fn a_corrupted_checkpoint_is_rejected_or_round_trips(is_fifo: bool, at: prop::sample::Index, to: u8) {

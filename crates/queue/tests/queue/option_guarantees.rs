@@ -8,7 +8,6 @@ use hikyaku_queue::{
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
-use proptest::test_runner::RngSeed;
 
 use crate::options::{
     BACKOFF, DEAD_LETTERS, KEEP, LONG_DELAYS, PRIORITIES, add_dead_letters, receive_operation, with,
@@ -316,7 +315,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 30, rng_seed: RngSeed::Fixed(9), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 30, ..ProptestConfig::default() })]
 
     #[test]
     fn options_keep_their_guarantees(kind in select(vec![QueueKind::Standard, FIFO]), steps in vec(step(), 1..120)) {

@@ -6,7 +6,6 @@ use hikyaku_queue::{
     encode_dated_head, encode_head, encode_head_with_level,
 };
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use crate::limit_script::{initial_limits, limit_scripts};
 use crate::model::Model;
@@ -249,7 +248,13 @@ impl Run {
             .iter()
             .filter(|message| matches!(message.waits_for, WaitsFor::Limit(_)))
             .count() as u64;
-        assert!(held <= counts.held, "{counts:?}: {peeked:#?}");
+        // A FIFO group's allowance is estimated from all its messages, so invisible ones can offset held ones.
+        // `check_limits` compares the estimate exactly.
+        let is_estimated = self.model.queue(queue).is_some_and(|modelled| {
+            modelled.is_fifo() && modelled.options().limits.rate_per_group.is_some()
+        });
+        let offset = u64::from(is_estimated) * (counts.in_flight + counts.delayed);
+        assert!(held <= counts.held + offset, "{counts:?}: {peeked:#?}");
         let visible = held
             + waiting(WaitsFor::Receive)
             + waiting(WaitsFor::Group)
@@ -448,7 +453,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(9), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
     fn agrees_with_the_model_about_options(options in initial_options(), script in option_scripts(), one_size: bool) {
@@ -457,7 +462,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, rng_seed: RngSeed::Fixed(13), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
 
     #[test]
     fn agrees_with_the_model_about_limits(options in initial_limits(), script in limit_scripts(), one_size: bool) {

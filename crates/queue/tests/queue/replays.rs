@@ -8,7 +8,6 @@ use hikyaku_queue::{
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
-use proptest::test_runner::RngSeed;
 
 use crate::model::Model;
 use crate::options::{HISTORY, LONG_DELAYS};
@@ -458,7 +457,7 @@ fn events(max: usize, longest_wait_ms: u64) -> impl Strategy<Value = Vec<Event>>
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(9), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
 
     #[test]
     fn a_queue_replays_each_message_of_the_period_once_and_in_order(

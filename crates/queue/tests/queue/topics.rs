@@ -8,7 +8,6 @@ use hikyaku_queue::{
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use crate::encodings::hex;
 use crate::support::{FIFO, HOUR, QUEUE, Queue, descriptor, grouped, message};
@@ -468,7 +467,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(32), failure_persistence: None, cases: 128, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, cases: 128, ..ProptestConfig::default() })]
 
     #[test]
     fn each_item_is_inserted_once_and_in_order_whatever_is_lost_or_repeated(steps in vec(step(), 0..80)) {

@@ -218,13 +218,10 @@ impl Peek {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::{ProptestConfig, proptest};
-    use proptest::test_runner::RngSeed;
+    use proptest::prelude::proptest;
     use serde_json::json;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn an_attribute_value_may_contain_the_separators(name in "[a-z._-]{1,9}", value in "[=: aü]{0,9}") {
             let parsed = super::attribute(&format!("{name}={value}"));

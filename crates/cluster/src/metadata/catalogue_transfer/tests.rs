@@ -8,7 +8,6 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{QueueId, RequestId};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 use crate::metadata::catalogue_store::{CatalogueCopy, MemoryCopy};
@@ -113,7 +112,7 @@ fn empty_copy() -> Catalogue {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
     fn pages_add_up_to_the_catalogue_while_it_changes(

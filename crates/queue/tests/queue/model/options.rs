@@ -87,7 +87,7 @@ impl Message {
 }
 
 impl Queue {
-    pub(super) fn options(&self) -> QueueOptions {
+    pub fn options(&self) -> QueueOptions {
         QueueOptions::of(&self.descriptor.extensions)
     }
 

@@ -43,7 +43,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn is_fifo(&self) -> bool {
+    pub fn is_fifo(&self) -> bool {
         self.descriptor.kind != QueueKind::Standard
     }
 
