@@ -315,9 +315,9 @@ impl<M: Machine> Group<M> {
     }
 
     /// Whether this replica leads, and has heard from no majority of the voters for as long as
-    /// `silence`: another may lead by now, and nothing can be done here.
+    /// `silence`, and at least for `election_min_ms`: another may lead by now, and nothing can be done here.
     pub fn is_cut_off(&self, silence: Duration) -> bool {
-        self.core.is_cut_off(silence)
+        self.core.is_cut_off(silence.max(self.core.silence_max))
     }
 
     /// Whether this replica leads, and no majority has space on its disks for new messages. What makes
