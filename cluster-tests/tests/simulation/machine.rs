@@ -366,6 +366,7 @@ impl Machine {
             limits: PartitionLimits::default(),
             memory_bytes: MEMORY_BYTES,
             request_budget: self.site.topology.request_budget,
+            election_timeout: RaftConfig::default().election_timeout(),
             grow_spreads: true,
             auto_finalize: false,
             cooldown_ms: Some(COOLDOWN_MS),

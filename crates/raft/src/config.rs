@@ -86,6 +86,11 @@ pub enum RaftConfigError {
 }
 
 impl RaftConfig {
+    /// The longest silence after which a follower campaigns, on a fast network.
+    pub fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.election_max_ms.saturating_mul(2))
+    }
+
     pub(crate) fn rpc_timeout(&self) -> Duration {
         Duration::from_millis(self.rpc_timeout_ms)
     }

@@ -429,6 +429,7 @@ fn node_settings(
         replication: config.cluster.replication,
         placement: placement_limits(config.cluster.replace_after_ms),
         request_budget: Duration::from_millis(config.limits.request_budget_ms),
+        election_timeout: config.raft.election_timeout(),
         grow_spreads: config.cluster.grow_queues,
         auto_finalize: config.cluster.auto_finalize,
         cooldown_ms: config.cluster.cooldown_ms,

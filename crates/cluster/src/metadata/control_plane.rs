@@ -199,6 +199,12 @@ impl ControlPlane {
         is_heard && self.route.leader().node.is_some() && !self.is_cut_off()
     }
 
+    /// Whether the metadata had a leader within `period`, even if none is known now.
+    pub fn had_leader_within(&self, period: Duration) -> bool {
+        let age = self.route.clock().leader_age();
+        age.is_some_and(|age| age <= period) && !self.is_cut_off()
+    }
+
     /// Whether this node leads the metadata, or heard their leader lately.
     pub fn hears_leader(&self) -> bool {
         let age = self.route.clock().leader_age();

@@ -252,9 +252,11 @@ impl Node {
 
     /// Whether requests can be answered: the catalogue is current, a leader of the metadata was
     /// heard lately, and it has this node's settings for the cluster. If this node is the leader, a majority
-    /// hears it. A single partition without a leader does not make a node unready.
+    /// hears it. Neither a failover nor a single partition without a leader makes a node unready.
     pub fn is_ready(&self) -> bool {
-        let leader_known = self.view.control.has_leader();
+        let control = &self.view.control;
+        let leader_known =
+            control.has_leader() || control.had_leader_within(self.settings.election_timeout);
         let catalogue = &self.view.catalogue;
         let known = catalogue.cluster().is_some() && catalogue.is_confirmed_within(TRUSTED_FOR);
         leader_known && known && self.settings_sync.is_done() && !*self.stop.borrow()

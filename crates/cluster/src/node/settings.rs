@@ -48,6 +48,8 @@ pub struct NodeSettings {
     pub memory_bytes: usize,
     /// How long a request waits for a leader before the caller sees an error.
     pub request_budget: Duration,
+    /// The longest election timeout. For so long after it last heard the metadata leader, the node stays ready.
+    pub election_timeout: Duration,
     /// Whether standard queues get more partitions under load, unless their owner has set the number.
     pub grow_spreads: bool,
     /// Whether this node, as metadata leader, finalizes an upgrade as soon as all members run it.

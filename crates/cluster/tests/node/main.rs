@@ -100,6 +100,7 @@ fn settings(node: u64, founders: Vec<(u64, String)>) -> NodeSettings {
         limits: PartitionLimits::default(),
         memory_bytes: 1 << 30,
         request_budget: Duration::from_secs(20),
+        election_timeout: RaftConfig::default().election_timeout(),
         grow_spreads: true,
         auto_finalize: false,
         cooldown_ms: None,

@@ -34,6 +34,14 @@ pub async fn router_over(net: Arc<dyn Net>, message_bytes_max: usize) -> Arc<Nod
 
 /// Does not wait until the router is ready.
 pub async fn start_router(net: Arc<dyn Net>, message_bytes_max: usize) -> Arc<Node> {
+    let config = RaftConfig {
+        message_bytes_max,
+        ..RaftConfig::default()
+    };
+    start_configured_router(net, &config).await
+}
+
+pub async fn start_configured_router(net: Arc<dyn Net>, config: &RaftConfig) -> Arc<Node> {
     let addresses: Vec<(u64, String)> = (1..=3).map(|node| (node, address(node))).collect();
     let parts = NodeParts {
         peers: Peers::new(net, Identity::new(ROUTER), addresses.clone()),
@@ -45,9 +53,10 @@ pub async fn start_router(net: Arc<dyn Net>, message_bytes_max: usize) -> Arc<No
         wrapping: hikyaku_cluster::WrappingKeys::default(),
         observer: None,
     };
-    parts.peers.set_message_bytes_max(message_bytes_max);
-    let router = Node::start(settings(ROUTER, addresses), parts).await;
-    router.expect("starts")
+    parts.peers.set_message_bytes_max(config.message_bytes_max);
+    let mut settings = settings(ROUTER, addresses);
+    settings.election_timeout = config.election_timeout();
+    Node::start(settings, parts).await.expect("starts")
 }
 
 #[tokio::test(start_paused = true)]

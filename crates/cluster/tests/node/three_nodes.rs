@@ -70,6 +70,7 @@ impl Start {
         let peers = Peers::new(net, Identity::new(node), addresses.clone());
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
         let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
+        let election_timeout = config.election_timeout();
         let raft = RaftNode::new(config, log, peers, wall_clock, Work::Task);
         let raft = Arc::new(raft.expect("valid"));
         let announced = self.announces.as_ref();
@@ -77,6 +78,7 @@ impl Start {
         let mut settings = NodeSettings {
             announces: self.announces,
             founds_groups: self.founds_groups,
+            election_timeout,
             ..settings(node, addresses)
         };
         adjust(&mut settings);

@@ -130,6 +130,7 @@ impl TestServer {
             limits: PartitionLimits::default(),
             memory_bytes: setup.memory_bytes,
             request_budget: Duration::from_secs(20),
+            election_timeout: RaftConfig::default().election_timeout(),
             grow_spreads: true,
             auto_finalize: false,
             cooldown_ms: setup.cooldown_ms,
