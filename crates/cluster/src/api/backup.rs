@@ -114,7 +114,9 @@ impl Node {
         let deadline = Instant::now() + LEADER_WAIT;
         while Instant::now() < deadline {
             if let Some(leader) = route.leader().node
-                && let Ok(Some(response)) = attempt(leader).await
+                && let Some(Ok(Some(response))) = route
+                    .unless_replaced(leader, Box::pin(attempt(leader)))
+                    .await
             {
                 return Ok(response);
             }

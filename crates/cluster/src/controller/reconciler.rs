@@ -165,10 +165,12 @@ impl Reconciler {
     }
 
     async fn inventory(&self, partition: PartitionId) -> Option<Inventory> {
-        let leader = self.view.router.route(partition)?.leader().node?;
+        let route = self.view.router.route(partition)?;
+        let leader = route.leader().node?;
         let (mut after, mut newer) = (QueueId(0), Vec::new());
         loop {
-            let page = match self.view.inventory(leader, partition, after).await {
+            let request = Box::pin(self.view.inventory(leader, partition, after));
+            let page = match route.unless_replaced(leader, request).await? {
                 Ok(page) if page.leads => page,
                 Err(PeerError::Unsupported(_)) => return Some(Inventory::Unsupported),
                 Ok(_) | Err(_) => return None,

@@ -101,20 +101,20 @@ impl Issuers {
 
     pub async fn kubernetes_issuer_url(&self) -> Result<String, String> {
         let view = &self.fetcher.view;
-        let leader = view
-            .control
-            .route()
-            .leader()
-            .node
-            .ok_or("no known metadata leader")?;
-        let response = if leader == view.node {
-            self.fetcher.own_issuer().await
-        } else {
-            let call =
-                view.peers
-                    .own_issuer(leader, wire::OwnIssuerRequest {}, FETCH_TIMEOUT + WAIT_MAX);
-            call.await
-                .map_err(|error| format!("request to the metadata leader failed: {error}"))?
+        let route = view.control.route();
+        let response = loop {
+            let leader = route.leader().node.ok_or("no known metadata leader")?;
+            if leader == view.node {
+                break self.fetcher.own_issuer().await;
+            }
+            let limit = FETCH_TIMEOUT + WAIT_MAX;
+            let call = view
+                .peers
+                .own_issuer(leader, wire::OwnIssuerRequest {}, limit);
+            if let Some(response) = route.unless_replaced(leader, call).await {
+                break response
+                    .map_err(|error| format!("request to the metadata leader failed: {error}"))?;
+            }
         };
         response.error.map_or(Ok(response.url), Err)
     }
@@ -166,13 +166,16 @@ async fn call_leader(
     let mut backoff = BACKOFF;
     let attempts = async {
         loop {
-            let response = match view.control.route().leader().node {
+            let route = view.control.route();
+            let response = match route.leader().node {
                 Some(leader) if leader == view.node => Some(fetcher.respond(request.clone()).await),
-                Some(leader) => view
-                    .peers
-                    .issuer_keys(leader, request.clone(), WAIT_MAX)
-                    .await
-                    .ok(),
+                Some(leader) => {
+                    let call = view.peers.issuer_keys(leader, request.clone(), WAIT_MAX);
+                    route
+                        .unless_replaced(leader, call)
+                        .await
+                        .and_then(Result::ok)
+                }
                 None => None,
             };
             if let Some(response) = response.filter(|response| response.is_ready) {

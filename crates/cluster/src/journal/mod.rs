@@ -214,7 +214,8 @@ impl Node {
             if let Some(leader) = route.leader().node {
                 // An inventory passes a read barrier, and is empty after the highest id.
                 let inventory = self.view().inventory(leader, partition, QueueId(u64::MAX));
-                if inventory.await.is_ok_and(|it| it.leads) {
+                let response = route.unless_replaced(leader, Box::pin(inventory)).await;
+                if matches!(response, Some(Ok(inventory)) if inventory.leads) {
                     return Ok(());
                 }
             }

@@ -70,12 +70,19 @@ impl<H: Clone> GroupRoute<H> {
         leader: u64,
         request: impl Future<Output = T>,
     ) -> Option<T> {
-        let mut changes = self.watch();
         tokio::select! {
             biased;
             response = request => Some(response),
-            _ = changes.wait_for(|now| now.node.is_some_and(|node| node != leader)) => None,
+            () = self.replaced(leader) => None,
         }
+    }
+
+    /// Completes once another node than `leader` is known to lead.
+    pub async fn replaced(&self, leader: u64) {
+        let mut changes = self.watch();
+        let is_replaced = |known: &Leader| known.node.is_some_and(|node| node != leader);
+        // The sender belongs to this route, so it is never gone.
+        changes.wait_for(is_replaced).await.ok();
     }
 
     /// Log time as this node knows it; `None` when it has heard none since its start.

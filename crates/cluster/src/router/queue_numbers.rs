@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Counts, QueueId};
+use hikyaku_queue::{Counts, PartitionId, QueueId};
 
 use super::Router;
 use super::counts::{counts_from_wire, counts_to_wire};
@@ -91,6 +92,33 @@ impl Router {
 
     /// The numbers of queues in all partitions.
     pub async fn queue_numbers(&self, set: QueueSet<'_>, catalogue: &Catalogue) -> AllQueueNumbers {
+        tokio::select! {
+            biased;
+            numbers = self.ask_leaders(set, catalogue) => numbers,
+            // All are asked again, because the responses so far lack the partitions that have moved.
+            () = self.leader_node_replaced() => self.ask_leaders(set, catalogue).await,
+        }
+    }
+
+    /// Completes once all partitions of one of the present leaders are served by other nodes.
+    async fn leader_node_replaced(&self) {
+        let mut successions = BTreeMap::<u64, Vec<_>>::new();
+        for (route, partition) in self.routes().iter().zip((0..).map(PartitionId)) {
+            if let Some(leader) = route.leader().node {
+                successions.entry(leader).or_default().push(async move {
+                    route.replaced(leader).await;
+                    // A new leader omits its partition until it serves. It counts a queue, even a missing one, only then.
+                    Box::pin(self.counts(partition, QueueId(0))).await.ok();
+                });
+            }
+        }
+        let mut nodes: FuturesUnordered<_> = successions.into_values().map(join_all).collect();
+        if nodes.next().await.is_none() {
+            std::future::pending().await
+        }
+    }
+
+    async fn ask_leaders(&self, set: QueueSet<'_>, catalogue: &Catalogue) -> AllQueueNumbers {
         let leaders = self.routes().iter().map(|route| route.leader().node);
         let leaders: Vec<Option<u64>> = leaders.collect();
         let mut all = AllQueueNumbers {

@@ -10,11 +10,11 @@ use hikyaku_cluster::{ConditionKind, IssuerClient, IssuerUnavailable, Node};
 use hikyaku_metadata::{
     Change, Conditional, IdentityChange, IssuerRecord, IssuerSettings, KeySource,
 };
+use hikyaku_raft::RaftConfig;
 use tokio::time::{Instant, sleep};
 
+use super::failover::{isolate, metadata_leader, start_processes};
 use super::network::Wires;
-use super::routers::router;
-use super::three_nodes::{cluster, disks};
 use super::waits::until;
 
 const MAIN: &str = "main";
@@ -53,12 +53,16 @@ impl IssuerClient for Server {
 
 /// Three nodes and a router, with the issuer [`MAIN`] just created.
 async fn start() -> (Vec<Arc<Node>>, Arc<Node>, Arc<Server>) {
-    let (wires, server) = (Wires::default(), Arc::<Server>::default());
-    let nodes = cluster(&wires, &disks()).await;
+    start_over(&Wires::default()).await
+}
+
+async fn start_over(wires: &Wires) -> (Vec<Arc<Node>>, Arc<Node>, Arc<Server>) {
+    let server = Arc::<Server>::default();
+    let mut nodes = start_processes(wires, RaftConfig::default()).await;
+    let router = nodes.pop().expect("the router is last");
     for node in &nodes {
         node.start_issuer_fetcher(Arc::clone(&server) as _);
     }
-    let router = router(&wires).await;
     create(&router, MAIN).await;
     (nodes, router, server)
 }
@@ -206,4 +210,15 @@ async fn hanging_issuers_delay_no_other_and_their_deletion_clears_the_condition(
         change(&router, IdentityChange::DeleteIssuer { name }).await;
     }
     until("the condition clears", || !reports_outage(&nodes)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refresh_moves_to_the_successor_of_an_unreachable_leader() {
+    let wires = Wires::default();
+    let (nodes, router, server) = start_over(&wires).await;
+    sleep(Duration::from_secs(5)).await;
+    server.keys.store(1, Relaxed);
+    isolate(&wires, metadata_leader(&nodes));
+    let (keys, url) = tokio::join!(refresh(&router), router.kubernetes_issuer_url());
+    assert_eq!((keys, url.as_deref()), (Ok(Some(1)), Ok(URL)));
 }

@@ -9,6 +9,7 @@ mod digests;
 mod encryption;
 mod entries;
 mod event_sources;
+mod failover;
 mod forced;
 mod formats;
 mod full_disks;

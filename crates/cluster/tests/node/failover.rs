@@ -1,0 +1,167 @@
+//! What operators and background work see while a leader's node is frozen or unreachable. All times are simulated.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::{AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail, Node};
+use hikyaku_metadata::TenantId;
+use hikyaku_proto::node::BackupSnapshotRequest;
+use hikyaku_raft::RaftConfig;
+use tokio::time::{sleep, timeout};
+
+use super::network::Wires;
+use super::routers::start_configured_router;
+use super::three_nodes::{Start, address, disks};
+use super::waits::until;
+use super::{message, queue, send};
+
+const ROUTER: u64 = 9;
+
+/// Enough for a failover, and less than any request's own timeout.
+const FAILOVER_MAX: Duration = Duration::from_millis(1_500);
+
+/// Three nodes and then a router, all ready.
+pub async fn start_processes(wires: &Wires, config: RaftConfig) -> Vec<Arc<Node>> {
+    let mut processes = Vec::new();
+    for (disk, node) in disks().iter().zip(1..) {
+        let start = Start {
+            announces: None,
+            founds_groups: true,
+        };
+        let wires = wires.used_by(node);
+        processes.push(start.configured(&wires, node, disk, config.clone()).await);
+    }
+    processes.push(start_configured_router(Arc::new(wires.used_by(ROUTER)), &config).await);
+    let are_ready = || processes.iter().all(|process| process.is_ready());
+    until("all are ready", are_ready).await;
+    processes
+}
+
+/// Drops all traffic from and to a node.
+pub fn isolate(wires: &Wires, node: u64) {
+    for other in [1, 2, 3, ROUTER] {
+        wires.block(node, &address(other));
+        wires.block(other, &address(node));
+    }
+}
+
+pub fn metadata_leader(processes: &[Arc<Node>]) -> u64 {
+    let mut processes = processes.iter();
+    let leader = processes.find(|process| process.control().leads().is_some());
+    leader.expect("elected").id()
+}
+
+/// For each node in turn, starts a cluster with one message in `orders`, isolates the node, and runs `read` at once on the
+/// router and on a surviving node.
+async fn completes_with_the_failover(read: impl AsyncFn(&Node)) {
+    for lost in 1..=3 {
+        let wires = Wires::default();
+        let processes = start_processes(&wires, RaftConfig::default()).await;
+        let (router, survivor) = (&processes[3], &processes[lost as usize % 3]);
+        sleep(Duration::from_secs(3)).await;
+        let orders = queue(router, "orders", false).await;
+        send(router, &orders, vec![message(7)]).await;
+        let mut trail = AuditTrail::new(router, AuditRecord::new(AuditActor::default(), "Test"));
+        let begun = trail.begin(router, AuditRule::Buffered).await;
+        begun.expect("begun");
+        trail.finish(router, "ok").await;
+        sleep(Duration::from_secs(3)).await;
+
+        isolate(&wires, lost);
+        let reads = async { tokio::join!(read(router), read(survivor)) };
+        let completed = timeout(FAILOVER_MAX, reads).await;
+        assert!(completed.is_ok(), "still waiting for node {lost}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_of_queues_is_complete_after_the_failover() {
+    completes_with_the_failover(async |process| {
+        let numbers = process.queue_numbers(TenantId::DEFAULT).await;
+        let queues = numbers.queues.values();
+        let visible: u64 = queues.map(|queue| queue.counts.visible).sum();
+        assert_eq!((numbers.is_complete, visible), (true, 1));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_reads_from_the_new_leader() {
+    completes_with_the_failover(async |process| {
+        for partition in 0..2 {
+            let request = BackupSnapshotRequest {
+                partition,
+                ..BackupSnapshotRequest::default()
+            };
+            process.read_snapshot(request).await.expect("read");
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_audit_log_is_read_from_the_new_leader() {
+    completes_with_the_failover(async |process| {
+        let query = AuditQuery {
+            range_ms: 0..u64::MAX,
+            cursor: None,
+            limit: 10,
+        };
+        let page = process.read_audit_log(&query, |record| record.action == "Test");
+        assert_eq!(page.await.expect("read").records.len(), 1);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_status_hardly_waits_for_a_node_that_is_known_to_be_unreachable() {
+    let wires = Wires::default();
+    let processes = start_processes(&wires, RaftConfig::default()).await;
+    sleep(Duration::from_secs(3)).await;
+    isolate(&wires, 3);
+    sleep(Duration::from_secs(3)).await;
+    for process in [&processes[0], &processes[3]] {
+        let status = timeout(Duration::from_secs(1), process.cluster_status()).await;
+        let status = status.expect("within a second").expect("bootstrapped");
+        assert_eq!(Vec::from_iter(status.led.into_keys()), [1, 2]);
+    }
+}
+
+/// Settings for nodes that may stall for eight seconds.
+fn patient(heartbeat_ms: u64) -> RaftConfig {
+    RaftConfig {
+        heartbeat_ms,
+        election_min_ms: 8_100,
+        election_max_ms: 9_000,
+        ..RaftConfig::default()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn raised_election_timeouts_keep_the_survivors_ready() {
+    let wires = Wires::default();
+    let mut processes = start_processes(&wires, patient(200)).await;
+    sleep(Duration::from_secs(10)).await;
+    let lost = metadata_leader(&processes);
+    processes.retain(|process| process.id() != lost);
+    isolate(&wires, lost);
+    for tenths in 0..200 {
+        for process in &processes {
+            let id = process.id();
+            assert!(process.is_ready(), "process {id} after {tenths}00 ms");
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert_ne!(metadata_leader(&processes), lost);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_is_not_cut_off_between_rare_heartbeats() {
+    let processes = start_processes(&Wires::default(), patient(4_000)).await;
+    sleep(Duration::from_secs(30)).await;
+    for _ in 0..100 {
+        let mut partitions = processes.iter().flat_map(|process| process.partitions());
+        assert!(!partitions.any(|partition| partition.is_cut_off()));
+        sleep(Duration::from_millis(100)).await;
+    }
+}
