@@ -11,6 +11,19 @@ use std::time::Duration;
 const LOCAL: &str = "Local cluster";
 const ENDPOINT: &str = "Running cluster";
 
+/// Flags that one kind of target would ignore. `requires` alone does not reject them: clap waives it if the required flag
+/// conflicts with one that is present.
+const RELEASE_FLAGS: [&str; 4] = ["helm_release", "namespace", "kube_context", "force"];
+const COMMAND_FLAGS: [&str; 4] = ["inject", "undo", "verify", "ready"];
+const ENDPOINT_FLAGS: [&str; 3] = ["endpoint_url", "ca_file", "second_profile"];
+
+fn remote_flags() -> impl Iterator<Item = &'static str> {
+    ENDPOINT_FLAGS
+        .into_iter()
+        .chain(RELEASE_FLAGS)
+        .chain(COMMAND_FLAGS)
+}
+
 /// The longest run: a week.
 const SECONDS_MAX: u64 = 604_800;
 
@@ -51,11 +64,11 @@ pub struct Flags {
     pub format: Format,
 
     /// The number of nodes.
-    #[arg(long, help_heading = LOCAL, default_value_t = 3, conflicts_with = "endpoint_url", value_parser = value_parser!(u8).range(1..=9))]
+    #[arg(long, help_heading = LOCAL, default_value_t = 3, conflicts_with_all = remote_flags(), value_parser = value_parser!(u8).range(1..=9))]
     pub nodes: u8,
 
     /// Serve SQS at this address, with any credentials, so that your application can use the cluster during the faults.
-    #[arg(long, help_heading = LOCAL, value_name = "ADDRESS:PORT", conflicts_with = "endpoint_url")]
+    #[arg(long, help_heading = LOCAL, value_name = "ADDRESS:PORT", conflicts_with_all = remote_flags())]
     pub listen: Option<SocketAddr>,
 
     /// Test this SQS endpoint instead of a local cluster. Credentials come from `AWS_ACCESS_KEY_ID` and
@@ -72,7 +85,7 @@ pub struct Flags {
     pub second_profile: Option<String>,
 
     /// Inject faults into this Helm release, with kubectl.
-    #[arg(long, help_heading = ENDPOINT, value_name = "NAME", value_parser = parse_release)]
+    #[arg(long, help_heading = ENDPOINT, value_name = "NAME", conflicts_with_all = COMMAND_FLAGS, value_parser = parse_release)]
     pub helm_release: Option<String>,
 
     /// The namespace of the release. Defaults to that of the Kubernetes context.
@@ -88,7 +101,7 @@ pub struct Flags {
     pub force: bool,
 
     /// A shell command that injects one fault.
-    #[arg(long, help_heading = ENDPOINT, value_name = "COMMAND", value_parser = parse_command)]
+    #[arg(long, help_heading = ENDPOINT, value_name = "COMMAND", conflicts_with_all = RELEASE_FLAGS, value_parser = parse_command)]
     inject: Option<String>,
 
     /// A shell command that undoes it. It also runs after a failure and on Ctrl-C.
@@ -312,6 +325,31 @@ mod tests {
         ] {
             let error = faults(line).unwrap_err();
             assert!(error.contains(cause), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn no_flag_of_another_target_is_ignored() {
+        let of_release = ["-n queues", "--kube-context c", "--force"];
+        let of_commands = ["--undo c", "--verify c", "--ready c"];
+        let of_endpoint = [
+            "--helm-release r",
+            "--inject c",
+            "--ca-file f",
+            "--second-profile p",
+        ];
+        let not_local = [&of_endpoint[..], &of_release, &of_commands].concat();
+        for (target, others) in [
+            ("--nodes 3", &not_local[..]),
+            ("--listen 127.0.0.1:9324", &not_local),
+            ("--endpoint-url u --helm-release r", &of_commands),
+            ("--endpoint-url u --inject c", &of_release),
+        ] {
+            for other in others {
+                let line = format!("{target} {other}");
+                let error = faults(&line).expect_err(&line);
+                assert!(error.contains("cannot be used with"), "{line}: {error}");
+            }
         }
     }
 
