@@ -111,21 +111,24 @@ async fn run_local(
         session.plan.seed
     )));
     let mut cluster = LocalCluster::start(program, nodes, listen, &session.plan.faults).await?;
-    let report = exercise_local(session, &mut cluster, nodes, listen.is_some(), name).await;
-    let keep = report.as_ref().is_ok_and(|it| it.verdict == Verdict::Fail);
+    let outcome = exercise_local(session, &mut cluster, nodes, listen.is_some(), name).await;
+    let keep = outcome
+        .as_ref()
+        .is_ok_and(|(report, has_doubts)| report.verdict == Verdict::Fail || *has_doubts);
     let directory = cluster.stop(keep).await;
-    let mut report = report?;
+    let (mut report, _) = outcome?;
     report.files.extend(directory);
     Ok(report)
 }
 
+/// Returns the report, and whether a check was incomplete for a reason that the nodes' logs may explain.
 async fn exercise_local(
     session: &mut Session<'_>,
     cluster: &mut LocalCluster,
     nodes: usize,
     is_shared: bool,
     name: String,
-) -> anyhow::Result<Report> {
+) -> anyhow::Result<(Report, bool)> {
     let ready = session
         .unless_stopped(wait_until_ready(cluster, BOOTSTRAP_LIMIT))
         .await;
@@ -157,7 +160,17 @@ async fn exercise_local(
     if let Err(error) = cluster.check_processes() {
         log.unrecovered.get_or_insert(format!("{error:#}"));
     }
-    Ok(Report::new(session, name, findings, log))
+    // Only a foreign endpoint may lack topics.
+    if session.plan.rules == Rules::Hikyaku
+        && let Some(cause) = &findings.topics_skipped
+    {
+        findings
+            .doubts
+            .push(format!("topics were not tested: {cause}"));
+    }
+    let is_complete = findings.doubts.is_empty() && log.doubts.is_empty();
+    let has_doubts = !is_complete && !session.is_interrupted(1);
+    Ok((Report::new(session, name, findings, log), has_doubts))
 }
 
 /// By how much the timers of a local cluster may expire early. One wrong wall clock must not affect them.

@@ -10,6 +10,11 @@ use crate::session::OUTAGE_LIMIT;
 /// The time between two checks of a cluster.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The cluster has violated the rule `recovery`. Any other error only means that the run could not continue.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Unrecovered(pub String);
+
 /// Injects one fault at a time: `choose`, `inject`, `took_effect`, `undo`.
 ///
 /// Any step but `undo` may be cancelled. `undo` follows every `inject`, also one that failed or was cancelled.
@@ -37,7 +42,7 @@ pub trait Injector {
 pub async fn wait_until_ready(injector: &mut impl Injector, limit: Duration) -> anyhow::Result<()> {
     let deadline = Instant::now() + limit;
     while let Some(obstacle) = injector.obstacle().await? {
-        anyhow::ensure!(Instant::now() < deadline, "{obstacle}");
+        anyhow::ensure!(Instant::now() < deadline, Unrecovered(obstacle));
         sleep(POLL_INTERVAL).await;
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, SeekFrom};
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::injector::Unrecovered;
 use super::process::tail;
 
 /// How long a graceful shutdown may take.
@@ -82,14 +84,16 @@ impl Server {
             && !self.is_stopping
             && let Some(status) = child.try_wait()?
         {
-            let log = fs::read(&self.log).unwrap_or_default();
-            bail!(
-                "{} exited unexpectedly ({status}):\n{}",
-                self.name,
-                tail(&String::from_utf8_lossy(&log))
-            );
+            bail!(self.failure(&format!("exited unexpectedly ({status})")));
         }
         Ok(())
+    }
+
+    /// Describes a failure of the process, with the end of its log.
+    fn failure(&self, symptom: &str) -> Unrecovered {
+        let log = fs::read(&self.log).unwrap_or_default();
+        let last_lines = tail(&String::from_utf8_lossy(&log));
+        Unrecovered(format!("{} {symptom}:\n{last_lines}", self.name))
     }
 
     fn pid(&self) -> Option<Pid> {
@@ -162,16 +166,19 @@ impl Server {
         self.signal(signal)
     }
 
-    /// Sends a signal that ends the process, and waits for that.
+    /// Sends a signal that ends the process, and waits for that. Fails if it hangs, or crashes during a graceful shutdown.
     pub async fn stop(&mut self, signal: Signal) -> anyhow::Result<()> {
         self.begin_stop(signal)?;
         if let Some(child) = &mut self.child {
             let ended = tokio::time::timeout(STOP_LIMIT, child.wait()).await;
+            let seconds = STOP_LIMIT.as_secs();
+            let status =
+                ended.map_err(|_| self.failure(&format!("did not stop within {seconds} s")))??;
+            // A process that has just started has no signal handler yet.
+            let is_orderly = status.success() || status.signal() == Some(signal.as_raw());
             ensure!(
-                ended.is_ok(),
-                "{} did not stop within {} s",
-                self.name,
-                STOP_LIMIT.as_secs()
+                is_orderly || signal == Signal::KILL,
+                self.failure(&format!("failed during its shutdown ({status})"))
             );
         }
         (self.child, self.is_stopping) = (None, false);
@@ -200,5 +207,29 @@ mod tests {
         server.resume().await?;
         assert_ne!(server.start()?, first);
         server.check()
+    }
+
+    #[tokio::test]
+    async fn a_crash_during_a_graceful_shutdown_is_a_failure() -> anyhow::Result<()> {
+        for (handler, is_failure) in [("'exit 0'", false), ("-", false), ("'exit 101'", true)] {
+            let directory = tempfile::tempdir()?;
+            let mut command = Command::new("sh");
+            let script = format!("trap {handler} TERM; echo ready; while sleep 0.01; do :; done");
+            command.args(["-c", &script, "sh"]);
+            let [data, log] = ["data", "log"].map(|name| directory.path().join(name));
+            let mut server = Server::new("node 1".to_owned(), command, data, log.clone());
+            server.start()?;
+            while fs::read(&log)?.is_empty() {
+                server.check()?;
+                sleep(TIME_SLICE).await;
+            }
+            let error = server.stop(Signal::TERM).await.err();
+            assert_eq!(
+                error.is_some_and(|error| error.is::<Unrecovered>()),
+                is_failure,
+                "{handler}"
+            );
+        }
+        Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use tokio::time::{Instant, sleep};
 
-use super::injector::{Injector, POLL_INTERVAL, wait_for_recovery, wait_until_ready};
+use super::injector::{Injector, POLL_INTERVAL, Unrecovered, wait_for_recovery, wait_until_ready};
 use crate::meter::Window;
 use crate::plan::Fault;
 use crate::report::{FaultLog, FaultRecord};
@@ -52,8 +52,10 @@ pub async fn run(session: &Session<'_>, injector: &mut impl Injector) -> FaultLo
         let Some(fault) = deck.pop() else { break };
         // The cluster's state decides how much of its generator a fault uses.
         let done = run_one(session, injector, (fault, rng.fork()), &mut log).await;
-        if let Err(error) = done {
-            log.doubts.push(format!("{error:#}"));
+        match done {
+            Ok(()) => {}
+            Err(error) if error.is::<Unrecovered>() => log.unrecovered = Some(format!("{error:#}")),
+            Err(error) => log.doubts.push(format!("{error:#}")),
         }
         if !log.doubts.is_empty() || log.unrecovered.is_some() {
             break;
@@ -179,4 +181,68 @@ pub async fn wait_for_producers(session: &Session<'_>, limit: Duration) -> anyho
         sleep(PRODUCER_POLL_INTERVAL).await;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tokio::sync::watch;
+
+    use super::*;
+    use crate::plan::{Plan, Rules};
+
+    /// A cluster that never becomes healthy, or that cannot be asked.
+    struct Broken {
+        can_be_asked: bool,
+    }
+
+    impl Injector for Broken {
+        async fn obstacle(&mut self) -> anyhow::Result<Option<String>> {
+            ensure!(self.can_be_asked, "kubectl is missing");
+            Ok(Some("no leader".to_owned()))
+        }
+
+        async fn choose(&mut self, _: Fault, _: &mut fastrand::Rng) -> anyhow::Result<String> {
+            unreachable!("no fault begins")
+        }
+
+        async fn inject(&mut self, _: Fault) -> anyhow::Result<()> {
+            unreachable!("no fault begins")
+        }
+
+        async fn took_effect(&mut self, _: Fault) -> anyhow::Result<Option<bool>> {
+            unreachable!("no fault begins")
+        }
+
+        async fn undo(&mut self, _: Fault) -> anyhow::Result<()> {
+            unreachable!("no fault begins")
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_cluster_that_stays_unhealthy_between_faults_has_not_recovered() {
+        let plan = Plan {
+            duration: None,
+            seed: 1,
+            rate: 10,
+            rules: Rules::Hikyaku,
+            max_gap: None,
+            faults: vec![Fault::Kill],
+        };
+        let interrupts = watch::Sender::new(0);
+        let session = Session {
+            plan: &plan,
+            epoch: Instant::now(),
+            meter: Arc::default(),
+            halt: watch::Sender::new(false),
+            interrupts: interrupts.subscribe(),
+            output: &|_| {},
+        };
+        for can_be_asked in [true, false] {
+            let log = run(&session, &mut Broken { can_be_asked }).await;
+            assert_eq!(log.unrecovered.is_some(), can_be_asked);
+            assert_eq!(log.doubts.is_empty(), can_be_asked);
+        }
+    }
 }

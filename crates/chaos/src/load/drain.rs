@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use tokio::time::{Instant, sleep};
 
 use super::queues::{Queue, REQUEST_TIMEOUT, RETRY_PAUSE, VISIBILITY_TIMEOUT};
@@ -68,6 +68,8 @@ pub async fn drain(session: &Session<'_>, queue: &Queue) -> anyhow::Result<()> {
         progress_at: Instant::now(),
     };
     let mut failing_since = None;
+    let began_during_faults = !*session.halt.borrow();
+    let mut halted_by = None;
     loop {
         ensure!(
             !session.is_interrupted(2),
@@ -90,6 +92,12 @@ pub async fn drain(session: &Session<'_>, queue: &Queue) -> anyhow::Result<()> {
                 error.to_string()
             }
         };
+        // Frequent faults can prevent the quiet period that proves a loss, so the drain gets another chance without them.
+        if drain.progress_at.elapsed() >= OUTAGE_LIMIT && began_during_faults && halted_by.is_none()
+        {
+            session.halt.send_replace(true);
+            (drain.progress_at, halted_by) = (Instant::now(), Some(cause.clone()));
+        }
         let is_down = *session.halt.borrow()
             && failing_since.is_some_and(|it| it.elapsed() >= FINAL_OUTAGE_LIMIT);
         ensure!(
@@ -98,7 +106,12 @@ pub async fn drain(session: &Session<'_>, queue: &Queue) -> anyhow::Result<()> {
         );
     }
     target.drained(from_us);
-    Ok(())
+    match halted_by {
+        Some(cause) => bail!(
+            "the run ended early, because a queue could not be drained during the faults: {cause}"
+        ),
+        None => Ok(()),
+    }
 }
 
 impl Drain<'_> {

@@ -31,10 +31,12 @@ impl Limit {
             Self::Cap => ("hikyaku-chaos-cap", "Hikyaku.MaxInFlight", ""),
             Self::Rate => ("hikyaku-chaos-rate", "Hikyaku.Rate", "/1"),
         };
-        let attributes: [(&str, &str); 3] = [
+        let attributes: [(&str, &str); 4] = [
             (option, &format!("{OF_QUEUE}{unit}")),
             (&format!("{option}PerGroup"), &format!("{OF_GROUP}{unit}")),
             ("VisibilityTimeout", &LEASE.as_secs().to_string()),
+            // The messages are sent once, and a run can outlast the default of four days.
+            ("MessageRetentionPeriod", "1209600"),
         ];
         let mut queue = context.create_queue(name, &attributes).await?;
         for group in ["a", "b", "c"].repeat(2) {
