@@ -8,7 +8,6 @@
 //! second before.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -24,9 +23,6 @@ use crate::state_machines::group_with_number;
 
 /// How long the metadata leader and each node may take to answer. Longer than an election.
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(3);
-
-/// How long a node may take that has failed its last probe. It may have just restarted.
-const UNREACHABLE_LIMIT: Duration = Duration::from_millis(500);
 
 /// How long replicas that are behind have to catch up before they count as lagging. Healthy ones need only the
 /// first pause.
@@ -187,12 +183,7 @@ impl Node {
     }
 
     async fn ask(&self, node: u64) -> Option<NodeAnswer> {
-        let mut request = pin!(self.dissemination().progress_of(node, ANSWER_LIMIT));
-        let answer = match tokio::time::timeout(UNREACHABLE_LIMIT, &mut request).await {
-            Ok(answer) => answer?,
-            Err(_) if self.view().peers.is_unreachable(node) => return None,
-            Err(_) => request.await?,
-        };
+        let answer = self.dissemination().progress_of(node, ANSWER_LIMIT).await?;
         let led = answer.led.iter();
         let applied = answer.applied.iter();
         let old_copies = answer.old_copies.iter();

@@ -113,20 +113,6 @@ async fn the_audit_log_is_read_from_the_new_leader() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_status_hardly_waits_for_a_node_that_is_known_to_be_unreachable() {
-    let wires = Wires::default();
-    let processes = start_processes(&wires, RaftConfig::default()).await;
-    sleep(Duration::from_secs(3)).await;
-    isolate(&wires, 3);
-    sleep(Duration::from_secs(3)).await;
-    for process in [&processes[0], &processes[3]] {
-        let status = timeout(Duration::from_secs(1), process.cluster_status()).await;
-        let status = status.expect("within a second").expect("bootstrapped");
-        assert_eq!(Vec::from_iter(status.led.into_keys()), [1, 2]);
-    }
-}
-
 /// Settings for nodes that may stall for eight seconds.
 fn patient(heartbeat_ms: u64) -> RaftConfig {
     RaftConfig {

@@ -59,12 +59,6 @@ impl Peers {
         self.nodes_where(|peer| matches!(peer.current(), Route::Relay(_)))
     }
 
-    /// Whether the last probe of a node failed, and no other route leads to it.
-    pub fn is_unreachable(&self, node: u64) -> bool {
-        let peer = self.route(node);
-        peer.is_ok_and(|peer| peer.current() == Route::Direct && peer.state().unreachable)
-    }
-
     /// The nodes that reach this one only over connections that it opens for them.
     pub fn reverse_connected_nodes(&self) -> Vec<u64> {
         self.nodes_where(|peer| {
