@@ -284,14 +284,15 @@ impl LogClock {
 }
 
 impl State {
-    /// The time of day by the current offset, or else in the volume's note; 0 without either.
+    /// The time of day that follows from log time and the current offset, or else the noted one. Without a log time it
+    /// is that of the note, which may be old or 0.
     fn previous_day_ms(&self, now: Duration) -> u64 {
-        match self.known.zip(self.day_offset_ms) {
-            Some((known, offset_ms)) => {
-                (known.extended_to(now) / 1_000).saturating_add_signed(offset_ms)
-            }
-            None => self.noted.day_ms,
-        }
+        let Some(known) = self.known else {
+            return self.noted.day_ms;
+        };
+        let noted_offset_ms = self.noted.day_ms.cast_signed() - self.noted.time_ms.cast_signed();
+        let offset_ms = self.day_offset_ms.unwrap_or(noted_offset_ms);
+        (known.extended_to(now) / 1_000).saturating_add_signed(offset_ms)
     }
 
     /// The latest log time that agrees with the median of the replicas' estimates, in microseconds; `None`

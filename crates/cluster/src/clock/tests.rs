@@ -304,6 +304,26 @@ fn one_wall_clock_of_two_does_not_set_the_time_of_day() {
 }
 
 #[test]
+fn an_old_note_does_not_favour_a_wall_clock_that_is_behind() {
+    // A minute has passed since the note. The other replica kept running, and knows the log time.
+    let noted = DatedTime {
+        time_ms: 20_000,
+        day_ms: YEAR_MS,
+    };
+    let (right_ms, wrong_ms) = (YEAR_MS + 60_000, YEAR_MS + 10_000);
+    for (own_ms, other_ms) in [(right_ms, wrong_ms), (wrong_ms, right_ms)] {
+        // Without a note, log time is the best guess: a new group starts it from the wall clocks.
+        for (note, time_ms) in [(noted, 80_000), (DatedTime::default(), right_ms)] {
+            let (_, clock) = clock_at(own_ms);
+            clock.remember(note);
+            clock.heard_follower(2, follower(other_ms, time_ms));
+            clock.lead(19_000);
+            assert_eq!(clock.dated_time().day_ms, right_ms, "{own_ms}, {note:?}");
+        }
+    }
+}
+
+#[test]
 fn the_clocks_of_former_members_do_not_count() {
     let (hands, clock) = clock_at(YEAR_MS);
     for node in 2..6 {
