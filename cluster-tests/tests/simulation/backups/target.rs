@@ -160,7 +160,8 @@ impl Restore<'_> {
     }
 }
 
-/// Only a full disk may stop a restore. The operator then runs it again.
+/// Only a full disk may stop a restore, or the last request of an interrupted run, which opens a queue. The operator then
+/// runs it again.
 pub async fn restore_fully(
     repository: &Repository,
     backup: &Backup,
@@ -169,13 +170,14 @@ pub async fn restore_fully(
 ) {
     let mut report = |_| ();
     let (mut pace, mut retry) = (Pace::new(None, &mut report), Retry::new("restore"));
+    let is_excused = |error: String| {
+        error.contains("the disk is full") || error.contains("another run may have finished it")
+    };
     loop {
         let restored = restore(repository, backup, admin, options, &mut pace);
         match Box::pin(restored).await {
             Ok(_) => return,
-            Err(error) if error.to_string().contains("the disk is full") => {
-                retry.after(error).await
-            }
+            Err(error) if is_excused(error.to_string()) => retry.after(error).await,
             Err(error) => panic!("restore of {:?}: {error}", options.selection),
         }
     }
