@@ -9,9 +9,13 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{Clock, Node, SystemClock, TimeNote, TimeNotes};
 use hikyaku_metadata::{Attributes, Feature};
+use hikyaku_queue::{Command, Operation, Reply, RequestId};
 use hikyaku_storage::{CrashKind, SimDisk};
 
-use super::{Expect, bodies, message, ordered, queue, queue_with, send, start_at, try_send, up_to};
+use super::{
+    Expect, bodies, message, ordered, queue, queue_with, send, start_at, start_with_queue,
+    try_send, up_to,
+};
 
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
@@ -225,5 +229,33 @@ async fn the_first_queue_after_a_restart_with_a_corrected_clock_has_the_right_da
         let error_ms = created_ms.abs_diff(machine.clocks.wall_ms());
         assert!(error_ms < MINUTE_MS, "after {first_run_s} s: {error_ms}");
         node.stop().await;
+    }
+}
+
+/// Its first attempt may have taken messages, so an empty response could hide a delivery.
+#[tokio::test(start_paused = true)]
+async fn a_receive_that_arrives_after_its_deadline_is_late_even_if_the_queue_is_empty() {
+    let (node, orders) = start_with_queue().await;
+    let partition = orders.descriptor.visited().next().expect("it has one");
+    assert!(node.received(&orders, up_to(1)).await.is_empty());
+    let handle = node.router().partition(partition).expect("hosted");
+    let now_ms = handle.now_ms().expect("it leads");
+    for (not_after, expected) in [
+        (now_ms - 1, Reply::Late),
+        (u64::MAX, Reply::Received(Vec::new())),
+    ] {
+        let command = Command {
+            request_id: RequestId(not_after.into()),
+            not_after,
+            queue: orders.descriptor.id,
+            descriptor_version: orders.descriptor.version,
+            operation: Operation::Receive {
+                max: 1,
+                visibility_timeout_ms: None,
+                attempt_id: None,
+            },
+        };
+        let response = handle.submit(command, Vec::new(), None, None, false).await;
+        assert_eq!(response.expect("served").reply, expected);
     }
 }

@@ -260,6 +260,10 @@ impl LeaderTask {
     /// without a log entry.
     pub(super) fn admit_receive(&mut self, call: Call) {
         let now_ms = self.now_ms();
+        // The response to an earlier attempt may be forgotten by now, so "no messages" could be untrue.
+        if call.command.not_after < now_ms {
+            return call.answer(Reply::Late, now_ms);
+        }
         if self.is_cancelled(&call) {
             return call.answer_empty(now_ms);
         }
