@@ -22,7 +22,6 @@ use crate::metadata::crowded_partitions::CrowdedPartitions;
 use crate::metadata::notifier::ChangeNotifier;
 use crate::metadata::queue_id_fence::QueueIdFence;
 use crate::metadata::read_barriers::ReadBarriers;
-use crate::partition::{DescriptorSource, MetadataUnreachable};
 use crate::ports::Entropy;
 use crate::router::leader_table::{CUT_OFF_AFTER, GroupRoute};
 use crate::state_machines::MetadataMachine;
@@ -581,21 +580,5 @@ fn not_here(error: ProposeError) -> NotHere {
             leader_node,
             no_effect: false,
         },
-    }
-}
-
-/// Gives partition leaders the descriptors that they lack.
-pub struct BarrierDescriptors(pub Arc<ControlPlane>);
-
-impl DescriptorSource for BarrierDescriptors {
-    fn descriptor(
-        &self,
-        queue: QueueId,
-    ) -> BoxFuture<'static, Result<Option<Descriptor>, MetadataUnreachable>> {
-        let control = Arc::clone(&self.0);
-        Box::pin(async move {
-            let described = control.describe(queue).await;
-            described.map_err(|ControlUnavailable| MetadataUnreachable)
-        })
     }
 }
