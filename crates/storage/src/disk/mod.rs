@@ -16,6 +16,7 @@ pub(crate) mod sim;
 mod sim_state;
 pub(crate) mod space;
 
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,10 @@ pub trait Disk: Send + Sync {
     /// How long a log with `Work::Task` waits for each batch: a simulated disk cannot block.
     fn simulated_flush_time(&self) -> Duration {
         Duration::ZERO
+    }
+    /// A number that no earlier segment on this disk is likely to have as its salt.
+    fn draw_salt(&self) -> u64 {
+        RandomState::new().hash_one(())
     }
     /// Creates a directory; an existing one is fine.
     fn create_dir(&self, path: &str) -> io::Result<()>;

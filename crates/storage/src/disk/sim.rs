@@ -10,7 +10,7 @@
 //! A crash ends the handle: every later call on it fails. The surviving disk is a new handle.
 
 use super::fault::{Fault, Operation};
-use super::sim_state::{Content, NameChange, Node, Random, State, parent};
+use super::sim_state::{Content, NameChange, Node, Random, State, parent, set_len};
 use super::{Disk, DiskFile};
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
@@ -185,6 +185,10 @@ impl Disk for SimDisk {
         Duration::from_millis(self.flush_ms.load(Ordering::Relaxed))
     }
 
+    fn draw_salt(&self) -> u64 {
+        self.lock().random.next()
+    }
+
     fn create_dir(&self, path: &str) -> io::Result<()> {
         let mut state = self.lock();
         state.admit(Operation::Create)?;
@@ -310,10 +314,10 @@ impl DiskFile for SimFile {
     fn write_vectored_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
         let mut state = self.disk.lock();
         state.admit(Operation::Write)?;
-        let mut bytes: Vec<u8> = slices
-            .iter()
-            .flat_map(|slice| slice.iter().copied())
-            .collect();
+        let mut bytes = Vec::new();
+        for slice in slices {
+            bytes.extend_from_slice(slice);
+        }
         if state.short_writes && bytes.len() > 1 && state.random.coin() {
             let keep = 1 + (state.random.next() as usize) % (bytes.len() - 1);
             bytes.truncate(keep);
@@ -359,7 +363,7 @@ impl DiskFile for SimFile {
             ));
         }
         if more > 0 {
-            content.seen.resize(len as usize, 0);
+            set_len(&mut content.seen, len as usize);
         }
         state.count()
     }

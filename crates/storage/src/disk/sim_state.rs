@@ -18,11 +18,20 @@ pub(super) struct Content {
     pub(super) forsaken: BTreeSet<usize>,
 }
 
+/// `Vec::resize` with zeros. That writes byte by byte unless it is optimised, which made up much of the tests' time.
+pub(super) fn set_len(bytes: &mut Vec<u8>, len: usize) {
+    match len.checked_sub(bytes.len()) {
+        Some(_) if bytes.is_empty() => *bytes = vec![0; len],
+        Some(added) => bytes.extend_from_slice(&vec![0; added]),
+        None => bytes.truncate(len),
+    }
+}
+
 impl Content {
     pub(super) fn write(&mut self, bytes: &[u8], offset: usize) {
         let end = offset + bytes.len();
         if self.seen.len() < end {
-            self.seen.resize(end, 0);
+            set_len(&mut self.seen, end);
         }
         self.seen[offset..end].copy_from_slice(bytes);
         for sector in offset / SECTOR..end.div_ceil(SECTOR) {
@@ -32,7 +41,7 @@ impl Content {
     }
 
     pub(super) fn truncate(&mut self, len: usize) {
-        self.seen.resize(len, 0);
+        set_len(&mut self.seen, len);
         self.dirty.retain(|sector| *sector < len.div_ceil(SECTOR));
     }
 
@@ -47,7 +56,7 @@ impl Content {
     }
 
     pub(super) fn sync(&mut self) {
-        self.platter.resize(self.seen.len(), 0);
+        set_len(&mut self.platter, self.seen.len());
         for sector in std::mem::take(&mut self.dirty) {
             self.carry(sector);
         }
@@ -55,7 +64,7 @@ impl Content {
 
     pub(super) fn lose_power(&mut self, random: &mut Random) {
         if random.coin() {
-            self.platter.resize(self.seen.len(), 0);
+            set_len(&mut self.platter, self.seen.len());
         }
         for sector in std::mem::take(&mut self.dirty) {
             if random.coin() {

@@ -11,7 +11,6 @@ use crate::disk::{Disk, DiskFile, is_full, write_at};
 use crate::segment::record::Tag;
 use crate::segment::{Heat, LOG_DIR, footer_path, segment_path, spare_path};
 use bytes::Bytes;
-use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -165,7 +164,7 @@ impl Files {
         let epoch = self.next_epoch.fetch_add(1, Ordering::Relaxed);
         Tag {
             epoch,
-            salt: RandomState::new().hash_one(epoch),
+            salt: self.disk.draw_salt(),
         }
     }
 
