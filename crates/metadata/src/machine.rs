@@ -14,6 +14,12 @@ use crate::state::redrive::{UPDATES_PER_ENTRY, steps};
 use hikyaku_queue::QueueId;
 use std::ops::Deref;
 
+/// A debug build validates a state with up to this many queues after each entry. Validation reads the whole state.
+const FEW_QUEUES: usize = 2_000;
+
+/// It validates a larger state once in this many entries.
+const VALIDATION_INTERVAL: u64 = 512;
+
 /// The state machine of the control plane; its state is read through [`ClusterState`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Metadata {
@@ -66,7 +72,7 @@ impl Metadata {
             .into_iter()
             .map(|envelope| self.apply(envelope, &mut updates))
             .collect();
-        if cfg!(debug_assertions) {
+        if cfg!(debug_assertions) && self.is_due_for_validation(index) {
             self.validate();
         }
         Ok(outcomes)
@@ -135,7 +141,12 @@ impl Metadata {
         Ok(metadata)
     }
 
-    /// Asserts every invariant; debug builds do so after each entry.
+    fn is_due_for_validation(&self, index: u64) -> bool {
+        self.state.records.queues.by_key().len() <= FEW_QUEUES
+            || index.is_multiple_of(VALIDATION_INTERVAL)
+    }
+
+    /// Asserts every invariant; debug builds do so as they apply entries.
     ///
     /// # Panics
     /// When one is broken, naming it.

@@ -1,6 +1,6 @@
 //! The invariants of the metadata.
 //!
-//! Debug builds check them after each entry. A checkpoint is checked when it is read, in every
+//! Debug builds check them as they apply entries. A checkpoint is checked when it is read, in every
 //! build: if an invariant is broken, the checkpoint is damaged and the replica is replaced.
 
 use super::occupancy::Occupancy;

@@ -261,8 +261,8 @@ fn what_cannot_join_is_told_why() {
         replicas: 5,
     };
     assert_eq!(reply, refused(error));
-    for more in 0..NODES_MAX as u64 - 3 {
-        let reply = cluster.ask(0, node(1_000 + more, "", false));
+    let joins = (0..NODES_MAX as u64 - 3).map(|more| node(1_000 + more, "", false));
+    for reply in cluster.ask_all(0, joins.collect()) {
         assert_eq!(reply, Reply::NodeJoined(Ok(Joined::New)));
     }
     let reply = cluster.ask(0, node(14, "", true));

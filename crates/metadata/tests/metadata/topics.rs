@@ -95,6 +95,7 @@ fn until_rejected(
     commands: impl Iterator<Item = Command>,
 ) -> (usize, TopicError) {
     let replies = cluster.ask_all(0, commands.collect());
+    cluster.metadata.validate();
     let errors = replies
         .iter()
         .enumerate()
