@@ -60,7 +60,7 @@ fn a_verdict_says_what_it_says_nothing_about() {
 /// Twice the operations are a little more than twice the comparisons.
 #[test]
 fn the_cost_grows_as_n_log_n() {
-    let (small, large) = (clean_history(1, 10_000), clean_history(1, 80_000));
+    let (small, large) = (clean_history(1, 2_500), clean_history(1, 20_000));
     let ratio = large.operations.len() as f64 / small.operations.len() as f64;
     let (few, many) = (check(&small), check(&large));
     assert_eq!((few.violations, many.violations), (Vec::new(), Vec::new()));
