@@ -4,6 +4,7 @@
 
 pub mod applied_entries;
 pub mod assertions;
+pub mod fifo_messages;
 pub mod forgotten_time;
 pub mod operator;
 pub mod owner_calls;

@@ -31,7 +31,7 @@ const START_DEADLINE: Duration = Duration::from_secs(60);
 const STOP_DEADLINE: Duration = Duration::from_secs(30);
 
 /// Between two looks at a process that starts or stops.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Another process may take a free port before our server binds it.
 const START_ATTEMPTS: u32 = 3;
@@ -380,9 +380,8 @@ async fn is_ready(address: SocketAddr) -> bool {
 /// Addresses for clients and operators that no other server of these tests gets: it could start first, and answer for
 /// this one.
 fn free_addresses() -> io::Result<[SocketAddr; 2]> {
-    let held = [Ipv4Addr::LOCALHOST; 2].map(ports::hold_port);
-    let [clients, operators] = held;
-    Ok([clients?.local_addr()?, operators?.local_addr()?])
+    let [clients, operators] = [Ipv4Addr::LOCALHOST; 2].map(ports::reserve_address);
+    Ok([clients?, operators?])
 }
 
 /// The server's binary, built once per test process.
@@ -414,12 +413,10 @@ fn find_binary() -> anyhow::Result<PathBuf> {
         .context("a profile's folder is in the target folder")?;
 
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    if is_test {
-        // Building a test of the CLI builds its binary too, with the features that `cargo test --workspace` gives the
-        // libraries. After that command, nothing is left to compile.
-        cargo.args(["test", "--workspace", "--no-run", "--test", "commands"]);
-    } else {
-        cargo.args(["build", "--package", "hikyaku", "--features", "otlp"]);
+    // For a test, this is the build of `cargo run`, so nothing is left to compile. A tool measures what is shipped.
+    cargo.arg("build");
+    if !is_test {
+        cargo.args(["--package", "hikyaku"]);
     }
     // Cargo describes our package in these variables. Build scripts that watch them would run again.
     for (name, _) in env::vars_os() {
@@ -428,7 +425,7 @@ fn find_binary() -> anyhow::Result<PathBuf> {
             cargo.env_remove(&name);
         }
     }
-    cargo.args(["--quiet", "--offline"]);
+    cargo.args(["--quiet", "--locked"]);
     cargo.arg("--target-dir").arg(target);
     // The folder of the profile `dev` is the only one with another name.
     if let Some(name) = profile.file_name().filter(|name| *name != "debug") {

@@ -1,9 +1,11 @@
-//! One target in one process: input after input until the time is over, or one fails and ends the process.
+//! One target in one process: input after input until the budget is spent, or one fails and ends the process.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -19,29 +21,40 @@ use crate::target::{Judge, Seen, Target};
 /// How many inputs are kept to be mutated further: the target's own, and those with a new outcome.
 const MOST_KEPT: usize = 4_096;
 
-/// How long the process may go on after its time: then an input does not come to an end.
+/// An input that takes this long does not come to an end.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Tries inputs for so long and says how it went. Each is in the file while it is tried, after its length,
+/// When a run ends.
+#[derive(Debug, Clone, Copy)]
+pub enum Budget {
+    /// After this time.
+    Time(Duration),
+    /// After this many mutated inputs.
+    Inputs(usize),
+}
+
+/// Tries inputs until the budget is spent and says how it went. Each is in the file while it is tried, after its length,
 /// so that it is there whatever it does to the process: see [`last_input`].
 ///
 /// # Panics
 /// When an input fails.
-pub fn run(target: &Target, duration: Duration, seed: u64, file: &Path) -> anyhow::Result<()> {
+pub fn run(target: &Target, budget: Budget, seed: u64, file: &Path) -> anyhow::Result<()> {
     let file = File::create(file)?;
-    thread::spawn(move || {
-        thread::sleep(duration + TIMEOUT);
-        println!("an input does not come to an end");
-        std::process::abort();
-    });
+    let started_inputs = Arc::new(AtomicUsize::new(0));
+    abort_when_stuck(Arc::clone(&started_inputs));
     let mut judge = (target.judge)();
     let mut random = StdRng::seed_from_u64(seed);
     let mut kept = (target.seeds)();
     let seeds = kept.len();
     let (mut kinds, mut accepted) = (HashSet::new(), 0);
-    let end = Instant::now() + duration;
+    let start = Instant::now();
     for executions in 0.. {
-        if executions >= seeds && Instant::now() >= end {
+        started_inputs.fetch_add(1, Ordering::Relaxed);
+        let is_spent = match budget {
+            Budget::Time(time) => start.elapsed() >= time,
+            Budget::Inputs(inputs) => executions >= seeds + inputs,
+        };
+        if executions >= seeds && is_spent {
             let (name, kinds) = (target.name, kinds.len());
             println!(
                 "{name:20} {executions:>11} executions, {accepted:>10} accepted, {seeds:>3} seeds, \
@@ -65,6 +78,20 @@ pub fn run(target: &Target, duration: Duration, seed: u64, file: &Path) -> anyho
         }
     }
     Ok(())
+}
+
+/// Ends the process once the count has not changed for [`TIMEOUT`].
+fn abort_when_stuck(started_inputs: Arc<AtomicUsize>) {
+    thread::spawn(move || {
+        loop {
+            let before = started_inputs.load(Ordering::Relaxed);
+            thread::sleep(TIMEOUT);
+            if started_inputs.load(Ordering::Relaxed) == before {
+                println!("an input does not come to an end");
+                std::process::abort();
+            }
+        }
+    });
 }
 
 /// The input that was tried last. Its length comes first in the file because cutting the file to it each

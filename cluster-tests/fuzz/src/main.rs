@@ -32,6 +32,7 @@ use std::{env, fs, thread};
 use anyhow::{Context as _, bail};
 use clap::Parser;
 
+use course::Budget;
 use target::Target;
 use targets::TARGETS;
 
@@ -43,6 +44,9 @@ struct Arguments {
     /// How long each target runs, in seconds.
     #[arg(long, env = "HIKYAKU_FUZZ_SECONDS", default_value_t = 1)]
     seconds: u64,
+    /// Ends each target after this many mutated inputs instead, so that a run is the same on any machine.
+    #[arg(long)]
+    inputs: Option<usize>,
     /// What the inputs follow from; drawn if it is not given.
     #[arg(long, env = "HIKYAKU_FUZZ_SEED")]
     seed: Option<u64>,
@@ -63,6 +67,13 @@ struct Arguments {
     alone: bool,
 }
 
+impl Arguments {
+    fn budget(&self) -> Budget {
+        let time = Budget::Time(Duration::from_secs(self.seconds));
+        self.inputs.map_or(time, Budget::Inputs)
+    }
+}
+
 fn main() -> anyhow::Result<ExitCode> {
     let arguments = Arguments::parse();
     let chosen = choose(&arguments.names)?;
@@ -80,8 +91,7 @@ fn main() -> anyhow::Result<ExitCode> {
     }
     let seed = arguments.seed.unwrap_or_else(rand::random);
     if arguments.alone {
-        let duration = Duration::from_secs(arguments.seconds);
-        course::run(only(&chosen)?, duration, seed, &arguments.keep)?;
+        course::run(only(&chosen)?, arguments.budget(), seed, &arguments.keep)?;
         return Ok(ExitCode::SUCCESS);
     }
     let failed = run_all(&arguments, &chosen, seed)?;
@@ -91,8 +101,11 @@ fn main() -> anyhow::Result<ExitCode> {
 
 /// Runs each target in a process of its own, several at a time; how many failed.
 fn run_all(arguments: &Arguments, targets: &[&Target], seed: u64) -> anyhow::Result<usize> {
-    let seconds = arguments.seconds;
-    println!("{} targets, {seconds} s each, seed {seed}", targets.len());
+    let budget = match arguments.budget() {
+        Budget::Time(time) => format!("{} s", time.as_secs()),
+        Budget::Inputs(inputs) => format!("{inputs} inputs"),
+    };
+    println!("{} targets, {budget} each, seed {seed}", targets.len());
     fs::create_dir_all(&arguments.keep)?;
     let jobs = match arguments.jobs {
         Some(jobs) => jobs.max(1),
@@ -121,6 +134,7 @@ fn survives(target: &Target, arguments: &Arguments, seed: u64) -> anyhow::Result
     let file = arguments.keep.join(format!("{name}-{seed}"));
     let status = Command::new(env::current_exe()?)
         .args(["--alone", "--seconds", &arguments.seconds.to_string()])
+        .args(arguments.inputs.map(|inputs| format!("--inputs={inputs}")))
         .args(["--seed", &seed.to_string(), "--keep"])
         .args([file.as_os_str(), name.as_ref()])
         .stdin(Stdio::null())

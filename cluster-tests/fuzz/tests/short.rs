@@ -16,11 +16,13 @@ fn fuzz(arguments: &[&str]) -> Output {
     output
 }
 
-/// As long as `HIKYAKU_FUZZ_SECONDS` says, or one second.
+/// With the same inputs in every run, unless `HIKYAKU_SEED` selects others.
 #[test]
 fn every_target_survives() {
     let keep = tempfile::tempdir().expect("a scratch directory");
-    let output = fuzz(&["--keep", &keep.path().display().to_string()]);
+    let keep = keep.path().display().to_string();
+    let seed = seeded::seed().to_string();
+    let output = fuzz(&["--keep", &keep, "--seed", &seed, "--inputs", "2000"]);
     assert!(output.status.success());
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let listed = fuzz(&["--list"]).stdout;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use hikyaku_chaos::links::Links;
-use hikyaku_chaos::ports::hold_port;
+use hikyaku_chaos::ports::reserve_address;
 
 use super::Server;
 
@@ -51,8 +51,8 @@ impl Server {
     /// # Errors
     /// When there is no free port.
     pub fn cluster_on(hosts: &[Ipv4Addr]) -> anyhow::Result<Vec<Self>> {
-        let held = Ports::hold(hosts)?;
-        let nodes = held.addresses.iter().map(|address| (*address, *address));
+        let addresses = reserve_addresses(hosts)?;
+        let nodes = addresses.iter().map(|address| (*address, *address));
         Self::nodes(nodes.collect(), PARTITIONS)
     }
 
@@ -61,8 +61,8 @@ impl Server {
     /// # Errors
     /// When there is no free port.
     pub fn partitioned_cluster(count: usize, partitions: u32) -> anyhow::Result<Vec<Self>> {
-        let held = Ports::hold(&vec![Ipv4Addr::LOCALHOST; count])?;
-        let nodes = held.addresses.iter().map(|address| (*address, *address));
+        let addresses = reserve_addresses(&vec![Ipv4Addr::LOCALHOST; count])?;
+        let nodes = addresses.iter().map(|address| (*address, *address));
         Self::nodes(nodes.collect(), partitions)
     }
 
@@ -72,10 +72,11 @@ impl Server {
     /// When there is no free port.
     pub fn linked_cluster(count: usize) -> anyhow::Result<(Vec<Self>, Links)> {
         let hosts = vec![Ipv4Addr::LOCALHOST; count];
-        let (proxies, behind) = (Ports::hold(&hosts)?, Ports::hold(&hosts)?.addresses);
-        let advertised = proxies.addresses.iter().copied();
+        let (proxies, behind) = (reserve_addresses(&hosts)?, reserve_addresses(&hosts)?);
+        let advertised = proxies.iter().copied();
         let servers = Self::nodes(advertised.zip(behind.iter().copied()).collect(), PARTITIONS)?;
-        let listeners = proxies.listeners.into_iter().map(|listener| {
+        let listeners = proxies.into_iter().map(|address| {
+            let listener = TcpListener::bind(address)?;
             listener.set_nonblocking(true)?;
             tokio::net::TcpListener::from_std(listener)
         });
@@ -162,7 +163,7 @@ impl Server {
     /// When there is no free port.
     pub fn joining_on(servers: &[Self], host: Ipv4Addr) -> anyhow::Result<Self> {
         let mut joining = Self::new(of_cluster(servers)?)?;
-        let address = hold_port(host)?.local_addr()?.to_string();
+        let address = reserve_address(host)?.to_string();
         joining.argue(&[LISTEN, &address, ADVERTISE, &address]);
         Ok(joining)
     }
@@ -172,7 +173,7 @@ impl Server {
     /// # Errors
     /// When there is no free port.
     pub fn listen_to_peers_on(&mut self, host: Ipv4Addr) -> anyhow::Result<()> {
-        let address = hold_port(host)?.local_addr()?.to_string();
+        let address = reserve_address(host)?.to_string();
         for flag in [LISTEN, ADVERTISE] {
             let mut arguments = self.arguments.iter_mut();
             arguments.find(|it| *it == flag);
@@ -206,21 +207,7 @@ fn of_cluster(servers: &[Server]) -> anyhow::Result<Vec<String>> {
     Ok(arguments.map(str::to_owned).to_vec())
 }
 
-/// Ports for nodes, held together so that no two get the same.
-struct Ports {
-    listeners: Vec<TcpListener>,
-    addresses: Vec<SocketAddr>,
-}
-
-impl Ports {
-    fn hold(hosts: &[Ipv4Addr]) -> io::Result<Self> {
-        let listeners = hosts.iter().map(|host| hold_port(*host));
-        let listeners: Vec<_> = listeners.collect::<io::Result<_>>()?;
-        let addresses = listeners.iter().map(TcpListener::local_addr);
-        let addresses = addresses.collect::<io::Result<_>>()?;
-        Ok(Self {
-            listeners,
-            addresses,
-        })
-    }
+/// An address on each host.
+fn reserve_addresses(hosts: &[Ipv4Addr]) -> io::Result<Vec<SocketAddr>> {
+    hosts.iter().copied().map(reserve_address).collect()
 }

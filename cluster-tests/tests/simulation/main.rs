@@ -8,7 +8,7 @@
 //! The cases in [`scenarios`] keep one fault in place instead, and check that the cluster makes progress meanwhile.
 //!
 //! ```sh
-//! cargo test --workspace --test simulation                           # one seed of every case
+//! cargo test -p hikyaku-cluster-tests --test simulation              # one seed of every case
 //! HIKYAKU_SEEDS=5000 cargo test ... --test simulation a_good         # a long night of some cases
 //! HIKYAKU_SEED=17 HIKYAKU_LOG=info cargo test ... --test simulation  # one seed, and the nodes' logs
 //! HIKYAKU_SEED=17 HIKYAKU_FAULTS=PowerCut,Hold cargo test ...        # one seed, without its other faults
@@ -29,6 +29,7 @@ use hikyaku_chaos::history_checker::Rule;
 
 mod access_keys;
 mod admin_port;
+mod arguments;
 mod backups;
 mod bit_rot;
 mod clients;
@@ -70,24 +71,25 @@ const THREE: Topology = Topology {
 };
 
 /// What is run; the names read as sentences.
+/// `cargo test-quick` omits the cases whose names begin with `long::`.
 const CASES: &[Case] = &[
     Case {
-        name: "three_nodes_keep_their_promises_on_a_standard_queue",
+        name: "long::three_nodes_keep_their_promises_on_a_standard_queue",
         run: |seed| cluster::run(seed, THREE, Kind::Standard, Spread::OfItsKind, None),
         expected: Expected::Kept,
     },
     Case {
-        name: "three_nodes_keep_their_promises_while_a_standard_queue_spreads_and_shrinks",
+        name: "long::three_nodes_keep_their_promises_while_a_standard_queue_spreads_and_shrinks",
         run: |seed| cluster::run(seed, THREE, Kind::Standard, Spread::Changing, None),
         expected: Expected::Kept,
     },
     Case {
-        name: "three_nodes_keep_their_promises_on_a_fifo_queue",
+        name: "long::three_nodes_keep_their_promises_on_a_fifo_queue",
         run: |seed| cluster::run(seed, THREE, Kind::Fifo, Spread::OfItsKind, None),
         expected: Expected::Kept,
     },
     Case {
-        name: "three_nodes_keep_their_promises_on_a_fifo_queue_of_many_partitions",
+        name: "long::three_nodes_keep_their_promises_on_a_fifo_queue_of_many_partitions",
         run: |seed| {
             cluster::run(
                 seed,
@@ -100,7 +102,7 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "three_nodes_keep_their_promises_on_dead_letters_of_a_spreading_queue_that_move_back",
+        name: "long::three_nodes_keep_their_promises_on_dead_letters_of_a_spreading_queue_that_move_back",
         run: |seed| {
             let moves = dead_letters(2, DeadLetterOwner::Moves);
             cluster::run(seed, THREE, Kind::Standard, Spread::Changing, moves)
@@ -108,7 +110,7 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "three_nodes_keep_their_promises_on_dead_letters_of_a_fifo_queue_that_move_back",
+        name: "long::three_nodes_keep_their_promises_on_dead_letters_of_a_fifo_queue_that_move_back",
         run: |seed| {
             let moves = dead_letters(1, DeadLetterOwner::Moves);
             cluster::run(
@@ -122,7 +124,7 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "three_nodes_keep_their_promises_on_dead_letters_whose_queue_is_purged_and_made_again",
+        name: "long::three_nodes_keep_their_promises_on_dead_letters_whose_queue_is_purged_and_made_again",
         run: |seed| {
             let ends = dead_letters(2, DeadLetterOwner::Ends);
             cluster::run(seed, THREE, Kind::Standard, Spread::OfItsKind, ends)
@@ -130,7 +132,7 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "five_replicas_keep_their_promises_with_small_peer_messages",
+        name: "long::five_replicas_keep_their_promises_with_small_peer_messages",
         run: |seed| {
             let topology = Topology::FIVE_REPLICAS.with_small_messages();
             cluster::run(
@@ -144,17 +146,17 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "backups_of_encrypted_messages_are_taken_and_restored_under_faults",
+        name: "long::backups_of_encrypted_messages_are_taken_and_restored_under_faults",
         run: backups::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "ticks_events_and_debounced_messages_arrive_once_under_faults",
+        name: "long::ticks_events_and_debounced_messages_arrive_once_under_faults",
         run: events::random::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_a_majority_of_five_replaces_a_leader_that_reaches_one_follower",
+        name: "long::scenario_a_majority_of_five_replaces_a_leader_that_reaches_one_follower",
         run: connectivity::leader_reaches_one_follower,
         expected: Expected::Kept,
     },
@@ -164,12 +166,12 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_queues_are_served_while_a_leader_is_partly_reachable",
+        name: "long::scenario_queues_are_served_while_a_leader_is_partly_reachable",
         run: connectivity::leader_is_partly_reachable,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_a_leader_is_elected_on_slow_disks",
+        name: "long::scenario_a_leader_is_elected_on_slow_disks",
         run: slowness::election_on_slow_disks,
         expected: Expected::Kept,
     },
@@ -184,37 +186,37 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_acknowledged_messages_survive_a_power_cut_after_a_failed_flush",
+        name: "long::scenario_acknowledged_messages_survive_a_power_cut_after_a_failed_flush",
         run: |seed| power::all_nodes_lose_power(seed, power::Flushes::Failed),
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_a_stale_volume_does_not_elect_a_node_that_lacks_messages",
+        name: "long::scenario_a_stale_volume_does_not_elect_a_node_that_lacks_messages",
         run: power::a_node_returns_stale,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_a_node_catches_up_on_slow_links",
+        name: "long::scenario_a_node_catches_up_on_slow_links",
         run: slowness::catch_up_on_slow_links,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_a_node_and_a_router_join_with_state_beyond_the_message_limit",
+        name: "long::scenario_a_node_and_a_router_join_with_state_beyond_the_message_limit",
         run: large_state::node_and_router_join,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_tenants_stay_isolated_after_forced_recovery_of_three_nodes",
+        name: "long::scenario_tenants_stay_isolated_after_forced_recovery_of_three_nodes",
         run: |seed| recovery::from_stale_metadata(seed, 3),
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_tenants_stay_isolated_after_forced_recovery_of_five_nodes",
+        name: "long::scenario_tenants_stay_isolated_after_forced_recovery_of_five_nodes",
         run: |seed| recovery::from_stale_metadata(seed, 5),
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_a_frozen_leader_that_wakes_an_hour_later_delivers_nothing_twice",
+        name: "long::scenario_a_frozen_leader_that_wakes_an_hour_later_delivers_nothing_twice",
         run: relay::source_leader_is_frozen,
         expected: Expected::Kept,
     },
@@ -224,52 +226,52 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_an_outage_of_three_days_shifts_no_due_time",
+        name: "long::scenario_an_outage_of_three_days_shifts_no_due_time",
         run: outage::three_days,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_caps_and_rates_wake_long_polls_and_outlast_a_leader",
+        name: "long::scenario_caps_and_rates_wake_long_polls_and_outlast_a_leader",
         run: flow_control::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_sessions_outlast_outages_and_end_when_revoked_or_expired",
+        name: "long::scenario_sessions_outlast_outages_and_end_when_revoked_or_expired",
         run: web_identity::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_limits_every_stored_byte_is_charged_to_one_tenant",
+        name: "long::scenario_limits_every_stored_byte_is_charged_to_one_tenant",
         run: limits::charges::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_limits_a_tenant_that_consumes_gets_room_again",
+        name: "long::scenario_limits_a_tenant_that_consumes_gets_room_again",
         run: limits::consumption::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_limits_background_work_has_a_budget_and_fair_shares",
+        name: "long::scenario_limits_background_work_has_a_budget_and_fair_shares",
         run: limits::shares::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_limits_ticks_arrive_once_and_wait_during_a_suspension",
+        name: "long::scenario_limits_ticks_arrive_once_and_wait_during_a_suspension",
         run: limits::ticks::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader",
+        name: "long::scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader",
         run: limits::rates::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "scenario_limits_hold_after_random_operations",
+        name: "long::scenario_limits_hold_after_random_operations",
         run: limits::random::run,
         expected: Expected::Kept,
     },
     Case {
-        name: "a_good_server_keeps_its_promises_on_a_standard_queue",
+        name: "long::a_good_server_keeps_its_promises_on_a_standard_queue",
         run: |seed| Outcome::History(fake_server::run(seed, Kind::Standard, Mistake::None)),
         expected: Expected::Kept,
     },
@@ -279,7 +281,7 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
-        name: "an_acknowledgement_before_the_disk_is_noticed",
+        name: "long::an_acknowledgement_before_the_disk_is_noticed",
         run: |seed| {
             Outcome::History(fake_server::run(
                 seed,
@@ -290,7 +292,7 @@ const CASES: &[Case] = &[
         expected: Expected::Broken(Rule::AcknowledgedSend),
     },
     Case {
-        name: "forgotten_receives_are_noticed",
+        name: "long::forgotten_receives_are_noticed",
         run: |seed| {
             Outcome::History(fake_server::run(
                 seed,
@@ -306,7 +308,7 @@ const CASES: &[Case] = &[
         expected: Expected::Broken(Rule::Delete),
     },
     Case {
-        name: "forgotten_deduplication_is_noticed",
+        name: "long::forgotten_deduplication_is_noticed",
         run: |seed| {
             Outcome::History(fake_server::run(
                 seed,
@@ -317,7 +319,7 @@ const CASES: &[Case] = &[
         expected: Expected::Broken(Rule::Deduplication),
     },
     Case {
-        name: "a_clock_that_jumps_is_noticed",
+        name: "long::a_clock_that_jumps_is_noticed",
         run: |seed| Outcome::History(fake_server::run(seed, Kind::Standard, Mistake::ClockJumps)),
         expected: Expected::Broken(Rule::Visibility),
     },

@@ -8,16 +8,20 @@ use std::process::{Command, ExitCode, Output, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::{env, fmt, thread};
 
+use clap::Parser;
 use hikyaku_chaos::history::{History, lines};
 use hikyaku_chaos::history_checker::{self, Rule};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use rustix::time::{ClockId, clock_gettime};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
+
+use crate::arguments::Arguments;
 
 /// Set for a child: the case and its seed, `name 17`.
 const CHILD: &str = "HIKYAKU_SIMULATED";
@@ -78,17 +82,10 @@ pub fn main(cases: &[Case]) -> ExitCode {
     if let Ok(child) = env::var(CHILD) {
         return child_main(cases, &child);
     }
-    let filters: Vec<String> = env::args()
-        .skip(1)
-        .filter(|a| !a.starts_with('-'))
-        .collect();
-    let is_exact = env::args().any(|argument| argument == "--exact");
-    let wanted = |case: &&Case| {
-        let selects = |text: &String| case.name == *text || !is_exact && case.name.contains(text);
-        filters.is_empty() || filters.iter().any(selects)
-    };
-    let chosen: Vec<&Case> = cases.iter().filter(wanted).collect();
-    if env::args().any(|argument| argument == "--list") {
+    let arguments = Arguments::parse();
+    let is_selected = |case: &&Case| arguments.select(case.name);
+    let chosen: Vec<&Case> = cases.iter().filter(is_selected).collect();
+    if arguments.list {
         chosen
             .iter()
             .for_each(|case| println!("{}: test", case.name));
@@ -125,9 +122,11 @@ fn run_cases(cases: &[&Case]) -> Vec<(&'static str, String)> {
     let work = || {
         let mut failures = Vec::new();
         while let Some((place, case)) = next() {
+            let start = real_seconds();
             let verdict = run_seeds(case, place == 0 || !one_seed);
             let word = if verdict.is_ok() { "ok" } else { "FAILED" };
-            println!("test {} ... {word}", case.name);
+            let seconds = real_seconds() - start;
+            println!("test {} ... {word} <{seconds:.3}s>", case.name);
             failures.extend(verdict.err().map(|why| (case.name, why)));
         }
         failures
@@ -139,6 +138,12 @@ fn run_cases(cases: &[&Case]) -> Vec<(&'static str, String)> {
             .flat_map(|failures| failures.expect("a case does not panic"))
             .collect()
     })
+}
+
+/// The monotonic clock, bypassing the C library: in this executable, that one reports simulated time.
+fn real_seconds() -> f64 {
+    let now = clock_gettime(ClockId::Monotonic);
+    now.tv_sec as f64 + now.tv_nsec as f64 / 1e9
 }
 
 fn processors() -> usize {
@@ -158,6 +163,7 @@ fn child_main(cases: &[Case], child: &str) -> ExitCode {
         return ExitCode::FAILURE;
     };
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
+    fastrand::seed(seed);
     let _clocks = mad_turmoil::time::SimClocksGuard::init();
     if let Ok(filter) = env::var(LOG) {
         let filter: Targets = filter.parse().expect("HIKYAKU_LOG has levels by module");
@@ -247,7 +253,7 @@ fn kept(case: &Case, seed: u64, run: &Run) -> Result<(), String> {
 fn again(case: &Case, seed: u64) -> String {
     let name = case.name;
     format!(
-        "seed {seed}; again: HIKYAKU_SEED={seed} cargo test --workspace --test simulation {name}"
+        "seed {seed}; again: HIKYAKU_SEED={seed} cargo test -p hikyaku-cluster-tests --test simulation {name}"
     )
 }
 

@@ -116,7 +116,7 @@ mod tests {
     use hikyaku_admin_api::Role;
     use hikyaku_metadata::TenantId;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_tenant_cannot_take_the_protected_slots() {
         let mut slots = ConnectionSlots::new();
         let mut connect = |caller: &Caller| {
@@ -136,7 +136,7 @@ mod tests {
         assert!(operator.revoked().now_or_never().is_none());
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_flood_from_one_address_evicts_only_its_own_connections() {
         let mut slots = ConnectionSlots::new();
         let is_revoked = |slot: &Arc<Slot>| Arc::clone(slot).revoked().now_or_never().is_some();

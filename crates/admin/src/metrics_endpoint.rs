@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     /// A web page whose host name was made to lead to 127.0.0.1 must not read the names of queues.
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn without_a_token_only_names_of_this_machine_are_answered() {
         let (_starting, startup_state) = watch::channel(StartupState::Starting);
         let endpoint = MetricsEndpoint {

@@ -52,17 +52,16 @@ pub(crate) fn generate_secret(entropy: &dyn Entropy) -> Zeroizing<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hikyaku_cluster::SystemEntropy;
     use std::collections::BTreeSet;
 
     #[test]
     fn random_ids_and_secrets_are_unique_and_as_long_as_those_of_aws() {
         let mut seen = BTreeSet::new();
         for _ in 0..100 {
-            let tenant = TenantId::from_random(SystemEntropy.draw_nonzero_u64());
+            let tenant = TenantId::from_random(seeded::fill_bytes.draw_nonzero_u64());
             assert!(!tenant.to_string().starts_with('0'), "{tenant}");
             for key in [
-                generate_key_id(&SystemEntropy),
+                generate_key_id(&seeded::fill_bytes),
                 derive_key_id(tenant, "same"),
             ] {
                 assert_eq!(key.len(), 20);
@@ -72,7 +71,7 @@ mod tests {
                 );
                 assert!(seen.insert(key));
             }
-            let secret = generate_secret(&SystemEntropy);
+            let secret = generate_secret(&seeded::fill_bytes);
             assert_eq!(secret.len(), 40);
             assert!(seen.insert(secret.to_string()));
         }

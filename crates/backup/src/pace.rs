@@ -63,7 +63,7 @@ impl<'a> Pace<'a> {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn the_rate_holds_after_a_pause() {
         let mut report = |_| ();
         let mut pace = Pace::new(Some(1_000), &mut report);

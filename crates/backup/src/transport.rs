@@ -287,7 +287,7 @@ mod tests {
         )
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn an_outage_is_retried_for_two_minutes() {
         let (result, seconds) = put_pack(&client(&[(0, 503, "SlowDown")])).await;
         assert!(
@@ -298,7 +298,7 @@ mod tests {
         assert!((120..=125).contains(&seconds), "{seconds}");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_request_without_a_response_is_repeated_but_not_for_ever() {
         let lost = (HOUR_SECONDS, 200, "");
         assert_eq!(
@@ -309,14 +309,14 @@ mod tests {
         assert!(result.unwrap_err().contains("timed out"));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_slow_link_loses_only_its_first_upload() {
         let client = client(&[(200, 200, "")]);
         assert_eq!(put_pack(&client).await, (Ok(200), 231));
         assert_eq!(put_pack(&client).await, (Ok(200), 200));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn only_transient_errors_are_retried() {
         for (status, code, expected) in [
             (500, "InternalError", Some(200)),

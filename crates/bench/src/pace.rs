@@ -255,7 +255,7 @@ mod tests {
         watch::channel(false)
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_preload_is_of_exactly_so_many() {
         let (_stop, mut stopped) = stop();
         let pace = Pace::Until(Arc::new(AtomicU64::new(25)));
@@ -268,7 +268,7 @@ mod tests {
         assert_eq!(pace.turn(10, &mut stopped).await.unwrap().messages, 3);
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_depth_is_kept_from_both_sides() {
         let (stop, mut stopped) = stop();
         let depth = Arc::new(Depth::of(200, 10));
@@ -286,7 +286,7 @@ mod tests {
         assert!(pace.turn(10, &mut stopped).await.is_none());
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_late_send_is_still_due_when_it_was() {
         let (_stop, mut stopped) = stop();
         // 100 messages a second in batches of 10: every 100 ms.

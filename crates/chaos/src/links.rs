@@ -245,7 +245,7 @@ mod tests {
     use super::*;
 
     /// Two ends that this process holds, joined by a proxy, cut and joined again.
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_cut_link_is_silent_and_a_healed_one_delivers() -> io::Result<()> {
         let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
         let (proxy, node, other) = (bind().await?, bind().await?, bind().await?);
@@ -275,7 +275,7 @@ mod tests {
         Ok(())
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_slow_link_delivers_late_and_in_order_before_it_closes() -> io::Result<()> {
         let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
         let (proxy, node) = (bind().await?, bind().await?);

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
     use tokio::time::advance;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn one_stalled_producer_sets_the_gap_while_others_continue() {
         let (meter, second) = (Meter::default(), Duration::from_secs(1));
         let stalled = meter.begin_wait();

@@ -62,7 +62,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ),
     (
         "node stop",
-        "skip=\"the examples below need the node; cluster-tests/tests/suite/ends.rs runs it\"",
+        "skip=\"the examples below need the node; cluster-tests/suite/ends.rs runs it\"",
         "hikyaku node stop --admin node-1.example:9326 --timeout 20",
     ),
     ("partition list", CLUSTER, "hikyaku partition list"),
@@ -81,7 +81,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ),
     (
         "cluster recover",
-        "skip=\"cluster-tests/tests/suite/recovery.rs runs it when two of three volumes are lost\"",
+        "skip=\"cluster-tests/suite/recovery.rs runs it when two of three volumes are lost\"",
         "hikyaku cluster recover --lost a1b2 --lost c3d4 --dry-run\nhikyaku cluster recover --lost a1b2 --lost c3d4",
     ),
     (
@@ -414,7 +414,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("drain", CLUSTER, "hikyaku drain --timeout 20"),
     (
         "volume new-cluster",
-        "skip=\"cluster-tests/tests/suite/copies.rs runs it with copied volumes\"",
+        "skip=\"cluster-tests/suite/copies.rs runs it with copied volumes\"",
         "hikyaku volume new-cluster --data-dir /restored/1 --cluster \"$(openssl rand -hex 16)\"",
     ),
     (
@@ -439,7 +439,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ),
     (
         "chaos",
-        "skip=\"takes a minute; cluster-tests/tests/suite/chaos_command.rs runs it\"",
+        "skip=\"takes a minute; cluster-tests/suite/chaos_command.rs runs it\"",
         "hikyaku chaos --report chaos.html",
     ),
 ];

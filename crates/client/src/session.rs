@@ -178,7 +178,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_session_is_renewed_before_it_expires_and_kept_while_sts_fails() {
         let (state, exchanges) = start(|number| !matches!(number, 2 | 7));
         assert_eq!(next(&state).await, "hung");
@@ -190,7 +190,7 @@ mod tests {
         assert_eq!(next(&state).await, "hung");
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn sessions_that_are_rejected_at_once_are_replaced_with_backoff() {
         let (state, _) = start(|_| false);
         let began = Instant::now();

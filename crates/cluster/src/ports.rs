@@ -55,6 +55,12 @@ pub trait Entropy: Send + Sync + 'static {
     }
 }
 
+impl<F: Fn(&mut [u8]) + Send + Sync + 'static> Entropy for F {
+    fn fill(&self, bytes: &mut [u8]) {
+        self(bytes);
+    }
+}
+
 /// The real clocks. The elapsed time is tokio's, which a simulated runtime controls and which stands still
 /// while the machine sleeps, plus the sleep since the start.
 pub struct SystemClock {

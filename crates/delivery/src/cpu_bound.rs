@@ -30,7 +30,7 @@ mod tests {
     use std::sync::mpsc;
     use std::time::Duration;
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 1)]
     async fn other_tasks_run_during_a_large_job() {
         let (done, waits) = mpsc::channel();
         let large = tokio::spawn(async move {

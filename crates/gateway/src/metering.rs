@@ -214,7 +214,7 @@ mod tests {
         meter.totals().values().map(|it| it.requests).sum()
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_request_is_billed_only_when_its_whole_response_is_written() {
         assert_eq!(billed_after_reading(BODY_BYTES - 2_048).await, 0);
         assert_eq!(billed_after_reading(BODY_BYTES).await, 1);

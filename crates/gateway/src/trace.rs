@@ -103,14 +103,13 @@ pub(crate) fn finish(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hikyaku_cluster::SystemEntropy;
 
     const TRACE: &str = "5759e988bd862e3fe1be46a994272793";
 
     fn begun(name: &'static str, value: &str, ratio: f64) -> bool {
         let mut headers = HeaderMap::new();
         headers.insert(name, value.parse().unwrap());
-        begin(&headers, ratio, &SystemEntropy).is_some()
+        begin(&headers, ratio, &seeded::fill_bytes).is_some()
     }
 
     #[test]

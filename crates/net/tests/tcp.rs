@@ -36,7 +36,7 @@ async fn reached(addresses: &[SocketAddr]) -> SocketAddr {
     stream.unwrap().unwrap().peer_addr().unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn skips_silent_and_closed_addresses() {
     let (silent, closed, (open, socket)) = (silent().await, bound(), bound());
     let _listener = socket.listen(8).unwrap();
@@ -44,7 +44,7 @@ async fn skips_silent_and_closed_addresses() {
     assert_eq!(reached(&addresses).await, open);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_address_that_was_silent_is_tried_last() {
     let ((first, recovering, _filler), (second, socket)) = (silent().await, bound());
     let listener = socket.listen(8).unwrap();
@@ -55,7 +55,7 @@ async fn an_address_that_was_silent_is_tried_last() {
     assert_eq!(reached(&[first, second]).await, first);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_slow_address_still_wins_after_the_others_have_failed() {
     let ((slow, listener, _filler), closed) = (silent().await, bound());
     let addresses = [slow, closed.0];
@@ -64,7 +64,7 @@ async fn a_slow_address_still_wins_after_the_others_have_failed() {
     assert_eq!(address, slow);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn connecting_in_turn_gives_up_an_address_before_it_tries_the_next() {
     let (first, second) = (silent().await, silent().await);
     let recover = async {
@@ -79,7 +79,7 @@ async fn connecting_in_turn_gives_up_an_address_before_it_tries_the_next() {
     assert_eq!(stream.unwrap().unwrap().peer_addr().unwrap(), second.0);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn fails_when_no_address_is_left() {
     let (first, second) = (bound(), bound());
     let error = connect_any(vec![first.0, second.0]).await.unwrap_err();

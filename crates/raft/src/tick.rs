@@ -42,7 +42,7 @@ mod tests {
         assert_eq!(until_tick_at(early, Duration::ZERO), Duration::ZERO);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_simulation_keeps_its_own_time() {
         let period = Duration::from_secs(1);
         assert_eq!(until_tick(period), period);

@@ -63,7 +63,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn an_event_is_polled_at_first_and_when_it_occurs() {
         let task = tokio::spawn(async {
             let (sender, mut receiver) = oneshot::channel();
@@ -81,7 +81,7 @@ mod tests {
         assert_eq!(task.await.unwrap(), 2);
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn an_event_wakes_the_task_that_polled_it_last() {
         let (sender, receiver) = oneshot::channel();
         let mut event = when_woken(receiver);

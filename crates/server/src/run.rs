@@ -450,7 +450,7 @@ mod tests {
     use super::*;
     use hikyaku_storage::SimDisk;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn damage_that_set_a_log_aside_is_counted() {
         let disk = SimDisk::new(1);
         let storage = LogConfig::small();

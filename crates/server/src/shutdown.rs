@@ -161,7 +161,7 @@ mod tests {
         limit: Duration::from_secs(25),
     };
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn the_limit_of_a_stop_begins_after_its_delay() {
         let began = Instant::now();
         let signalled = Shutdown::start(StopReason::Signal, TIMES);
@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(ordered.clients_deadline() - began, Duration::from_secs(7));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_node_that_the_cluster_refuses_closes_at_once() {
         let refusal = JoinNodeError::Decommissioned(7);
         let refused = Shutdown::start(StopReason::Refused(refusal), TIMES);

@@ -40,7 +40,7 @@ async fn send(console: &Console, request: Request<String>) -> (u16, HeaderMap, S
     (head.status.as_u16(), head.headers, text)
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_root_leads_to_the_page() {
     let console = console(Some(TOKEN));
     let (status, headers, text) = ask(&console, "GET /", String::new()).await;
@@ -62,7 +62,7 @@ async fn the_root_leads_to_the_page() {
     assert!(text.starts_with("<!doctype html>"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn other_paths_and_methods_are_refused_with_the_right_ones() {
     let console = console(None);
     for (line, expected, allowed) in [
@@ -87,7 +87,7 @@ async fn other_paths_and_methods_are_refused_with_the_right_ones() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn actions_take_json_of_a_limited_size() {
     let console = console(None);
     let action = "POST /console/api/sqs/default/ListQueues";
@@ -107,7 +107,7 @@ async fn actions_take_json_of_a_limited_size() {
     assert_eq!(status, 415, "{text}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_api_wants_the_token_and_the_right_host() {
     let (status, headers, _) = ask(
         &console(Some(TOKEN)),

@@ -48,7 +48,7 @@ async fn send(
     (head.status.as_u16(), head.headers, body)
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn bad_input_gets_an_error_that_names_the_field() {
     let large = " ".repeat(BODY_BYTES_MAX + 1);
     #[rustfmt::skip]
@@ -101,7 +101,7 @@ async fn bad_input_gets_an_error_that_names_the_field() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_body_is_json_or_a_merge_patch_and_may_have_a_byte_order_mark() {
     for (content_type, expected) in [
         ("application/json; charset=utf-8", 503),
@@ -114,7 +114,7 @@ async fn a_body_is_json_or_a_merge_patch_and_may_have_a_byte_order_mark() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_guards_run_before_the_input_is_read() {
     let named = format!("Bearer hkt_signup_{TOKEN}");
     for (token, header, expected) in [
@@ -131,7 +131,7 @@ async fn the_guards_run_before_the_input_is_read() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_document_needs_no_token_and_its_references_resolve() {
     let (status, _, document) = send(Some(TOKEN), "GET /v1/openapi.json", &[], "").await;
     assert_eq!(status, 200);
@@ -156,7 +156,7 @@ fn code_spans(cell: &str) -> impl Iterator<Item = &str> {
     cell.split('`').skip(1).step_by(2)
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_manual_lists_the_routes_of_the_document() {
     let page = include_str!("../../../../docs/admin-api.md");
     let mut listed = BTreeSet::new();

@@ -42,7 +42,7 @@ impl io::Write for Log {
 }
 
 // One test, because tracing caches per process whether a call site is enabled.
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn operations_are_authorised_and_audited() {
     let log = Log::default();
     let writer = log.clone();
@@ -101,7 +101,7 @@ async fn operations_are_authorised_and_audited() {
     assert!(logged().contains("details=\"requested_tenant=acme\""));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_request_that_bypassed_the_authenticator_is_rejected() {
     let (service, _orders) = service();
     let rejected = service.survey(Request::new(wire::SurveyRequest {})).await;

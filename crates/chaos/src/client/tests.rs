@@ -33,7 +33,7 @@ async fn connection(status: u16, body: &'static str) -> (Connection, JoinHandle<
     (connection, server)
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn reads_a_message() {
     let (mut connection, _server) = connection(
         200,
@@ -58,7 +58,7 @@ async fn reads_a_message() {
     assert_eq!(messages[0].sequence, Some(18_446_744_073_709_551_617));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_absent_list_is_empty() {
     let (mut connection, _server) = connection(200, "{}").await;
     let messages = connection
@@ -74,7 +74,7 @@ async fn an_absent_list_is_empty() {
     assert!(messages.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn each_batch_entry_has_its_own_outcome() {
     let (mut connection, _server) = connection(
         200,
@@ -88,7 +88,7 @@ async fn each_batch_entry_has_its_own_outcome() {
     assert_eq!(results[1].as_ref().unwrap().message_id, "m");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_entry_that_is_not_named_once_may_have_had_its_effect() {
     let (mut connection, _server) = connection(
         200,
@@ -106,7 +106,7 @@ async fn an_entry_that_is_not_named_once_may_have_had_its_effect() {
     assert_eq!((mentions(0), mentions(1)), ((0, 0), (1, 1)));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn only_a_client_error_promises_that_nothing_happened() {
     let body = r#"{"__type":"com.amazonaws.sqs#QueueDoesNotExist","message":"no"}"#;
     let (mut wrong, _server) = connection(400, body).await;

@@ -21,7 +21,7 @@ use super::volume::Volume;
 use crate::links::Links;
 use crate::load::REQUEST_TIMEOUT;
 use crate::plan::Fault;
-use crate::ports::hold_port;
+use crate::ports::{hold_port, reserve_address};
 
 /// How long a command of the CLI may take.
 const COMMAND_LIMIT: Duration = Duration::from_secs(30);
@@ -131,7 +131,7 @@ impl LocalCluster {
         let sealing_key = directory.path().join(SEALING_KEY);
         let sealing_digits: String = (0..128).map(|_| fastrand::digit(16)).collect();
         std::fs::write(&sealing_key, sealing_digits)?;
-        let free_port = || hold_port(host)?.local_addr();
+        let free_port = || reserve_address(host);
         let mut proxies = Vec::new();
         for _ in 0..nodes {
             let proxy = hold_port(host)?;

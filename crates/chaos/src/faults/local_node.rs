@@ -195,7 +195,7 @@ impl Server {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_server_restarts_after_an_interrupted_kill() -> anyhow::Result<()> {
         let directory = tempfile::tempdir()?;
         let mut command = Command::new("sh");
@@ -209,7 +209,7 @@ mod tests {
         server.check()
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_crash_during_a_graceful_shutdown_is_a_failure() -> anyhow::Result<()> {
         for (handler, is_failure) in [("'exit 0'", false), ("-", false), ("'exit 101'", true)] {
             let directory = tempfile::tempdir()?;

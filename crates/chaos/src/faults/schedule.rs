@@ -220,7 +220,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_cluster_that_stays_unhealthy_between_faults_has_not_recovered() {
         let plan = Plan {
             duration: None,

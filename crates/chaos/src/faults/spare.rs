@@ -11,7 +11,7 @@ use super::local::{Access, TENANTS, keys};
 use super::local_node::Server;
 use super::process::{self, Output};
 use super::status::Cli;
-use crate::ports::hold_port;
+use crate::ports::reserve_address;
 
 /// How long a command or a request may take. There are no faults to time out on.
 const LIMIT: Duration = Duration::from_mins(10);
@@ -27,7 +27,7 @@ pub struct Spare<'a> {
 impl<'a> Spare<'a> {
     /// Starts the process, without waiting for it.
     pub fn start(access: &'a Access) -> anyhow::Result<Self> {
-        let free_port = || hold_port(access.webhook_host)?.local_addr();
+        let free_port = || reserve_address(access.webhook_host);
         let (endpoint, peer, admin) = (free_port()?, free_port()?, free_port()?);
         let secrets = TENANTS.map(|_| (0..40).map(|_| fastrand::alphanumeric()).collect());
         let mut command = Command::new(&access.program);

@@ -261,7 +261,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn falling_sequence_numbers_are_not_reported_as_deliveries_out_of_order() {
         let mut findings = Findings::new(Rules::Sqs);
         assert_eq!(findings.check(history([1, 2])).await.1, 0);

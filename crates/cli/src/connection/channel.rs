@@ -226,7 +226,7 @@ mod tests {
     use std::net::TcpListener;
     use std::sync::Arc;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_new_connection_trusts_the_current_contents_of_the_ca_file() {
         let issue = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
         let (old, new) = (issue(), issue());

@@ -128,7 +128,7 @@ async fn closes_within(pipe: &pipe::Sender, limit: Duration) -> bool {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_parent_that_reads_only_after_our_exit_gets_the_output() {
         let (reader, writer) = io::pipe().unwrap();
         let mut sink = Sink::new(writer, Some(POLL_MIN)).unwrap();

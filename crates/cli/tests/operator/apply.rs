@@ -276,7 +276,7 @@ tags."cost centre" = "007"
 }
 
 #[test]
-#[ignore = "slow: cargo test -p hikyaku --test operator -- --ignored thousand"]
+#[ignore = "slow; CI runs it: cargo test -p hikyaku -- --ignored thousand"]
 fn export_and_delete_others_page_beyond_a_thousand_queues() {
     let server = Server::start(&[]);
     let tables: Vec<String> = (0..1_003).map(|n| format!("[q{n:04}]\n")).collect();

@@ -1,9 +1,8 @@
 //! A real server with ports of its own.
 
 use std::io::{BufRead, BufReader};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -18,13 +17,8 @@ pub struct Server {
 
 /// A loopback address where nothing listens. Its port is below the ephemeral range, so no other socket gets it by chance.
 pub fn free_address() -> String {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let bind_next = |_| {
-        let offset = std::process::id().wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
-        TcpListener::bind((Ipv4Addr::LOCALHOST, 30_000 + (offset % 1_000) as u16)).ok()
-    };
-    let listener = (0..1_000).find_map(bind_next).expect("a port is free");
-    listener.local_addr().unwrap().to_string()
+    let address = hikyaku_chaos::ports::reserve_address(Ipv4Addr::LOCALHOST);
+    address.expect("a port is free").to_string()
 }
 
 impl Server {

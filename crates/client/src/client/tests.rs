@@ -52,7 +52,7 @@ async fn accept(listener: &TcpListener) -> TcpStream {
     listener.accept().await.unwrap().0
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn calls_are_signed_and_share_a_connection() {
     let (listener, url) = listen().await;
     let server = async {
@@ -79,7 +79,7 @@ async fn calls_are_signed_and_share_a_connection() {
     tokio::join!(server, client);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn sns_may_have_its_own_endpoint_and_keeps_its_own_connection() {
     let ((sqs, sqs_url), (sns, sns_url)) = (listen().await, listen().await);
     let serve = async |listener: &TcpListener, name: &str| {
@@ -102,7 +102,7 @@ async fn sns_may_have_its_own_endpoint_and_keeps_its_own_connection() {
     tokio::join!(serve(&sqs, "sqs"), serve(&sns, "sns"), client);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn existing_clients_sign_with_renewed_credentials() {
     let (listener, url) = listen().await;
     let connector = |id: &str| {
@@ -126,7 +126,7 @@ async fn existing_clients_sign_with_renewed_credentials() {
     tokio::join!(server, client);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_connection_that_was_closed_while_idle_is_replaced() {
     let (listener, url) = listen().await;
     let server = async {
@@ -146,7 +146,7 @@ async fn a_connection_that_was_closed_while_idle_is_replaced() {
     tokio::join!(server, clients);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn calls_keep_failing_cleanly_after_the_endpoint_has_gone() {
     let (listener, url) = listen().await;
     let server = async move {
@@ -166,7 +166,7 @@ async fn calls_keep_failing_cleanly_after_the_endpoint_has_gone() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_connection_that_breaks_amid_a_call_leaves_its_effect_unknown() {
     let (listener, url) = listen().await;
     let server = async {
@@ -190,7 +190,7 @@ async fn a_connection_that_breaks_amid_a_call_leaves_its_effect_unknown() {
     tokio::join!(server, client);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_answer_that_comes_too_late_is_not_the_next_call_s() {
     let (listener, url) = listen().await;
     let server = async {
@@ -211,7 +211,7 @@ async fn an_answer_that_comes_too_late_is_not_the_next_call_s() {
     tokio::join!(server, client);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn refusals_have_the_names_that_sdks_show() {
     let (listener, url) = listen().await;
     let query_code =
@@ -245,7 +245,7 @@ async fn refusals_have_the_names_that_sdks_show() {
     tokio::join!(server, client);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn https_trusts_the_given_authority_alone() {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let folder = tempfile::tempdir().unwrap();

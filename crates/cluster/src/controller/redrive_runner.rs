@@ -460,7 +460,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_rate_is_earned_with_time_and_not_saved_up() {
         let (task, mut rate) = (task(Some(3)), MoveRate::new(Instant::now()));
         let mut moved = 0;
@@ -477,7 +477,7 @@ mod tests {
         assert_eq!(rate.allowance(&task), 3);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_task_without_a_rate_moves_a_step_at_a_time_and_a_halted_one_nothing() {
         let mut task = task(None);
         assert_eq!(MoveRate::new(Instant::now()).allowance(&task), STEP);
@@ -501,7 +501,7 @@ mod tests {
         assert_eq!(moved_at_most(&Ok(moved(30)), 40), 30);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn what_is_refunded_may_be_spent_again_and_no_more() {
         let (task, mut rate) = (task(Some(50)), MoveRate::new(Instant::now()));
         tokio::time::advance(Duration::from_secs(1)).await;
@@ -512,7 +512,7 @@ mod tests {
         assert_eq!(rate.allowance(&task), 20);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_partition_with_nothing_to_move_is_asked_more_and_more_seldom() {
         let (at, mut state) = (PartitionId(1), TaskState::new());
         let mut pauses = Vec::new();

@@ -337,7 +337,7 @@ mod tests {
         silence(heard.map(ago), ago(led), ALIVE_WITHIN_MS)
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn who_was_not_heard_yet_is_neither_alive_nor_dead() {
         tokio::time::advance(Duration::from_secs(1_000)).await;
         assert_eq!(silent(None, 0), None);
@@ -345,7 +345,7 @@ mod tests {
         assert_eq!(silent(None, 11), Some(11_000));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn silence_counts_from_the_answer_or_the_leadership() {
         tokio::time::advance(Duration::from_secs(1_000)).await;
         assert_eq!(silent(Some(3), 500), Some(3_000));

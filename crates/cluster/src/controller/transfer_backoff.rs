@@ -60,7 +60,7 @@ impl TransferBackoff {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn failures_double_the_pause_and_a_success_ends_it() {
         let group = GroupKey::Metadata;
         let mut transfers = TransferBackoff::default();

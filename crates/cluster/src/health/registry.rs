@@ -130,7 +130,7 @@ pub(crate) fn printable(text: &str) -> String {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn reports_are_bounded_in_number_size_and_age() {
         let (node, router) = (Conditions::default(), Conditions::default());
         router.raise(ConditionKind::CatalogueStale, "é\n".repeat(1_000));

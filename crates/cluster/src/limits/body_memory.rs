@@ -391,7 +391,7 @@ mod tests {
         drop(others);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn who_waits_gets_what_is_given_back() {
         let memory = BodyMemory::new(MEBIBYTE, MEBIBYTE);
         let held = memory.take(MEBIBYTE).unwrap();

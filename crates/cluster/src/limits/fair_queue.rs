@@ -331,7 +331,7 @@ mod tests {
         Ok(turn)
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_tenant_that_is_alone_again_takes_no_turns() {
         let queue = contended();
         assert!(take(&queue, LARGE).await.unwrap().is_taken());
@@ -340,7 +340,7 @@ mod tests {
         assert!(queue.delay_throttled().now_or_never().is_some());
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_request_that_gets_no_turn_is_throttled() {
         let queue = contended();
         let _held = take(&queue, LARGE).await.unwrap();
@@ -349,7 +349,7 @@ mod tests {
         assert_eq!(queue.waits(), (0, WAIT_MAX));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_request_that_is_dropped_before_it_sees_its_turn_releases_it() {
         let queue = contended();
         let held = take(&queue, LARGE).await.unwrap();
@@ -360,7 +360,7 @@ mod tests {
         assert!(take(&queue, LARGE).now_or_never().is_some());
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn the_turn_of_a_slow_request_lapses() {
         for (is_long_poll, lasts) in [(false, TURN), (true, POLL_TURN)] {
             let queue = contended();

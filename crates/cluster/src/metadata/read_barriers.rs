@@ -65,7 +65,7 @@ mod tests {
         (answer, async move { asked.await.ok() }.boxed())
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn reads_that_come_during_a_round_share_the_next() {
         let barriers = ReadBarriers::default();
         let (first_answer, first) = asked();
@@ -87,7 +87,7 @@ mod tests {
         assert_eq!((first.await, second.await), (Some(1), Some(2)));
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_request_goes_on_when_the_first_read_is_cancelled() {
         let barriers = ReadBarriers::default();
         let (answer, first) = asked();
@@ -101,7 +101,7 @@ mod tests {
         assert_eq!(next.await, Some(2));
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_failed_round_is_not_the_next_one() {
         let barriers = ReadBarriers::default();
         let (gone, first) = asked();

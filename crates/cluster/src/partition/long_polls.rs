@@ -334,7 +334,7 @@ mod tests {
         )
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn grants_in_order_of_arrival_through_a_window_that_doubles() {
         let until = Instant::now() + Duration::from_secs(20);
         let mut long_polls = LongPolls::default();
@@ -358,7 +358,7 @@ mod tests {
         assert!(long_polls.grant(QUEUE).is_none());
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn skips_polls_whose_client_has_gone() {
         let until = Instant::now() + Duration::from_secs(20);
         let mut long_polls = LongPolls::default();
@@ -370,7 +370,7 @@ mod tests {
         assert!(!long_polls.has_queue(QUEUE));
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn forgets_polls_whose_client_has_gone() {
         let until = Instant::now() + Duration::from_secs(20);
         let mut long_polls = LongPolls::default();
@@ -384,7 +384,7 @@ mod tests {
         assert_eq!(granted.command.request_id, RequestId(2));
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn who_was_notified_is_notified_again_whatever_the_deadline() {
         let until = Instant::now() + Duration::from_secs(20);
         let mut long_polls = LongPolls::default();
@@ -401,7 +401,7 @@ mod tests {
         assert_eq!(long_polls.next_deadline(), None);
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_tenant_is_counted_for_its_polls_until_they_leave() {
         let now = Instant::now();
         let mut long_polls = LongPolls::default();
@@ -425,7 +425,7 @@ mod tests {
         assert_eq!(long_polls.len_of(OWNER), 0);
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_wait_expires_once() {
         let until = Instant::now();
         let mut long_polls = LongPolls::default();

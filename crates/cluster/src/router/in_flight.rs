@@ -62,7 +62,7 @@ mod tests {
 
     const QUEUE: QueueId = QueueId(1);
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn one_asks_and_the_others_go_by_what_is_known() {
         let (sums, now) = (InFlight::default(), Instant::now());
         assert_eq!(sums.known(QUEUE, now), None);
@@ -74,7 +74,7 @@ mod tests {
         assert_eq!(sums.known(QUEUE, later), Some(7));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn only_so_many_queues_are_kept() {
         let (sums, now) = (InFlight::default(), Instant::now());
         for number in 0..2 * QUEUES_MAX {

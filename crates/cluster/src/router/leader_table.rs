@@ -197,7 +197,7 @@ mod tests {
         GroupRoute::new(1, Arc::new(SystemClock::new()))
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn an_older_leader_is_ignored() {
         let route = route();
         route.announced(7, 3, 50_000);
@@ -214,7 +214,7 @@ mod tests {
         );
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_leader_that_falls_silent_is_forgotten() {
         let route = route();
         route.announced(7, 3, 50_000);
@@ -230,7 +230,7 @@ mod tests {
         );
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_leader_of_a_lower_term_is_accepted_once_the_known_one_is_gone() {
         let route = route();
         route.announced(7, 30, 50_000);
@@ -239,7 +239,7 @@ mod tests {
         assert_eq!(route.leader().node, Some(8));
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn the_higher_term_of_a_diverged_replica_hides_no_leader() {
         let route = route();
         route.set_replica(Some(()));
@@ -250,7 +250,7 @@ mod tests {
         assert!(route.now_ms().is_some());
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_replica_here_knows_better() {
         let route = route();
         route.announced(6, 3, 50_000);
@@ -265,7 +265,7 @@ mod tests {
         );
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_replica_that_hears_no_leader_takes_the_one_that_is_announced() {
         let route = route();
         route.announced(6, 3, 50_000);

@@ -367,7 +367,7 @@ mod tests {
         futures_util::future::join(first, second).await.1
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn one_caller_asks_once_a_second_and_others_wait_only_after_an_idle_period() {
         let stored = StoredBytes::default();
         assert!(!admits_during_refresh(&stored, 100).await);

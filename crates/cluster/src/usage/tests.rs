@@ -193,7 +193,7 @@ fn sum(rows: impl IntoIterator<Item = (UsageKey, Usage)>) -> Rows {
     sums
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn every_report_counts_once_and_complete_rows_never_change() {
     for seed in 0..30 {
         let (memory, mut random) = (Memory::new(seed, 0.25), StdRng::seed_from_u64(!seed));
@@ -252,7 +252,7 @@ async fn every_report_counts_once_and_complete_rows_never_change() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn pages_cross_chunks_and_one_tenant_reads_few_of_them() {
     let (memory, mut history) = (Memory::new(0, 0.0), History::default());
     let rows = (0..700).flat_map(|id| ["a", "b", "c"].map(|queue| (key(id, queue), sends(id + 1))));
@@ -286,7 +286,7 @@ async fn pages_cross_chunks_and_one_tenant_reads_few_of_them() {
     assert_eq!(memory.with(|it| it.entries_read), 4);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_idle_cluster_writes_nothing_and_hours_outlive_their_reports() {
     let (memory, mut history) = (Memory::new(0, 0.0), History::default());
     memory.report(1, Rows::new(), None).await;
@@ -316,7 +316,7 @@ async fn an_idle_cluster_writes_nothing_and_hours_outlive_their_reports() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn only_one_leader_counts_for_an_interval_of_a_partition() {
     let memory = Memory::new(0, 0.0);
     let rows: Rows = (0..501).map(|id| (key(id, "a"), sends(1))).collect();
@@ -337,7 +337,7 @@ async fn only_one_leader_counts_for_an_interval_of_a_partition() {
     assert!(rows.iter().all(|it| it.usage.request_count() == 3));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_report_is_not_repeated_after_a_day() {
     let (memory, mut reporter) = (Memory::new(0, 0.0), Reporter::new(1));
     reporter.add([(key(1, "a"), sends(1))].into(), None, Duration::ZERO);
@@ -368,7 +368,7 @@ fn by_hour(rows: Option<Vec<UsageRow>>) -> Vec<(u64, u64, bool)> {
     rows.unwrap().into_iter().map(show).collect()
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn restored_clusters_are_added_to_the_own_hours() {
     let (first, second) = (cluster_with(0..3, 1).await, cluster_with(2..4, 10).await);
     let own = cluster_with(3..5, 100).await;
@@ -384,7 +384,7 @@ async fn restored_clusters_are_added_to_the_own_hours() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn restored_hours_complete_and_expire_in_an_idle_cluster() {
     let (old, own) = (cluster_with(0..2, 1).await, Memory::new(0, 0.0));
     let mut history = History::default();
@@ -402,7 +402,7 @@ async fn restored_hours_complete_and_expire_in_an_idle_cluster() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn restored_journals_may_grow_in_any_order() {
     let (old, own) = (cluster_with(0..8, 1).await, Memory::new(0, 0.0));
     let all = old.with(|it| it.journals.clone());

@@ -5,14 +5,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hikyaku_cluster::{
-    Clock, Entropy, Founded, Founding, FoundingSettings, FoundingStage, FoundingVolume,
-    KnownCluster, MemoryCopy, Node, NodeParts, NodeSettings, PeerWallClock, StartError,
-    SystemClock, SystemEntropy, find_cluster,
+    Entropy, Founded, Founding, FoundingSettings, FoundingStage, FoundingVolume, KnownCluster,
+    MemoryCopy, Node, NodeParts, NodeSettings, PeerWallClock, StartError, find_cluster,
 };
 use hikyaku_metadata::{Command, JoinNode, NodeState, QueueRecord, SetNodeState, TenantId};
 use hikyaku_raft::{FoundingPeers, Identity, Peers, Process, RaftConfig, RaftNode};
 use hikyaku_storage::{Disk, Log, LogConfig, SimDisk, Work};
 
+use super::clock::paused_clock;
 use super::network::Wires;
 use super::{Expect, bodies, message, queue, send, settings, up_to};
 
@@ -103,7 +103,7 @@ impl Kept {
         address: &str,
         contacts: &[&str],
     ) -> Result<Arc<Node>, StartError> {
-        let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
+        let entropy: Arc<dyn Entropy> = Arc::new(seeded::fill_bytes);
         let process = entropy.draw_nonzero_u64();
         let contacts: Vec<String> = contacts.iter().map(ToString::to_string).collect();
         let founding = FoundingSettings {
@@ -124,7 +124,7 @@ impl Kept {
             address: address.to_owned(),
         });
         let peers = Peers::new(Arc::new(wires.clone()), identity, []);
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        let clock = paused_clock();
         let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
         let raft = RaftNode::new(RaftConfig::default(), log, peers, wall_clock, Work::Task);
         let raft = Arc::new(raft.expect("valid"));
@@ -216,8 +216,8 @@ async fn start_router(wires: &Wires, contacts: &[&str]) -> Arc<Node> {
     let parts = NodeParts {
         peers,
         replicas: None,
-        clock: Arc::new(SystemClock::new()),
-        entropy: Arc::new(SystemEntropy),
+        clock: paused_clock(),
+        entropy: Arc::new(seeded::fill_bytes),
         catalogue: Arc::new(MemoryCopy::default()),
         time_notes: None,
         wrapping: hikyaku_cluster::WrappingKeys::default(),
@@ -256,7 +256,7 @@ fn kept(nodes: std::ops::RangeInclusive<u64>) -> Vec<Kept> {
     nodes.map(Kept::new).collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn newcomers_find_a_cluster_whose_founders_are_all_gone() {
     let wires = Wires::default();
     let founders = kept(1..=3);
@@ -294,7 +294,7 @@ async fn newcomers_find_a_cluster_whose_founders_are_all_gone() {
     until("the newcomer is ready", || newcomer.is_ready()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn one_node_grows_to_three_and_may_go() {
     let wires = Wires::default();
     let mut kept = kept(1..=3);
@@ -320,7 +320,7 @@ async fn one_node_grows_to_three_and_may_go() {
 }
 
 /// The members that know its old address accept it, and it tells them the new one.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn one_node_moves() {
     let wires = Wires::default();
     let kept = kept(1..=3);
@@ -344,7 +344,7 @@ async fn one_node_moves() {
     assert_eq!(take(&router).await, [1]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_whole_cluster_moves() {
     let wires = Wires::default();
     let kept = kept(1..=3);
@@ -365,7 +365,7 @@ async fn a_whole_cluster_moves() {
 
 /// The copy and the original have the same nodes, replicas and terms, so neither may accept the other's
 /// requests.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_copy_is_a_cluster_of_its_own_or_does_not_start() {
     let wires = Wires::default();
     let kept = kept(1..=3);
@@ -406,7 +406,7 @@ async fn a_copy_is_a_cluster_of_its_own_or_does_not_start() {
 }
 
 /// The node that comes first in every group loses its volume right after the cluster was founded.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn groups_are_founded_without_the_node_that_comes_first() {
     let wires = Wires::default();
     let cluster = Founded {

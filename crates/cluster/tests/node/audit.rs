@@ -50,7 +50,7 @@ async fn list(node: &Node, tenant: &str, limit: usize) -> Vec<String> {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn concurrent_requests_are_listed_once_each_with_their_outcomes() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     finalized(&node).await;
@@ -69,7 +69,7 @@ async fn concurrent_requests_are_listed_once_each_with_their_outcomes() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_flood_of_rejections_hides_no_change_and_no_other_tenant() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     finalized(&node).await;
@@ -88,7 +88,7 @@ async fn a_flood_of_rejections_hides_no_change_and_no_other_tenant() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn without_a_quorum_only_requests_that_grant_access_are_rejected() {
     let (wires, disks) = (Wires::default(), disks());
     let nodes = cluster(&wires, &disks).await;

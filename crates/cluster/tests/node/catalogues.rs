@@ -64,7 +64,7 @@ impl Net for Garbling {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_that_cannot_decode_a_record_stops_trusting_its_keys() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -89,7 +89,7 @@ async fn a_router_that_cannot_decode_a_record_stops_trusting_its_keys() {
     assert!(router.knows_access_keys() && router.is_ready());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_loads_a_catalogue_larger_than_one_message() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -116,7 +116,7 @@ async fn a_router_loads_a_catalogue_larger_than_one_message() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_that_cannot_load_its_first_catalogue_shows_in_the_cluster_status() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;

@@ -65,7 +65,7 @@ async fn five_nodes(wires: &Wires) -> (Vec<Arc<Node>>, Vec<Arc<SimDisk>>) {
     (nodes, disks)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn another_node_may_fail_as_soon_as_a_replacement_is_ready() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
@@ -86,7 +86,7 @@ async fn another_node_may_fail_as_soon_as_a_replacement_is_ready() {
     assert_eq!(replacement.unready_reason(), None);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replacement_among_five_waits_for_replicas_that_go_elsewhere() {
     let wires = Wires::default();
     let (mut nodes, _) = five_nodes(&wires).await;
@@ -96,7 +96,7 @@ async fn a_replacement_among_five_waits_for_replicas_that_go_elsewhere() {
     assert!(replacement.catalogue().replicas_on(3).is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stale_volume_is_ready_when_all_its_replicas_are_rebuilt() {
     let (wires, disks) = (Wires::default(), disks());
     let mut nodes = cluster(&wires, &disks).await;
@@ -113,7 +113,7 @@ async fn a_stale_volume_is_ready_when_all_its_replicas_are_rebuilt() {
     assert_eq!(rebuilt.count(), 3, "{replicas:?}\n{reasons}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_restarted_node_is_ready_when_it_has_the_entries_that_it_missed() {
     let (wires, disks) = (Wires::default(), disks());
     let mut nodes = cluster(&wires, &disks).await;
@@ -135,7 +135,7 @@ async fn a_restarted_node_is_ready_when_it_has_the_entries_that_it_missed() {
     assert!(applied(&restarted) >= missed, "{reasons}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_becomes_ready_although_one_of_its_partitions_has_lost_its_quorum() {
     let wires = Wires::default();
     let (nodes, disks) = five_nodes(&wires).await;

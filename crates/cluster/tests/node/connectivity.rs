@@ -105,7 +105,7 @@ async fn survives(fault: impl Fn(u64) -> (Vec<(u64, u64)>, Vec<(u64, ConditionKi
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_that_accepts_no_connections_serves_everyone() {
     let fault = |leader| {
         (
@@ -116,13 +116,13 @@ async fn a_leader_that_accepts_no_connections_serves_everyone() {
     survives(fault).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_that_cannot_reach_a_leader_goes_through_another_node() {
     let fault = |leader| (vec![(ROUTER, leader)], vec![(ROUTER, PeerUnreachable)]);
     survives(fault).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn two_nodes_that_cannot_reach_each_other_go_through_the_third() {
     let fault = |leader| {
         let other = leader % 3 + 1;
@@ -134,7 +134,7 @@ async fn two_nodes_that_cannot_reach_each_other_go_through_the_third() {
     survives(fault).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stopped_node_is_not_reported_as_a_broken_link() {
     let processes = start(&Wires::default()).await;
     processes[2].stop().await;
@@ -144,7 +144,7 @@ async fn a_stopped_node_is_not_reported_as_a_broken_link() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_brief_interruption_raises_no_condition() {
     let wires = Wires::default();
     let processes = start(&wires).await;
@@ -164,7 +164,7 @@ async fn a_brief_interruption_raises_no_condition() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_and_its_long_polls_leave_any_unreachable_node_within_a_second() {
     for lost in 1..=3 {
         let wires = Wires::default();
@@ -191,7 +191,7 @@ async fn a_router_and_its_long_polls_leave_any_unreachable_node_within_a_second(
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn audit_records_keep_their_labels_without_a_metadata_quorum() {
     let processes = start(&Wires::default()).await;
     join_all(processes[1..].iter().map(|process| process.stop())).await;

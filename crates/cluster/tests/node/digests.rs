@@ -22,7 +22,7 @@ pub fn message_with_digest(node: &Node) -> Outgoing {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receive_on_any_node_gets_the_digest() {
     let (nodes, _) = cluster_and_outsider().await;
     for node in &nodes {
@@ -40,7 +40,7 @@ async fn a_receive_on_any_node_gets_the_digest() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn peeks_older_routers_and_backups_get_the_message_alone() {
     let (nodes, outsider) = cluster_and_outsider().await;
     let (node, orders) = (&nodes[0], queue(&nodes[0], "orders", false).await);

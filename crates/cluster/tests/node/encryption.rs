@@ -10,7 +10,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{
     CallError, ChangeKeysError, ConditionKind, KeyBytes, KeyError, KeyService, Node, ReceiveError,
-    SendFailure, SystemClock, WrappingKeys,
+    SendFailure, WrappingKeys,
 };
 use hikyaku_metadata::{
     AddDataKey, Change, Conditional, EnableEncryption, MergeKeyRing, SetTenantState, TenantId,
@@ -21,6 +21,7 @@ use hikyaku_queue::{Command, Operation, RequestId};
 use hikyaku_storage::SimDisk;
 use tokio::time::sleep;
 
+use super::clock::paused_clock;
 use super::digests::{DIGEST, message_with_digest};
 use super::formats::cluster_and_outsider;
 use super::waits::until;
@@ -100,7 +101,7 @@ pub async fn start(disk: &Arc<SimDisk>, service: &Arc<Service>) -> Arc<Node> {
         service: Some(Arc::clone(service) as _),
         on_bootstrap: true,
     };
-    let node = starting_with_keys(disk, None, Arc::new(SystemClock::new()), None, wrapping).await;
+    let node = starting_with_keys(disk, None, paused_clock(), None, wrapping).await;
     until("the node is ready", || node.is_ready()).await;
     node
 }
@@ -112,7 +113,7 @@ async fn wait_for_condition(node: &Node, kind: ConditionKind, is_raised: bool) {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_outage_fails_requests_without_counting_or_flooding_the_service() {
     let (disk, service) = (Arc::new(SimDisk::new(1)), Arc::<Service>::default());
     service.is_down.store(true, Ordering::Relaxed);
@@ -142,7 +143,7 @@ async fn an_outage_fails_requests_without_counting_or_flooding_the_service() {
     assert_eq!(bodies(&received), [1, 2]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_returns_uncounted_what_it_cannot_decrypt() {
     let service = Arc::<Service>::default();
     let other = start(&Arc::new(SimDisk::new(1)), &service).await;
@@ -219,7 +220,7 @@ async fn rotate(node: &Node, abandons_missing: bool) {
     node.change(rotation).await.expect("rotated");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_destroyed_key_is_not_recreated_until_an_operator_abandons_it() {
     let service = Arc::<Service>::default();
     let node = start(&Arc::new(SimDisk::new(1)), &service).await;
@@ -263,7 +264,7 @@ async fn a_destroyed_key_is_not_recreated_until_an_operator_abandons_it() {
     assert!(bodies(&node.received(&orders, up_to(10)).await).contains(&3));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_slow_check_delays_no_request_and_still_finds_a_destroyed_key() {
     let service = Arc::<Service>::default();
     let node = start(&Arc::new(SimDisk::new(1)), &service).await;
@@ -287,7 +288,7 @@ async fn a_slow_check_delays_no_request_and_still_finds_a_destroyed_key() {
     assert!(node.conditions().is_raised(ConditionKind::KeyMissing));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_cached_key_opens_nothing_once_its_tenant_is_deleted() {
     let node = start(&Arc::new(SimDisk::new(1)), &Arc::default()).await;
     queue(&node, "orders", false).await;
@@ -303,7 +304,7 @@ async fn a_cached_key_opens_nothing_once_its_tenant_is_deleted() {
     assert_eq!(node.seal(tenant, text).await, Err(KeyError::Erased(tenant)));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn processes_that_cannot_encrypt_store_no_plaintext() {
     let (nodes, outsider) = cluster_and_outsider().await;
     let (node, orders) = (&nodes[0], queue(&nodes[0], "orders", false).await);
@@ -373,7 +374,7 @@ async fn processes_that_cannot_encrypt_store_no_plaintext() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stored_digest_is_encrypted() {
     let disk = Arc::new(SimDisk::new(1));
     let node = start(&disk, &Arc::default()).await;

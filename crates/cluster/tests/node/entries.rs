@@ -32,7 +32,7 @@ fn consumer(node: &Arc<Node>, queue: &Arc<QueueRecord>, messages: u32) -> JoinHa
     })
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn idle_long_polls_write_nothing() {
     let (node, queue) = start_with_queue().await;
     let before = applied(&node);
@@ -49,7 +49,7 @@ async fn idle_long_polls_write_nothing() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_message_reaches_a_waiting_consumer_with_the_entry_that_brings_it() {
     let (node, queue) = start_with_queue().await;
     // This brings the queue's descriptor to the partition.
@@ -64,7 +64,7 @@ async fn a_message_reaches_a_waiting_consumer_with_the_entry_that_brings_it() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn deletes_travel_with_sends_while_other_consumers_wait() {
     let (node, queue) = start_with_queue().await;
     send(&node, &queue, vec![message(1)]).await;
@@ -82,7 +82,7 @@ async fn deletes_travel_with_sends_while_other_consumers_wait() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_clients_of_a_busy_queue_share_entries() {
     let disks = disks();
     let nodes = cluster(&Wires::default(), &disks).await;

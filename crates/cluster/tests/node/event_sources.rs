@@ -44,7 +44,7 @@ pub async fn check_before_finalizing(node: &Node) {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_limit_on_schedules_covers_all_groups_and_partitions() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;

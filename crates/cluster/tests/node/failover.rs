@@ -74,7 +74,7 @@ async fn completes_with_the_failover(read: impl AsyncFn(&Node)) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_list_of_queues_is_complete_after_the_failover() {
     completes_with_the_failover(async |process| {
         let numbers = process.queue_numbers(TenantId::DEFAULT).await;
@@ -85,7 +85,7 @@ async fn a_list_of_queues_is_complete_after_the_failover() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_backup_reads_from_the_new_leader() {
     completes_with_the_failover(async |process| {
         for partition in 0..2 {
@@ -99,7 +99,7 @@ async fn a_backup_reads_from_the_new_leader() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_audit_log_is_read_from_the_new_leader() {
     completes_with_the_failover(async |process| {
         let query = AuditQuery {
@@ -123,7 +123,7 @@ fn patient(heartbeat_ms: u64) -> RaftConfig {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn raised_election_timeouts_keep_the_survivors_ready() {
     let wires = Wires::default();
     let mut processes = start_processes(&wires, patient(200)).await;
@@ -141,7 +141,7 @@ async fn raised_election_timeouts_keep_the_survivors_ready() {
     assert_ne!(metadata_leader(&processes), lost);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_is_not_cut_off_between_rare_heartbeats() {
     let processes = start_processes(&Wires::default(), patient(4_000)).await;
     sleep(Duration::from_secs(30)).await;

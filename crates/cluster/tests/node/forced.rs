@@ -44,7 +44,7 @@ async fn release(node: &Node, queue: &QueueRecord, seen: &PeekedMessage) -> bool
     released.await.expect("responds")[0]
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_node_lists_all_blocked_groups_or_fails() {
     let nodes = cluster(&Wires::default(), &disks()).await;
     let orders = queue(&nodes[0], "orders.fifo", true).await;
@@ -91,7 +91,7 @@ async fn every_node_lists_all_blocked_groups_or_fails() {
     nodes[follower].stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_release_wakes_a_long_poll_and_cannot_end_its_delivery() {
     let nodes = cluster(&Wires::default(), &disks()).await;
     for (name, fifo) in [("orders", false), ("orders.fifo", true)] {
@@ -116,7 +116,7 @@ async fn a_release_wakes_a_long_poll_and_cannot_end_its_delivery() {
 }
 
 /// When the release arrives, the applied state still has the first delivery.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_release_does_not_end_a_delivery_that_is_proposed_before_it() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let orders = queue(&node, "orders", false).await;
@@ -138,7 +138,7 @@ async fn a_release_does_not_end_a_delivery_that_is_proposed_before_it() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_waiting_long_poll_does_not_get_a_message_that_is_moved_by_force() {
     let nodes = cluster(&Wires::default(), &disks()).await;
     for (suffix, fifo) in [("", false), (".fifo", true)] {

@@ -43,13 +43,13 @@ async fn level_after_send(node: &Node) -> FormatLevel {
     partition.group().with_machine(|it| it.0.format_level())
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_new_cluster_needs_no_finalization() {
     let (nodes, _) = cluster_and_outsider().await;
     assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_new_cluster_needs_no_finalization_after_a_restart_during_its_bootstrap() {
     let (wires, disks) = (Wires::default(), disks());
     let start = Start {
@@ -80,7 +80,7 @@ async fn a_new_cluster_needs_no_finalization_after_a_restart_during_its_bootstra
     assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let (wires, disks) = (Wires::default(), disks());
     let start = |node: u64| {
@@ -134,7 +134,7 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn usage_blames_the_level_only_if_the_node_can_confirm_it() {
     let (wires, disks) = (Wires::default(), disks());
     let start = |node: u64| {
@@ -164,7 +164,7 @@ async fn usage_blames_the_level_only_if_the_node_can_confirm_it() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_older_node_cannot_join_a_finalized_cluster() {
     let (nodes, outsider) = cluster_and_outsider().await;
     let leader = nodes.iter().find(|it| it.control().leads().is_some());
@@ -204,7 +204,7 @@ async fn an_older_node_cannot_join_a_finalized_cluster() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_older_router_cannot_separate_an_option_from_its_tag() {
     const OPTION: &str = "Hikyaku.Spread";
     let (nodes, outsider) = cluster_and_outsider().await;
@@ -268,7 +268,7 @@ async fn an_older_router_cannot_separate_an_option_from_its_tag() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_older_router_is_rejected_only_for_queues_with_newer_fields() {
     use wire::submit_response::Result::{Answer, Refused};
     let (nodes, outsider) = cluster_and_outsider().await;
@@ -307,7 +307,7 @@ async fn an_older_router_is_rejected_only_for_queues_with_newer_fields() {
     assert!(matches!(submit(4, Operation::AskEmpty, 5).await, Answer(_)));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_older_router_gets_expired_dead_letters_in_a_form_that_it_can_decode() {
     /// The first tag of a reply that level 8 does not know.
     const FIRST_NEWER_TAG: u8 = 31;

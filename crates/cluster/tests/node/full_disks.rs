@@ -96,7 +96,7 @@ async fn refusing(node: &Arc<Node>) -> Vec<u64> {
     refusing.map(|(node, _)| *node).collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_operator_sees_whose_disk_is_full() {
     let disks = disks();
     let nodes = cluster(&Wires::default(), &disks).await;
@@ -111,7 +111,7 @@ async fn an_operator_sees_whose_disk_is_full() {
     stop(nodes).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn full_disks_of_both_followers_stop_sends_and_nothing_else() {
     let disks = disks();
     let nodes = cluster(&Wires::default(), &disks).await;
@@ -126,7 +126,7 @@ async fn full_disks_of_both_followers_stop_sends_and_nothing_else() {
     stop(nodes).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn leadership_leaves_a_full_disk_and_comes_back() {
     let disks = disks();
     let nodes = cluster(&Wires::default(), &disks).await;
@@ -156,7 +156,7 @@ async fn leadership_leaves_a_full_disk_and_comes_back() {
 }
 
 /// It falls behind like a node that failed, and catches up later.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn one_full_disk_keeps_its_reserve_while_the_others_go_on() {
     let disks = disks();
     let nodes = cluster(&Wires::default(), &disks).await;
@@ -191,7 +191,7 @@ async fn one_full_disk_keeps_its_reserve_while_the_others_go_on() {
 }
 
 /// No disk is replaced and no message sent meanwhile.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn consumers_make_room_on_full_disks() {
     let disks = disks();
     let nodes = cluster(&Wires::default(), &disks).await;
@@ -206,7 +206,7 @@ async fn consumers_make_room_on_full_disks() {
     stop(nodes).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn consumers_make_room_on_the_full_disk_of_a_node_alone() {
     let disk = Arc::new(SimDisk::new(1));
     let node = super::start(&disk).await;
@@ -220,7 +220,7 @@ async fn consumers_make_room_on_the_full_disk_of_a_node_alone() {
 }
 
 /// They are in a checkpoint, and the entries that delete them are too few to fill a segment.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn deleting_a_few_very_large_messages_makes_room() {
     let disk = Arc::new(SimDisk::new(1));
     let node = super::start(&disk).await;

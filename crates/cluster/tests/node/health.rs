@@ -23,7 +23,7 @@ pub async fn reporters(node: &Node, kind: ConditionKind) -> Vec<u64> {
     nodes
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_routers_condition_is_shown_until_it_is_cleared_or_the_router_stops() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -46,7 +46,7 @@ async fn a_routers_condition_is_shown_until_it_is_cleared_or_the_router_stops() 
     assert!(reporters(&nodes[0], kind).await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_joining_replica_is_reported_while_it_makes_no_progress() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;

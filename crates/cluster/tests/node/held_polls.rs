@@ -35,7 +35,7 @@ async fn at_limit(tag: ExtensionTag, value: &str) -> (Arc<Node>, Arc<QueueRecord
     (node, jobs, received.remove(0).receipt_handle)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn each_token_wakes_one_poll_with_one_entry() {
     for tag in [QueueOptions::RATE, QueueOptions::RATE_PER_GROUP] {
         let (node, jobs, _) = at_limit(tag, "1/2").await;
@@ -53,7 +53,7 @@ async fn each_token_wakes_one_poll_with_one_entry() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_delete_at_a_cap_wakes_a_poll_without_lingering() {
     for tag in [
         QueueOptions::MAX_IN_FLIGHT,
@@ -75,7 +75,7 @@ async fn a_delete_at_a_cap_wakes_a_poll_without_lingering() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn many_delays_that_end_in_a_held_group_are_applied_once() {
     let (node, jobs, _) = at_limit(QueueOptions::MAX_IN_FLIGHT_PER_GROUP, "1").await;
     let delayed = |number| Outgoing {

@@ -111,7 +111,7 @@ fn reports_outage(nodes: &[Arc<Node>]) -> bool {
     })
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_rotated_key_is_found_right_after_the_first_or_a_periodic_fetch() {
     let (_nodes, router, server) = start().await;
     assert_eq!(refresh(&router).await, Ok(Some(0)));
@@ -125,7 +125,7 @@ async fn a_rotated_key_is_found_right_after_the_first_or_a_periodic_fetch() {
     assert_eq!(server.fetches.load(Relaxed), 4);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_flood_causes_one_fetch_per_interval_and_no_log_entry() {
     let (mut nodes, router, server) = start().await;
     // The expiry of the setup's request ids also takes log entries.
@@ -144,7 +144,7 @@ async fn a_flood_causes_one_fetch_per_interval_and_no_log_entry() {
     assert_eq!(refresh(&router).now_or_never(), Some(Ok(Some(0))));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_outage_keeps_the_keys_and_is_reported_across_a_failover() {
     let (mut nodes, router, server) = start().await;
     assert_eq!(last_error(&router, MAIN).await, None);
@@ -167,7 +167,7 @@ async fn an_outage_keeps_the_keys_and_is_reported_across_a_failover() {
     assert!(!reports_outage(&nodes));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_empty_key_set_withdraws_the_keys_and_is_reported() {
     let (nodes, router, server) = start().await;
     assert_eq!(refresh(&router).await, Ok(Some(0)));
@@ -179,7 +179,7 @@ async fn an_empty_key_set_withdraws_the_keys_and_is_reported() {
     until("the keys return", || stored_keys(&router) == Some(0)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn hanging_issuers_delay_no_other_and_their_deletion_clears_the_condition() {
     let (nodes, router, server) = start().await;
     let names: Vec<String> = (0..40).map(|number| format!("hangs-{number}")).collect();
@@ -212,7 +212,7 @@ async fn hanging_issuers_delay_no_other_and_their_deletion_clears_the_condition(
     until("the condition clears", || !reports_outage(&nodes)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_refresh_moves_to_the_successor_of_an_unreachable_leader() {
     let wires = Wires::default();
     let (nodes, router, server) = start_over(&wires).await;

@@ -60,7 +60,7 @@ pub async fn finalized(node: &Node) {
     until("the cluster is finalized", is_finalized).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_node_reads_every_acknowledged_append_in_order() {
     let disks: Vec<_> = (1..=3).map(|seed| Arc::new(SimDisk::new(seed))).collect();
     let nodes = cluster(&Wires::default(), &disks).await;
@@ -88,7 +88,7 @@ async fn every_node_reads_every_acknowledged_append_in_order() {
     nodes[0].stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_seek_finds_the_first_entry_of_a_time_until_it_expires() {
     let clock = Arc::new(PausedClock(Instant::now()));
     let node = start_at(&Arc::new(SimDisk::new(1)), None, clock, None).await;
@@ -110,7 +110,7 @@ async fn a_seek_finds_the_first_entry_of_a_time_until_it_expires() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_journal_is_in_no_list_or_count_of_queues() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     finalized(&node).await;

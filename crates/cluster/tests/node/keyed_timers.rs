@@ -73,7 +73,7 @@ async fn fire(
     .await
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_node_reads_and_lists_what_another_has_written() {
     let nodes = cluster_with(|_| {}).await;
     let group = group(&nodes[0]).await;
@@ -113,7 +113,7 @@ async fn every_node_reads_and_lists_what_another_has_written() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn only_a_due_tick_wakes_its_leader_and_counts_as_late() {
     let nodes = cluster_with(|_| {}).await;
     let group = group(&nodes[0]).await;
@@ -130,7 +130,7 @@ async fn only_a_due_tick_wakes_its_leader_and_counts_as_late() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn timers_that_fill_the_memory_budget_still_fire_once() {
     let nodes = cluster_with(|settings| settings.memory_bytes = 64 << 10).await;
     let (node, group) = (&nodes[0], group(&nodes[0]).await);
@@ -160,7 +160,7 @@ async fn timers_that_fill_the_memory_budget_still_fire_once() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn definitions_and_ticks_are_encrypted() {
     let node = encryption::start(&Arc::new(SimDisk::new(1)), &Arc::default()).await;
     let group = group(&node).await;

@@ -6,7 +6,7 @@ use hikyaku_queue::QueueOptions;
 use super::formats::cluster_and_outsider;
 use super::{Expect, bodies, message, queue_with, send, up_to};
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_large_batch_is_forwarded_to_its_leader() {
     let (nodes, _) = cluster_and_outsider().await;
     let mut attributes = Attributes::default();

@@ -16,7 +16,7 @@ fn messages(group: &str, count: u8) -> Vec<Outgoing> {
     (0..count).map(grouped).collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_node_names_the_limits_that_hold_a_short_and_a_long_queue() {
     let nodes = cluster(&Wires::default(), &disks()).await;
     let mut attributes = Attributes {

@@ -4,6 +4,7 @@ mod addresses;
 mod audit;
 mod catalogues;
 mod catch_up;
+mod clock;
 mod connectivity;
 mod digests;
 mod encryption;
@@ -49,10 +50,11 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clock::paused_clock;
 use hikyaku_cluster::{
     CallError, Clock, ControlError, HandleError, MemoryCopy, Node, NodeParts, NodeSettings,
-    Outgoing, PartitionLimits, PeerWallClock, ReceiveRequest, Received, SendFailure, SystemClock,
-    SystemEntropy, TimeNotes, WrappingKeys,
+    Outgoing, PartitionLimits, PeerWallClock, ReceiveRequest, Received, SendFailure, TimeNotes,
+    WrappingKeys,
 };
 use hikyaku_metadata::{
     Attributes, CreateQueue, CreateQueueError, PlacementLimits, PurgeQueueError, QueueRecord,
@@ -69,7 +71,7 @@ async fn start(disk: &Arc<SimDisk>) -> Arc<Node> {
 
 /// Starts a node that sets the cluster's cooldown, or leaves it.
 async fn start_with(disk: &Arc<SimDisk>, cooldown_ms: Option<u64>) -> Arc<Node> {
-    start_at(disk, cooldown_ms, Arc::new(SystemClock::new()), None).await
+    start_at(disk, cooldown_ms, paused_clock(), None).await
 }
 
 /// Starts a node with these clocks and the log time that its volume has noted. Waits until it is ready.
@@ -144,7 +146,7 @@ async fn starting_with_keys(
         peers: raft.peers().clone(),
         replicas: Some(Arc::new(raft)),
         clock,
-        entropy: Arc::new(SystemEntropy),
+        entropy: Arc::new(seeded::fill_bytes),
         catalogue: Arc::new(MemoryCopy::default()),
         time_notes,
         wrapping,
@@ -251,16 +253,16 @@ fn bodies(received: &[Received]) -> Vec<u8> {
     received.iter().map(|message| message.body[0]).collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_that_has_just_started_shows_its_cluster() {
-    let clock = Arc::new(SystemClock::new());
+    let clock = paused_clock();
     let node = starting(&Arc::new(SimDisk::new(1)), None, clock, None).await;
     let status = node.cluster_status().await.expect("it founds one");
     assert!(status.cluster.nodes.iter().any(|record| record.node == 7));
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_message_is_sent_received_and_deleted() {
     let (node, queue) = start_with_queue().await;
     let sent = send(&node, &queue, vec![message(1), message(2)]).await;
@@ -279,7 +281,7 @@ async fn a_message_is_sent_received_and_deleted() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_message_returns_after_its_visibility_timeout() {
     let (node, queue) = start_with_queue().await;
     send(&node, &queue, vec![message(1)]).await;
@@ -292,7 +294,7 @@ async fn a_message_returns_after_its_visibility_timeout() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn fifo_keeps_order_and_drops_duplicates() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let queue = queue(&node, "q.fifo", true).await;
@@ -309,7 +311,7 @@ async fn fifo_keeps_order_and_drops_duplicates() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_wakes_when_a_message_comes() {
     let (node, queue) = start_with_queue().await;
     let poll = {
@@ -323,7 +325,7 @@ async fn a_long_poll_wakes_when_a_message_comes() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_wakes_when_a_delay_ends() {
     let (node, queue) = start_with_queue().await;
     let delayed = Outgoing {
@@ -339,7 +341,7 @@ async fn a_long_poll_wakes_when_a_delay_ends() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_grant_whose_client_has_gone_is_returned_uncounted() {
     let (node, queue) = start_with_queue().await;
     let gone = tokio::time::timeout(Duration::from_secs(1), node.receive(&queue, waiting(20)));
@@ -352,7 +354,7 @@ async fn a_grant_whose_client_has_gone_is_returned_uncounted() {
 
 /// The return and the receive travel apart. After the return the receive must find nothing, even if its call
 /// is still there.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receive_that_was_given_up_hands_nothing_out() {
     let (node, queue) = start_with_queue().await;
     let home = queue.descriptor.spread[0];
@@ -410,7 +412,7 @@ async fn a_receive_that_was_given_up_hands_nothing_out() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_answer_nobody_fetched_is_returned_uncounted() {
     let (node, queue) = start_with_queue().await;
     let mut poll = Box::pin(node.receive(&queue, waiting(20)));
@@ -429,7 +431,7 @@ async fn an_answer_nobody_fetched_is_returned_uncounted() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_was_acknowledged_survives_a_power_cut() {
     let disk = Arc::new(SimDisk::new(3));
     let node = start(&disk).await;
@@ -452,7 +454,7 @@ async fn what_was_acknowledged_survives_a_power_cut() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_full_disk_refuses_sends_and_lets_receives_and_deletes_go_on() {
     let disk = Arc::new(SimDisk::new(1));
     let node = start(&disk).await;
@@ -497,7 +499,7 @@ async fn a_full_disk_refuses_sends_and_lets_receives_and_deletes_go_on() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn purge_and_delete_are_points_in_time() {
     let (node, queue) = start_with_queue().await;
     send(&node, &queue, vec![message(1)]).await;
@@ -537,7 +539,7 @@ async fn purge_and_delete_are_points_in_time() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn attributes_reach_the_partition_before_the_answer() {
     let (node, queue) = start_with_queue().await;
     send(&node, &queue, vec![message(1)]).await;
@@ -556,7 +558,7 @@ async fn attributes_reach_the_partition_before_the_answer() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_handle_of_another_queue_is_refused() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let (one, other) = (

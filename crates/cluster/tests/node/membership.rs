@@ -81,7 +81,7 @@ async fn set_state(node: &Node, of: u64, state: NodeState) -> Reply {
     node.control().execute(set).await.expect("answered")
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn three_nodes_become_five_and_three_again_and_nothing_is_lost() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
@@ -136,7 +136,7 @@ async fn three_nodes_become_five_and_three_again_and_nothing_is_lost() {
 }
 
 /// The nodes that left never answer again, and there are more of them in the end than nodes that stay.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_can_be_replaced_again_and_again() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
@@ -162,7 +162,7 @@ async fn a_node_can_be_replaced_again_and_again() {
 }
 
 /// The node's own replicas still count as voters there. Only other nodes can tell it that it was removed.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_that_was_removed_while_it_was_away_learns_it() {
     let wires = Wires::default();
     let disks = disks();

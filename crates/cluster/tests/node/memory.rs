@@ -66,7 +66,7 @@ fn other_tenant() -> TenantId {
 }
 
 /// Each node has the small budget in turn, so that it is a follower's in most rounds.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_tenant_that_fills_the_memory_budget_throttles_only_itself() {
     for small in 1..=3 {
         let nodes = cluster_with(|settings| {
@@ -95,7 +95,7 @@ async fn a_tenant_that_fills_the_memory_budget_throttles_only_itself() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn internal_queues_accept_sends_when_the_memory_budget_is_exceeded() {
     let nodes = cluster_with(|settings| settings.memory_bytes = 1).await;
     let node = &nodes[0];
@@ -107,7 +107,7 @@ async fn internal_queues_accept_sends_when_the_memory_budget_is_exceeded() {
     send(node, &internal, vec![ordered("audit", 0)]).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn short_polls_are_throttled_while_messages_wait_for_memory() {
     let (node, queue) = start_with_queue().await;
     node.share_body_memory(BodyMemory::new(30_000, 30_000));
@@ -133,7 +133,7 @@ async fn short_polls_are_throttled_while_messages_wait_for_memory() {
     assert!(node.received(&queue, up_to(1)).await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn short_polls_that_lose_a_race_for_messages_are_not_throttled() {
     let (node, queue) = start_with_queue().await;
     send(&node, &queue, (0..10).map(message).collect()).await;
@@ -141,7 +141,7 @@ async fn short_polls_that_lose_a_race_for_messages_are_not_throttled() {
     assert_eq!(polls.iter().filter(|it| it.is_empty()).count(), 30);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_that_cannot_be_parked_is_throttled() {
     let nodes = cluster_with(|settings| settings.limits.parked_polls = 2).await;
     let orders = queue(&nodes[0], "orders", false).await;
@@ -151,7 +151,7 @@ async fn a_long_poll_that_cannot_be_parked_is_throttled() {
 }
 
 /// Each node has the small budget in turn, so that it is a follower's in most rounds.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_memory_budget_of_any_replica_throttles_sends() {
     const BUDGET_BYTES: usize = 64 << 10;
     for small in 0..3 {
@@ -193,7 +193,7 @@ async fn the_memory_budget_of_any_replica_throttles_sends() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_exhausted_memory_budget_shows_in_the_cluster_status() {
     let nodes = cluster_with(|settings| settings.memory_bytes = 64 << 10).await;
     let orders = queue(&nodes[0], "orders.fifo", true).await;

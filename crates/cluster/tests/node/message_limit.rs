@@ -50,7 +50,7 @@ fn sized(bytes: usize) -> Vec<Outgoing> {
     vec![Outgoing { body, ..message(1) }]
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn entries_receives_and_peeks_stay_within_the_limit() {
     let nodes = cluster(&Wires::default(), &disks(), LIMIT).await;
     let orders = queue(&nodes[0], "orders", false).await;
@@ -69,7 +69,7 @@ async fn entries_receives_and_peeks_stay_within_the_limit() {
     assert_eq!(received, 60);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_statistics_of_many_queues_arrive_in_pages() {
     let nodes = cluster(&Wires::default(), &disks(), LIMIT / 2).await;
     for number in 0..300 {
@@ -86,7 +86,7 @@ async fn the_statistics_of_many_queues_arrive_in_pages() {
 }
 
 /// Node 3 rejects the pieces of a snapshot for as long as its limit is lower than that of the others.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_failing_snapshot_raises_a_condition_until_it_succeeds() {
     let (wires, disks) = (Wires::default(), disks());
     let mut nodes = cluster(&wires, &disks, 8 * LIMIT).await;
@@ -114,7 +114,7 @@ async fn a_failing_snapshot_raises_a_condition_until_it_succeeds() {
 }
 
 /// The lower limit of node 4 keeps the snapshot of the queue's partition from arriving.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_serves_a_partition_while_its_replica_waits_for_a_snapshot() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks(), 8 * LIMIT).await;

@@ -93,7 +93,7 @@ fn all() -> Vec<u8> {
     (0..LETTERS).collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_destination_in_another_partition_becomes_a_guest() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let (dead, orders) = with_letters(&node).await;
@@ -117,7 +117,7 @@ async fn a_destination_in_another_partition_becomes_a_guest() {
 }
 
 /// Partitions learn of the sources in groups, not of one after the other with a pause for each.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn dead_letters_of_many_queues_go_back_without_a_pause_for_each() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let dead = queue(&node, "dead", false).await;
@@ -155,7 +155,7 @@ async fn dead_letters_of_many_queues_go_back_without_a_pause_for_each() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_cancelled_task_has_told_what_it_moved() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let (dead, orders) = with_letters(&node).await;
@@ -202,7 +202,7 @@ async fn survives(leader: impl Fn(&[Arc<Node>], &QueueRecord) -> u64) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_task_goes_on_when_the_leader_of_the_partition_goes() {
     survives(|nodes, dead| {
         let home = dead.descriptor.spread[0];
@@ -212,7 +212,7 @@ async fn a_task_goes_on_when_the_leader_of_the_partition_goes() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_task_goes_on_when_the_leader_of_the_metadata_goes() {
     survives(|nodes, _| {
         let leads = |node: &&Arc<Node>| node.control().leads().is_some();
@@ -221,7 +221,7 @@ async fn a_task_goes_on_when_the_leader_of_the_metadata_goes() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_is_in_flight_moves_when_it_is_visible_again() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let dead = queue(&node, "dead", false).await;

@@ -41,7 +41,7 @@ fn chosen(message: &PeekedMessage) -> Vec<ChosenMessage> {
     }]
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_of_a_paused_queue_goes_on_when_it_is_resumed() {
     let disk = Arc::new(SimDisk::new(1));
     let node = start(&disk).await;
@@ -78,7 +78,7 @@ async fn a_long_poll_of_a_paused_queue_goes_on_when_it_is_resumed() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_message_in_flight_says_who_has_it() {
     let (node, queue) = start_with_queue().await;
     send(&node, &queue, vec![message(1), message(2)]).await;
@@ -100,7 +100,7 @@ async fn a_message_in_flight_says_who_has_it() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn chosen_messages_are_removed_and_moved_in_every_partition() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let wide = Attributes {

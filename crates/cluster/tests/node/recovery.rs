@@ -42,7 +42,7 @@ pub async fn receive_all(node: &Node, queue: &QueueRecord, messages: usize) -> B
     seen
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_one_of_three_nodes_has_goes_on() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
@@ -95,7 +95,7 @@ async fn what_one_of_three_nodes_has_goes_on() {
 }
 
 /// Half of what the metadata place of the group is damaged then, but all that votes is whole.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replica_that_is_damaged_while_it_joins_a_single_one_is_replaced() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
@@ -127,7 +127,7 @@ async fn a_replica_that_is_damaged_while_it_joins_a_single_one_is_replaced() {
 }
 
 /// The operator's connection may break at any moment, and the node that was asked may die.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_recovery_that_was_cut_short_goes_on() {
     for cut_after_ms in [1, 500, 1_001, 1_050, 1_150, 1_250, 2_100, 2_250, 2_350] {
         let wires = Wires::default();
@@ -155,7 +155,7 @@ async fn a_recovery_that_was_cut_short_goes_on() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_that_answers_is_not_lost_and_a_silent_one_may_have_more() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
@@ -181,7 +181,7 @@ async fn a_node_that_answers_is_not_lost_and_a_silent_one_may_have_more() {
 }
 
 /// Node 3 comes back on an old image while node 2 is gone: 1 is no majority, and 3 may not vote.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_whole_replica_goes_on_beside_an_old_copy() {
     let wires = Wires::default();
     let disks = disks();
@@ -221,7 +221,7 @@ async fn a_whole_replica_goes_on_beside_an_old_copy() {
     old.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_partition_without_any_replica_starts_anew_when_the_operator_says_so() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;

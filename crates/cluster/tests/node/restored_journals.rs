@@ -88,7 +88,7 @@ async fn ids(node: &Node, range_ms: Range<u64>, limit: usize) -> Vec<u64> {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn repeated_batches_are_read_once_by_their_original_positions() {
     let node = node().await;
     let now_ms = node.clock().wall_ms();
@@ -120,7 +120,7 @@ async fn repeated_batches_are_read_once_by_their_original_positions() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_audit_log_lists_restored_clusters_oldest_first_and_then_its_own() {
     let node = node().await;
     let now_ms = node.clock().wall_ms();
@@ -151,7 +151,7 @@ async fn the_audit_log_lists_restored_clusters_oldest_first_and_then_its_own() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn entries_that_return_through_another_cluster_are_not_doubled() {
     let node = node().await;
     let now_ms = node.clock().wall_ms();

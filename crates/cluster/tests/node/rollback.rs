@@ -204,7 +204,7 @@ fn reported(rollback: &Rollback, name: &str) -> Option<&'static str> {
         .map(|(_, state)| *state)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn queues_that_a_recovery_lost_return_to_their_tenant_and_no_other() {
     let mut cluster = Cluster::of(5).await;
     let survivor = cluster.hosts(GroupKey::Metadata)[0];
@@ -229,7 +229,7 @@ async fn queues_that_a_recovery_lost_return_to_their_tenant_and_no_other() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn messages_without_a_known_owner_go_to_lost_and_found_after_a_restore() {
     let mut cluster = Cluster::of(5).await;
     let images = cluster.images(&cluster.hosts(GroupKey::Metadata));
@@ -255,7 +255,7 @@ async fn messages_without_a_known_owner_go_to_lost_and_found_after_a_restore() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_purge_takes_effect_after_descriptor_versions_were_lost() {
     let mut cluster = Cluster::of(5).await;
     let queue = fill_queues(&cluster).await.remove(0).descriptor.id;
@@ -280,7 +280,7 @@ async fn a_purge_takes_effect_after_descriptor_versions_were_lost() {
     assert!(node.received(&record, up_to(10)).await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn replicas_that_moved_in_the_lost_history_are_kept() {
     let mut cluster = Cluster::of(6).await;
     let metadata = cluster.hosts(GroupKey::Metadata);
@@ -323,7 +323,7 @@ async fn replicas_that_moved_in_the_lost_history_are_kept() {
     assert!(!replicas.is_lost(), "{replicas:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_follows_recovered_metadata_and_keeps_a_key_revoked() {
     let mut cluster = Cluster::of(3).await;
     let router = router(&cluster.wires).await;
@@ -344,7 +344,7 @@ async fn a_router_follows_recovered_metadata_and_keeps_a_key_revoked() {
     assert_new_queues_are_fresh(&router, &lost).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_follows_a_cluster_that_was_restored_under_it() {
     let mut cluster = Cluster::of(3).await;
     let router = router(&cluster.wires).await;
@@ -366,7 +366,7 @@ async fn a_router_follows_a_cluster_that_was_restored_under_it() {
     assert_new_queues_are_fresh(&router, &lost).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn receipt_handles_and_sequence_numbers_of_lost_messages_are_not_reused() {
     let mut cluster = Cluster::of(3).await;
     let standard = queue(cluster.any(), "q", false).await;
@@ -394,7 +394,7 @@ async fn receipt_handles_and_sequence_numbers_of_lost_messages_are_not_reused() 
     assert_eq!(cluster.any().received(&standard, up_to(10)).await.len(), 10);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn receipt_handles_from_before_a_restore_do_not_touch_new_messages() {
     for (name, fifo) in [("q", false), ("q.fifo", true)] {
         let mut cluster = Cluster::of(3).await;

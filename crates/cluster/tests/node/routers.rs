@@ -3,13 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{
-    BodyMemory, CallError, MemoryCopy, Node, NodeParts, Outgoing, ReceiveError, SystemClock,
-    SystemEntropy,
-};
+use hikyaku_cluster::{BodyMemory, CallError, MemoryCopy, Node, NodeParts, Outgoing, ReceiveError};
 use hikyaku_metadata::TenantId;
 use hikyaku_raft::{Identity, Net, Peers, RaftConfig};
 
+use super::clock::paused_clock;
 use super::network::Wires;
 use super::three_nodes::{address, cluster, disks};
 use super::waits::until;
@@ -46,8 +44,8 @@ pub async fn start_configured_router(net: Arc<dyn Net>, config: &RaftConfig) -> 
     let parts = NodeParts {
         peers: Peers::new(net, Identity::new(ROUTER), addresses.clone()),
         replicas: None,
-        clock: Arc::new(SystemClock::new()),
-        entropy: Arc::new(SystemEntropy),
+        clock: paused_clock(),
+        entropy: Arc::new(seeded::fill_bytes),
         catalogue: Arc::new(MemoryCopy::default()),
         time_notes: None,
         wrapping: hikyaku_cluster::WrappingKeys::default(),
@@ -59,7 +57,7 @@ pub async fn start_configured_router(net: Arc<dyn Net>, config: &RaftConfig) -> 
     Node::start(settings, parts).await.expect("starts")
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_does_all_that_a_node_with_replicas_does() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -99,7 +97,7 @@ async fn a_router_does_all_that_a_node_with_replicas_does() {
     router.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_sees_at_once_what_was_answered_elsewhere() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -117,7 +115,7 @@ async fn a_router_sees_at_once_what_was_answered_elsewhere() {
     assert_eq!(listed.expect("answered").len(), 20);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_finds_the_new_leader_when_one_goes() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -141,7 +139,7 @@ async fn a_router_finds_the_new_leader_when_one_goes() {
 
 /// The stop ends a long poll whose answer is on the way. Its messages return to the queue before the node has
 /// stopped.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stop_returns_messages_that_no_client_will_see() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -166,7 +164,7 @@ async fn let_messages_return() {
     tokio::time::sleep(Duration::from_millis(100)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_is_given_no_more_than_it_has_memory_for() {
     const MESSAGE_BYTES: usize = 7_000;
     const MEMORY_BYTES: usize = 20_000;

@@ -23,7 +23,7 @@ async fn restarted(
     start_with(disk, cooldown_ms).await
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_last_node_that_sets_the_cooldown_decides() {
     let mut disk = Arc::new(SimDisk::new(5));
     let node = start_with(&disk, None).await;

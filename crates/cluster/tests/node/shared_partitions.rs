@@ -51,7 +51,7 @@ async fn homes(node: &Node, prefix: &str, count: usize) -> BTreeSet<PartitionId>
     homes
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_queues_of_a_new_cluster_share_one_partition_per_node() {
     let nodes = cluster().await;
     let homes = homes(&nodes[1], "orders", 24).await;
@@ -66,7 +66,7 @@ async fn the_queues_of_a_new_cluster_share_one_partition_per_node() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_partition_gets_no_new_queues_while_it_is_busy() {
     let nodes = cluster().await;
     let busy = queue(&nodes[0], "busy", false).await;

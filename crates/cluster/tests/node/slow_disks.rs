@@ -9,7 +9,7 @@ use super::network::Wires;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, message, queue, send, up_to};
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn queues_are_created_and_used_while_flushes_take_two_seconds() {
     let disks = disks();
     let nodes = cluster(&Wires::default(), &disks).await;
@@ -38,7 +38,7 @@ async fn queues_are_created_and_used_while_flushes_take_two_seconds() {
     assert_eq!((counts.visible, counts.in_flight), (0, 0));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_slower_follower_flushes_less_and_takes_over_when_the_faster_one_stalls() {
     let disks = disks();
     let nodes = cluster(&Wires::default(), &disks).await;

@@ -82,7 +82,7 @@ fn handles(received: &[Received]) -> Vec<&str> {
         .collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_batch_over_message_groups_is_one_and_comes_out_whole() {
     let node = one_node().await;
     let queue = by_group(&node).await;
@@ -109,7 +109,7 @@ async fn a_batch_over_message_groups_is_one_and_comes_out_whole() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receive_takes_no_more_than_asked_for_and_passes_no_partition_over() {
     let node = one_node().await;
     let queue = by_group(&node).await;
@@ -126,7 +126,7 @@ async fn a_receive_takes_no_more_than_asked_for_and_passes_no_partition_over() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_purge_empties_every_partition_and_its_memory() {
     let node = one_node().await;
     let queue = by_group(&node).await;
@@ -139,7 +139,7 @@ async fn a_purge_empties_every_partition_and_its_memory() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_repeated_attempt_gets_the_same_messages_wherever_they_are() {
     let node = one_node().await;
     let queue = by_group(&node).await;
@@ -166,7 +166,7 @@ async fn a_repeated_attempt_gets_the_same_messages_wherever_they_are() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_is_granted_by_the_first_partition_and_counted_by_no_other() {
     let node = one_node().await;
     let queue = by_group(&node).await;
@@ -193,7 +193,7 @@ async fn a_long_poll_is_granted_by_the_first_partition_and_counted_by_no_other()
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_another_node_grants_too_late_goes_back_uncounted() {
     let nodes = cluster(&Wires::default(), &disks()).await;
     let queue = by_group(&nodes[0]).await;
@@ -221,7 +221,7 @@ async fn what_another_node_grants_too_late_goes_back_uncounted() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_idle_long_poll_proposes_nothing_anywhere() {
     let node = one_node().await;
     let queue = by_group(&node).await;
@@ -237,7 +237,7 @@ async fn an_idle_long_poll_proposes_nothing_anywhere() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_standard_queue_is_spread_over_as_many_partitions_as_its_owner_says() {
     let node = one_node().await;
     let queue = queue_with(&node, "wide", false, wide(2)).await;
@@ -259,7 +259,7 @@ async fn a_standard_queue_is_spread_over_as_many_partitions_as_its_owner_says() 
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_waiting_receive_notices_new_partitions() {
     let node = one_node().await;
     let queue = queue(&node, "orders", false).await;
@@ -288,7 +288,7 @@ async fn a_waiting_receive_notices_new_partitions() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_partition_that_leaves_the_spread_is_emptied_and_let_go() {
     let node = one_node().await;
     let wide = queue_with(&node, "orders", false, wide(2)).await;
@@ -325,7 +325,7 @@ async fn a_partition_that_leaves_the_spread_is_emptied_and_let_go() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_deleted_queue_is_gone_from_every_partition() {
     let node = one_node().await;
     let queue = by_group(&node).await;
@@ -389,7 +389,7 @@ async fn join_another(node: &Node) {
 
 /// A cluster that began with one node gives its queues more partitions once there are more nodes, without a
 /// restart.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_busy_queue_grows_once_there_are_several_nodes() {
     let node = one_node().await;
     let busy = queue(&node, "busy", false).await;
@@ -405,7 +405,7 @@ async fn a_busy_queue_grows_once_there_are_several_nodes() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_queue_that_is_too_busy_for_long_grows_and_no_other_does() {
     let node = one_node().await;
     join_another(&node).await;

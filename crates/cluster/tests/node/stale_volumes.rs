@@ -57,7 +57,7 @@ async fn restore_second(
     (nodes, Arc::clone(&disks[2]), orders)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stale_volume_is_reported_until_it_is_rebuilt_and_no_message_is_lost() {
     let wires = Wires::default();
     let ([first, second], disk, orders) = restore_second(&wires, true).await;
@@ -77,7 +77,7 @@ async fn a_stale_volume_is_reported_until_it_is_rebuilt_and_no_message_is_lost()
     assert!(!third.conditions().is_raised(ConditionKind::DivergedReplica));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_messages_of_a_diverged_replica_can_be_recovered() {
     let wires = Wires::default();
     let (majority, disk, orders) = restore_second(&wires, false).await;
@@ -100,7 +100,7 @@ async fn the_messages_of_a_diverged_replica_can_be_recovered() {
     assert!(!third.conditions().is_raised(ConditionKind::DivergedReplica));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_diverged_replica_is_kept_although_its_group_has_removed_it() {
     let wires = Wires::default();
     let (majority, disk, orders) = restore_second(&wires, false).await;
@@ -122,7 +122,7 @@ async fn a_diverged_replica_is_kept_although_its_group_has_removed_it() {
     assert!(detail.expect("raised").contains(&group.to_string()));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_with_diverged_replicas_serves_the_history_of_the_majority() {
     let wires = Wires::default();
     let (majority, disk, orders) = restore_second(&wires, false).await;

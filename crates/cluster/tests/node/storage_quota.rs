@@ -49,7 +49,7 @@ async fn receive_and_delete(node: &Node, queue: &QueueRecord) {
     assert!(deleted.iter().all(Result::is_ok));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_full_tenant_has_room_again_when_messages_are_gone() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let (one, other) = (
@@ -73,7 +73,7 @@ async fn a_full_tenant_has_room_again_when_messages_are_gone() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn of_several_messages_those_are_let_in_for_which_there_is_room() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let sizes = [700, 400, 300, 1];
@@ -84,7 +84,7 @@ async fn of_several_messages_those_are_let_in_for_which_there_is_room() {
 }
 
 /// Every node knows what is stored, wherever the partition is led.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn all_nodes_know_of_what_is_stored() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;

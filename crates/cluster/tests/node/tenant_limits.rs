@@ -27,7 +27,7 @@ async fn flood(nodes: &[Arc<Node>], seconds: u32) -> usize {
     admitted
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn nodes_and_a_router_share_a_rate_limit_and_know_the_load() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
@@ -63,7 +63,7 @@ async fn nodes_and_a_router_share_a_rate_limit_and_know_the_load() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn nodes_without_clients_learn_whether_another_tenant_is_active() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;

@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_cluster::{
-    Clock, MemoryCopy, Node, NodeParts, NodeSettings, PeerWallClock, SystemClock, SystemEntropy,
-};
+use hikyaku_cluster::{MemoryCopy, Node, NodeParts, NodeSettings, PeerWallClock};
 use hikyaku_metadata::{JoinNode, Replicas, TenantId};
 use hikyaku_proto::founding;
 use hikyaku_raft::{FoundingCalls, Identity, Peers, RaftConfig, RaftNode};
 use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
 
+use super::clock::paused_clock;
 use super::network::Wires;
 use super::waits::until;
 use super::{Expect, bodies, message, queue, send, settings, try_send, up_to, waiting};
@@ -68,7 +67,7 @@ impl Start {
         let addresses: Vec<(u64, String)> = (1..=3).map(|node| (node, address(node))).collect();
         let net = Arc::new(wires.clone());
         let peers = Peers::new(net, Identity::new(node), addresses.clone());
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        let clock = paused_clock();
         let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
         let election_timeout = config.election_timeout();
         let raft = RaftNode::new(config, log, peers, wall_clock, Work::Task);
@@ -86,7 +85,7 @@ impl Start {
             peers: raft.peers().clone(),
             replicas: Some(Arc::clone(&raft)),
             clock,
-            entropy: Arc::new(SystemEntropy),
+            entropy: Arc::new(seeded::fill_bytes),
             catalogue: Arc::new(MemoryCopy::default()),
             time_notes: None,
             wrapping: hikyaku_cluster::WrappingKeys::default(),
@@ -125,7 +124,7 @@ pub fn disks() -> Vec<Arc<SimDisk>> {
     (1..=3).map(|seed| Arc::new(SimDisk::new(seed))).collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn any_node_sends_and_any_node_receives() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -152,7 +151,7 @@ async fn any_node_sends_and_any_node_receives() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_at_another_node_is_granted_by_the_leader() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
@@ -182,7 +181,7 @@ async fn a_long_poll_at_another_node_is_granted_by_the_leader() {
 
 /// The other two nodes have all that node 3 had confirmed, and it gets that again. So one of them may fail
 /// afterwards.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_on_an_old_image_gets_new_replicas_and_counts_again() {
     let wires = Wires::default();
     let disks = disks();
@@ -227,7 +226,7 @@ async fn a_node_on_an_old_image_gets_new_replicas_and_counts_again() {
 
 /// A leader of the metadata without a majority counts as none, so no node is ready until there is a majority
 /// again.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_without_a_majority_is_not_ready() {
     let wires = Wires::default();
     let disks = disks();
@@ -255,7 +254,7 @@ async fn a_leader_without_a_majority_is_not_ready() {
     back.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_others_go_on_when_a_leader_goes() {
     let wires = Wires::default();
     let disks = disks();
@@ -307,7 +306,7 @@ async fn the_others_go_on_when_a_leader_goes() {
 
 /// A client leaves while its receive is at a leader that is about to step down. Messages that are still
 /// handed out return at once, uncounted. Tried at many moments of both events.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn messages_that_a_leader_hands_out_while_it_steps_down_return() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;

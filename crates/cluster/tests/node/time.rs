@@ -102,7 +102,7 @@ fn retention(ms: u64) -> Attributes {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_is_sent_after_a_sleep_has_its_whole_life() {
     let mut machine = Machine::new();
     let node = machine.start().await;
@@ -120,7 +120,7 @@ async fn what_is_sent_after_a_sleep_has_its_whole_life() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn sleep_counts_for_what_was_sent_before() {
     let machine = Machine::new();
     let node = machine.start().await;
@@ -133,7 +133,7 @@ async fn sleep_counts_for_what_was_sent_before() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_wrong_wall_clock_at_the_first_start_is_soon_forgotten() {
     let machine = Machine::new();
     machine.set_wall_clock(365 * DAY_MS);
@@ -159,7 +159,7 @@ async fn a_wrong_wall_clock_at_the_first_start_is_soon_forgotten() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stop_of_the_whole_cluster_costs_no_message_and_ends_deduplication() {
     let machine = Machine::new();
     let node = machine.start().await;
@@ -176,7 +176,7 @@ async fn a_stop_of_the_whole_cluster_costs_no_message_and_ends_deduplication() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_power_cut_in_the_first_minute_counts_as_time() {
     let mut machine = Machine::new();
     let node = machine.start().await;
@@ -194,7 +194,7 @@ async fn a_power_cut_in_the_first_minute_counts_as_time() {
 }
 
 /// Volumes of the first release have no note.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn without_a_note_the_time_goes_on_from_the_last_entry() {
     let mut machine = Machine::new();
     let node = machine.start().await;
@@ -214,7 +214,7 @@ async fn without_a_note_the_time_goes_on_from_the_last_entry() {
     node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_first_queue_after_a_restart_with_a_corrected_clock_has_the_right_date() {
     for first_run_s in [0, 5] {
         let machine = Machine::new();
@@ -233,7 +233,7 @@ async fn the_first_queue_after_a_restart_with_a_corrected_clock_has_the_right_da
 }
 
 /// Its first attempt may have taken messages, so an empty response could hide a delivery.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receive_that_arrives_after_its_deadline_is_late_even_if_the_queue_is_empty() {
     let (node, orders) = start_with_queue().await;
     let partition = orders.descriptor.visited().next().expect("it has one");

@@ -12,7 +12,7 @@ use super::recovery::{lose, order, receive_all};
 use super::three_nodes::{address, cluster, disks};
 use super::{message, queue, send};
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn lost_second_voters_are_replaced_without_an_operator() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;

@@ -49,7 +49,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn simultaneous_batches_are_spread_by_size_and_weight_even_after_idle_time() {
         let pacer = &Pacer::default();
         tokio::time::sleep(Duration::from_secs(60)).await;

@@ -119,14 +119,14 @@ mod tests {
         order.lock().unwrap().clone()
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_tenant_waits_for_one_slice_of_another_and_not_for_its_jobs() {
         let (busy, quiet) = (TenantId::DEFAULT, TenantId::from_random(1));
         let order = order_of(&[busy, busy, busy, quiet], false).await;
         assert_eq!(order, [0, 3, 0, 1, 3, 1, 2, 2]);
     }
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
     async fn a_tenant_gets_all_slots_only_while_it_is_alone() {
         let jobs = [TenantId::DEFAULT; 2];
         assert_eq!(order_of(&jobs, false).await, [0, 1, 0, 1]);

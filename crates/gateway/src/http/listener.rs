@@ -118,7 +118,7 @@ mod tests {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn the_ipv6_wildcard_accepts_ipv4_clients_under_their_ipv4_address() {
         for new_v6 in [TcpSocket::new_v6, only_v6, no_v6] {
             let socket = bound_socket("[::]:0".parse().unwrap(), new_v6).unwrap();
@@ -137,7 +137,7 @@ mod tests {
         assert!(bound_socket("[::1]:0".parse().unwrap(), no_v6).is_err());
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_burst_of_clients_waits_to_be_accepted_and_vanished_ones_are_found() {
         let mut port = listen_tcp(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
         let address = port.local_addr().unwrap();

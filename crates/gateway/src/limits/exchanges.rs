@@ -105,7 +105,7 @@ mod tests {
         (0..count).map(|_| exchange(Arc::clone(queue))).collect()
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_slow_node_pauses_longer_even_if_it_is_below_the_highest_rate() {
         let queue = ExchangeQueue::new();
         for (run_time_us, pause_ms) in [(50, 1), (2_000, 10), (900_000, 12)] {
@@ -117,7 +117,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_flood_is_paced_and_does_not_lock_out_another_address() {
         let queue = Arc::new(ExchangeQueue::new());
         let flood = start(&queue, 1, 11_000);

@@ -19,7 +19,7 @@ use crate::signers::{
     server_with_keys,
 };
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn each_tenant_has_its_own_queues() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -49,7 +49,7 @@ async fn each_tenant_has_its_own_queues() {
     assert!(answer.body.contains("/000000000000/orders"), "{answer:?}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn without_a_signature_only_health_and_metrics_are_served() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -78,7 +78,7 @@ async fn without_a_signature_only_health_and_metrics_are_served() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_wrong_signature_is_refused() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -122,7 +122,7 @@ async fn a_wrong_signature_is_refused() {
     assert_eq!(code(&answer), (403, "SignatureDoesNotMatch"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_region_of_a_signature_is_checked_with_strict_region() {
     let region = Some("eu-south-2".to_owned());
     let access = Access::of_keys([ALICE.key()], region, Arc::new(FixedClock));
@@ -137,7 +137,7 @@ async fn the_region_of_a_signature_is_checked_with_strict_region() {
     assert!(answer.body.contains("valid region"), "{answer:?}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_request_with_an_unknown_key_is_refused_before_its_body() {
     let server = server_with_keys().await;
     let mut io = server.connect();
@@ -159,7 +159,7 @@ async fn a_request_with_an_unknown_key_is_refused_before_its_body() {
     assert_eq!(&answer, b"HTTP/1.1 403");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn get_caller_identity_gives_the_account() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -223,7 +223,7 @@ impl<'a> MakeWriter<'a> for Logged {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn secrets_are_in_no_log_metric_or_answer() {
     let logged = Logged::default();
     // Set for the whole process: tracing caches for each place in the code whether its events are wanted, and a thread of

@@ -7,7 +7,7 @@ use crate::signers::{ALICE, code, form_request, json_request, now, send, server_
 use crate::tenant_isolation::{act, create};
 use crate::unsigned::server_for_everyone;
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_form_with_a_target_header_is_a_query_request() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -32,7 +32,7 @@ async fn a_form_with_a_target_header_is_a_query_request() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_queue_with_a_kms_key_needs_a_signature() {
     let server = server_for_everyone().await;
     let mut client = server.client().await;
@@ -75,7 +75,7 @@ async fn a_queue_with_a_kms_key_needs_a_signature() {
     assert_eq!(response.status, 200);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_receipt_handle_that_is_not_base64_is_not_quoted() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;

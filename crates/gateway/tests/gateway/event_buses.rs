@@ -38,7 +38,7 @@ async fn fixture_with_rule() -> Fixture {
     fixture
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_request_must_be_signed_for_events() {
     let fixture = Fixture::start().await;
     for (service, expected) in [("events", "Rules"), ("sqs", "InvalidSignatureException")] {
@@ -52,7 +52,7 @@ async fn a_request_must_be_signed_for_events() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn related_apis_are_rejected_by_name() {
     let server = TestServer::start().await;
     for (path, name) in [("/v1/pipes/p", "Pipes"), ("/v1/registries", "Schemas")] {
@@ -65,7 +65,7 @@ async fn related_apis_are_rejected_by_name() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_key_for_queues_may_run_no_action() {
     let fixture = fixture_with_rule().await;
     restrict(
@@ -83,7 +83,7 @@ async fn a_key_for_queues_may_run_no_action() {
     assert_eq!(state::snapshot(&fixture.0), before);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_policy_selects_buses_and_rules_by_arn_and_tags() {
     let fixture = fixture_with_rule().await;
     let statement = json!({
@@ -111,7 +111,7 @@ async fn a_policy_selects_buses_and_rules_by_arn_and_tags() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_policy_selects_events_by_source_and_detail_type() {
     let fixture = fixture_with_rule().await;
     let statement = json!({
@@ -136,7 +136,7 @@ async fn a_policy_selects_events_by_source_and_detail_type() {
     assert_eq!(result.unwrap_err().0, DENIED);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn concurrent_changes_of_a_rule_are_all_kept() {
     let fixture = fixture_with_rule().await;
     let puts = ["a", "b", "c", "d", "e"].map(|id| {
@@ -149,7 +149,7 @@ async fn concurrent_changes_of_a_rule_are_all_kept() {
     assert_eq!(listed["Targets"].as_array().unwrap().len(), 5);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn put_events_takes_from_the_send_rate() {
     let fixture = fixture_with_rule().await;
     fixture
@@ -163,7 +163,7 @@ async fn put_events_takes_from_the_send_rate() {
     assert_eq!(billed, 33 - errors.len() as u64);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn changes_are_audited_without_patterns_inputs_and_tag_values() {
     let fixture = Fixture::start().await;
     let changes = [

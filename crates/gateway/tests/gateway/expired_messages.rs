@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use crate::signers::ALICE;
 use crate::topics::fixture::Fixture;
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn expired_messages_are_counted_by_reason_and_purged_ones_are_not() {
     let fixture = Fixture::start().await;
     let queues = [

@@ -89,7 +89,7 @@ async fn metric(client: &mut Client, name: &str) -> f64 {
     value.unwrap().trim().parse().unwrap()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_ends_early_to_make_room_for_another_tenant() {
     for (connections, connections_per_address) in [(4, 99), (99, 4)] {
         let server = server_with(GatewayLimits {
@@ -140,7 +140,7 @@ async fn a_long_poll_ends_early_to_make_room_for_another_tenant() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn excess_long_polls_are_throttled_and_evict_none() {
     let server = server_with(GatewayLimits {
         connections: 16,
@@ -162,7 +162,7 @@ async fn excess_long_polls_are_throttled_and_evict_none() {
     assert_eq!(evicted, 0.0);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_idle_connection_is_closed_to_make_room_for_another_tenant() {
     let server = server_with(GatewayLimits {
         connections: 2,
@@ -193,7 +193,7 @@ async fn server_with_little_body_memory() -> TestServer {
     .await
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn slow_consumers_leave_body_memory_for_another_tenant() {
     let server = server_with_little_body_memory().await;
     let mut alice = server.client().await;
@@ -216,7 +216,7 @@ async fn slow_consumers_leave_body_memory_for_another_tenant() {
     assert_eq!(received["Messages"].as_array().unwrap().len(), 1);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn incomplete_requests_with_a_tenants_key_id_take_neither_its_memory_nor_a_turn() {
     let server = server_with_little_body_memory().await;
     let mut bob = server.client().await;
@@ -239,7 +239,7 @@ async fn incomplete_requests_with_a_tenants_key_id_take_neither_its_memory_nor_a
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_burst_of_long_polls_waits_for_turns_and_another_tenant_does_not() {
     let server = server_with(GatewayLimits::default()).await;
     let mut bob = server.client().await;

@@ -122,7 +122,7 @@ impl<'a> Source<'a> {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn ticks_are_never_early_and_the_last_one_completes_the_schedule() {
     let fixture = Fixture::start().await;
     let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
@@ -150,7 +150,7 @@ async fn ticks_are_never_early_and_the_last_one_completes_the_schedule() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn ticks_that_are_days_late_collapse_and_shift_no_later_one() {
     let fixture = Fixture::start().await;
     let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
@@ -171,7 +171,7 @@ async fn ticks_that_are_days_late_collapse_and_shift_no_later_one() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_ticks_of_a_suspended_tenant_wait_without_counting_as_late() {
     let fixture = Fixture::start().await;
     let group = Source::create(&fixture, BOB, SourceKind::ScheduleGroup).await;
@@ -186,7 +186,7 @@ async fn the_ticks_of_a_suspended_tenant_wait_without_counting_as_late() {
     assert_eq!(group.drain().await, [utc_text(at_ms)]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_full_tenant_gets_its_ticks_once_it_consumes_although_schedules_fill_its_limit() {
     let fixture = Fixture::start().await;
     let group = Source::create(&fixture, BOB, SourceKind::ScheduleGroup).await;
@@ -215,7 +215,7 @@ async fn a_full_tenant_gets_its_ticks_once_it_consumes_although_schedules_fill_i
     assert_eq!(group.drain().await, [at_ms; 8].map(utc_text));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn unreadable_definitions_are_postponed_and_block_no_other() {
     let fixture = Fixture::start().await;
     let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
@@ -235,7 +235,7 @@ async fn unreadable_definitions_are_postponed_and_block_no_other() {
     assert!(group.node.tick_statistics().postponed >= 400);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_later_tick_of_another_tenant_overtakes_a_burst() {
     const BURST: usize = 2_000;
     let fixture = Fixture::start().await;
@@ -260,7 +260,7 @@ async fn a_later_tick_of_another_tenant_overtakes_a_burst() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_timer_of_a_rule_follows_its_changes() {
     let fixture = Fixture::start().await;
     let bus = Source::create(&fixture, ALICE, SourceKind::Bus).await;

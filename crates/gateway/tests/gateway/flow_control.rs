@@ -5,8 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::contract::runner::PausedClock;
-use crate::harness::{Client, Setup, TestServer, bodies};
+use crate::harness::{Client, TestServer, bodies};
 
 pub const CAP: &str = "Hikyaku.MaxInFlight";
 pub const GROUP_CAP: &str = "Hikyaku.MaxInFlightPerGroup";
@@ -17,11 +16,7 @@ const WINDOW: &str = "Hikyaku.DeduplicationSeconds";
 
 /// A server with the standard queue `q`.
 pub async fn start(attributes: Value) -> (TestServer, Client, String) {
-    let setup = Setup {
-        clock: PausedClock::start(),
-        ..Setup::default()
-    };
-    let server = TestServer::start_as(setup).await;
+    let server = TestServer::start().await;
     server.node.finalize(false).await.unwrap();
     let mut client = server.client().await;
     let url = client.create("q", attributes).await;
@@ -46,7 +41,7 @@ fn handle(url: &str, message: &Value) -> Value {
     json!({ "QueueUrl": url, "ReceiptHandle": message["ReceiptHandle"] })
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn each_limit_holds_messages_until_a_slot_or_token_is_free() {
     for (name, value, received, held) in [
         (CAP, "1", 1, "2"),
@@ -71,7 +66,7 @@ async fn each_limit_holds_messages_until_a_slot_or_token_is_free() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_visible_message_cannot_be_hidden_again_beyond_the_cap() {
     let (_server, mut client, url) = start(json!({ CAP: "2" })).await;
     send(&mut client, &url, &["a", "b"]).await;
@@ -85,7 +80,7 @@ async fn a_visible_message_cannot_be_hidden_again_beyond_the_cap() {
     assert_eq!(code, "AWS.SimpleQueueService.MessageNotInflight");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn both_kinds_of_queue_deduplicate_within_their_window() {
     let (_server, mut client, standard) = start(json!({ WINDOW: "10" })).await;
     let attributes = json!({ WINDOW: "10", "FifoQueue": "true" });
@@ -105,7 +100,7 @@ async fn both_kinds_of_queue_deduplicate_within_their_window() {
     assert_eq!(bodies(&client.receive(&standard).await), ["plain", "plain"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_gets_the_last_debounced_message() {
     let (_server, mut client, url) = start(json!({ DEBOUNCE: "10:60" })).await;
     let mut sent = Value::Null;
@@ -124,7 +119,7 @@ async fn a_long_poll_gets_the_last_debounced_message() {
     assert!(client.receive(&url).await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_bad_value_or_combination_is_named_and_changes_nothing() {
     let (_server, mut client, url) = start(json!({})).await;
     let before = read(&mut client, &url, "All").await;
@@ -167,7 +162,7 @@ async fn a_bad_value_or_combination_is_named_and_changes_nothing() {
     assert_eq!(queues["QueueUrls"], json!([url]));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_age_and_the_rates_are_returned_only_by_name() {
     let (_server, mut client, url) = start(json!({})).await;
     send(&mut client, &url, &["a"; 10]).await;

@@ -23,7 +23,7 @@ async fn behind_proxy() -> TestServer {
     .await
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_deny_holds_for_headers_that_are_not_ascii() {
     let server = behind_proxy().await;
     let mut proxy = server.client().await;
@@ -62,7 +62,7 @@ async fn a_deny_holds_for_headers_that_are_not_ascii() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn only_allowed_web_pages_may_send_unsigned_requests() {
     const CROSS_SITE: (&str, &str) = ("sec-fetch-site", "cross-site");
     const APP: &str = "https://app.example";
@@ -103,7 +103,7 @@ async fn only_allowed_web_pages_may_send_unsigned_requests() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn idle_unauthenticated_connections_give_way_at_each_limit() {
     let usual = GatewayLimits::default;
     for limits in [
@@ -136,7 +136,7 @@ async fn idle_unauthenticated_connections_give_way_at_each_limit() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_invalid_forwarded_address_satisfies_no_address_restriction() {
     let server = behind_proxy().await;
     let mut proxy = server.client().await;

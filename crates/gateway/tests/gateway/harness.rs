@@ -9,8 +9,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use hikyaku_cluster::{
-    Clock, MemoryCopy, Node, NodeParts, NodeSettings, PartitionLimits, PeerWallClock, SystemClock,
-    SystemEntropy,
+    Clock, MemoryCopy, Node, NodeParts, NodeSettings, PartitionLimits, PeerWallClock,
 };
 use hikyaku_gateway::{Access, Gateway, GatewayConfig, Listener, MetricsSource};
 use hikyaku_metadata::PlacementLimits;
@@ -24,6 +23,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+
+use crate::clock::PausedClock;
 
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -67,7 +68,7 @@ impl Default for Setup {
             access: Access::anyone(),
             tls: None,
             metrics: None,
-            clock: Arc::new(SystemClock::new()),
+            clock: PausedClock::start(),
         }
     }
 }
@@ -139,7 +140,7 @@ impl TestServer {
             peers: raft.peers().clone(),
             replicas: Some(Arc::new(raft)),
             clock: setup.clock,
-            entropy: Arc::new(SystemEntropy),
+            entropy: Arc::new(seeded::fill_bytes),
             catalogue: Arc::new(MemoryCopy::default()),
             time_notes: None,
             wrapping: hikyaku_cluster::WrappingKeys::default(),

@@ -81,7 +81,7 @@ async fn successes(client: &mut Client, action: &str, request: Value) -> usize {
         .len()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_thousand_messages_take_one_request_of_each_action_and_a_hundred_units() {
     let (server, mut client, standard) = start(Setup::default()).await;
     let expected: Vec<String> = (0..1_000).map(|number| number.to_string()).collect();
@@ -105,7 +105,7 @@ async fn a_thousand_messages_take_one_request_of_each_action_and_a_hundred_units
     assert_eq!(usage.standard_units + usage.fifo_units, 2 * 502);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_limit_is_that_of_the_queue_and_otherwise_ten() {
     let (_server, mut client, url) = start(Setup::default()).await;
     let set = |value: &str| json!({ "QueueUrl": url, "Attributes": { SIZE: value } });
@@ -132,7 +132,7 @@ async fn the_limit_is_that_of_the_queue_and_otherwise_ten() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_other_rules_of_a_batch_hold() {
     let (_server, mut client, url) = start(Setup::default()).await;
     let mut repeated = numbered(&url, 100);
@@ -167,7 +167,7 @@ async fn the_other_rules_of_a_batch_hold() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn both_protocols_read_a_thousand_messages_with_ten_attributes_each() {
     let (_server, mut client, url) = start(Setup::default()).await;
     let attribute = |name| {
@@ -201,7 +201,7 @@ async fn both_protocols_read_a_thousand_messages_with_ten_attributes_each() {
     assert_eq!(response.body.matches("<MessageId>").count(), 1_000);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receive_ends_at_a_mebibyte_and_its_attempt_can_be_repeated() {
     let (_server, mut client, _) = start(Setup::default()).await;
     let url = create_fifo(&mut client).await;
@@ -222,7 +222,7 @@ async fn a_receive_ends_at_a_mebibyte_and_its_attempt_can_be_repeated() {
     assert_eq!(handles(&url, &repeated), handles(&url, &received));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receive_is_filled_from_several_partitions() {
     let (_server, mut client, _) = start(Setup::default()).await;
     let url = client
@@ -247,7 +247,7 @@ async fn assert_counts_as_ten_requests(client: &mut Client, action: &str, reques
     client.act(action, request).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_batch_above_the_burst_of_a_plan_leaves_debt() {
     let (server, mut client, url) = start(Setup::default()).await;
     let plan = SetPlan {
@@ -260,7 +260,7 @@ async fn a_batch_above_the_burst_of_a_plan_leaves_debt() {
     assert_counts_as_ten_requests(&mut client, DELETE, numbered(&url, 100)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_batch_above_the_burst_of_a_node_leaves_debt() {
     let mut setup = Setup::default();
     setup.config.limits.tenant_requests_per_second = NonZeroU32::new(1);

@@ -30,7 +30,7 @@ async fn counted(client: &mut Client, line: &str) -> bool {
     page.lines().any(|found| found == line)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_body_beyond_the_limit_is_refused_before_it_is_sent() {
     let limits = GatewayLimits {
         request_bytes: 10_000,
@@ -47,7 +47,7 @@ async fn a_body_beyond_the_limit_is_refused_before_it_is_sent() {
     assert!(answer.contains("connection: close\r\n"), "{answer}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_client_that_sends_its_whole_body_first_gets_the_answer() {
     let limits = GatewayLimits {
         request_bytes: 10_000,
@@ -63,7 +63,7 @@ async fn a_client_that_sends_its_whole_body_first_gets_the_answer() {
     assert!(answer.starts_with("HTTP/1.1 413 "), "{answer}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn bodies_beyond_the_memory_for_all_are_throttled_before_they_are_read() {
     let limits = GatewayLimits {
         bodies_bytes: 64 << 10,
@@ -84,7 +84,7 @@ async fn bodies_beyond_the_memory_for_all_are_throttled_before_they_are_read() {
     client.act("SendMessage", large).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn headers_beyond_the_limits_are_refused() {
     let server = TestServer::start().await;
     let many = "X-H: 1\r\n".repeat(101);
@@ -99,7 +99,7 @@ async fn headers_beyond_the_limits_are_refused() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_head_has_ten_seconds_however_it_is_sent() {
     let server = TestServer::start().await;
     for pieces in [
@@ -119,7 +119,7 @@ async fn a_head_has_ten_seconds_however_it_is_sent() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_slow_body_times_out_and_a_long_poll_does_not() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -140,7 +140,7 @@ async fn a_slow_body_times_out_and_a_long_poll_does_not() {
     assert_eq!(client.act("ReceiveMessage", poll).await, json!({}));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn only_an_authenticated_connection_may_stay_unused() {
     let server = TestServer::start().await;
     let mut stranger = server.connect();
@@ -161,7 +161,7 @@ async fn only_an_authenticated_connection_may_stay_unused() {
     client.act("ListQueues", json!({})).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_unused_connection_is_closed_in_time_after_any_request() {
     let limits = GatewayLimits {
         idle_timeout: Duration::from_secs(120),
@@ -182,7 +182,7 @@ async fn an_unused_connection_is_closed_in_time_after_any_request() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn connections_beyond_the_limit_are_closed_at_once() {
     let limits = GatewayLimits {
         connections: 2,
@@ -208,7 +208,7 @@ async fn connections_beyond_the_limit_are_closed_at_once() {
     client.act("ListQueues", json!({})).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn unauthenticated_requests_share_a_fixed_amount_of_memory() {
     let limits = GatewayLimits {
         unproved_bytes: 32 << 10,
@@ -247,7 +247,7 @@ async fn unauthenticated_requests_share_a_fixed_amount_of_memory() {
     assert!(answer.contains("RequestThrottled"), "{answer}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn http_2_is_not_served() {
     let server = TestServer::start().await;
     let mut io = server.connect();

@@ -4,6 +4,7 @@
 
 mod access;
 mod aws_responses;
+mod clock;
 mod contract;
 mod event_buses;
 mod expired_messages;
@@ -38,5 +39,6 @@ mod terraform;
 mod tls;
 mod topics;
 mod unsigned;
+mod usage;
 mod web_identity;
 mod webhooks;

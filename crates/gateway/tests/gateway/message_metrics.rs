@@ -41,7 +41,7 @@ async fn use_queue(client: &mut Client, url: &str) {
     client.act("ReceiveMessage", json!({"QueueUrl": url})).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_metric_of_the_table_is_exported() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -62,7 +62,7 @@ async fn every_metric_of_the_table_is_exported() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_queue_that_is_named_has_its_own_series_and_the_others_have_one() {
     let server = TestServer::start_with(GatewayConfig {
         shown_queues: vec![ShownQueue {
@@ -104,7 +104,7 @@ async fn a_queue_that_is_named_has_its_own_series_and_the_others_have_one() {
     assert!(!page.contains("queue=\"one\""));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_noisy_group_is_told_from_the_quiet_messages() {
     let server = TestServer::start().await;
     let mut client = server.client().await;

@@ -19,7 +19,7 @@ async fn visible(client: &mut Client, url: &str) -> String {
     output["Attributes"][name].as_str().unwrap().to_owned()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_message_comes_back_as_it_was_sent_until_it_is_deleted() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -57,7 +57,7 @@ async fn a_message_comes_back_as_it_was_sent_until_it_is_deleted() {
     assert!(client.receive(&url).await.is_empty(), "deleted");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_visibility_timeout_can_be_ended_and_prolonged() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -80,7 +80,7 @@ async fn a_visibility_timeout_can_be_ended_and_prolonged() {
     assert_eq!(bodies(&client.receive(&url).await), ["a"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_invalid_receipt_handle_is_refused() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -103,7 +103,7 @@ async fn an_invalid_receipt_handle_is_refused() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_missing_queue_is_reported_before_a_bad_value() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -121,7 +121,7 @@ async fn a_missing_queue_is_reported_before_a_bad_value() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_batch_answers_entry_by_entry() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -165,7 +165,7 @@ async fn a_batch_answers_entry_by_entry() {
     assert_eq!(visible(&mut client, &url).await, "0");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_fifo_queue_keeps_order_and_knows_duplicates() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -201,7 +201,7 @@ async fn a_fifo_queue_keeps_order_and_knows_duplicates() {
     assert_eq!(code, "MissingParameter");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_poll_waits_for_its_wait_time() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -219,7 +219,7 @@ async fn a_poll_waits_for_its_wait_time() {
     assert_eq!(begun.elapsed().as_secs(), 0);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_wait_time_of_the_queue_is_the_default() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -234,7 +234,7 @@ async fn the_wait_time_of_the_queue_is_the_default() {
     assert_eq!(begun.elapsed().as_secs(), 7);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_largest_message_fits_and_one_more_byte_does_not() {
     let server = TestServer::start_as(Setup {
         log: LogConfig::default(),
@@ -252,7 +252,7 @@ async fn the_largest_message_fits_and_one_more_byte_does_not() {
     assert_eq!(message, text);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_trace_header_of_a_request_is_its_messages() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -268,7 +268,7 @@ async fn the_trace_header_of_a_request_is_its_messages() {
     assert_eq!(received[0]["Attributes"]["AWSTraceHeader"], "Root=1");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_overloaded_node_throttles_sends_and_still_hands_out() {
     let setup = Setup {
         memory_bytes: 64 << 10,
@@ -307,7 +307,7 @@ async fn an_overloaded_node_throttles_sends_and_still_hands_out() {
     assert_eq!(client.receive(&url).await.len(), 10);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_body_has_its_digest_whether_that_is_stored_or_not() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;

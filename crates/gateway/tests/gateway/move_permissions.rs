@@ -57,7 +57,7 @@ fn assert_denied(answer: &Answer, action: &str, queue: &str) {
     assert!(answer.body.contains(&told), "{answer:?}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_permissions_to_receive_and_to_send_allow_a_move() {
     let answer = start(&policy(&AT_DEAD, &["one", "two"]), None).await;
     assert_eq!(answer.status, 200, "{answer:?}");
@@ -65,7 +65,7 @@ async fn the_permissions_to_receive_and_to_send_allow_a_move() {
     assert_eq!(answer.status, 200, "{answer:?}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn sending_to_every_source_queue_has_to_be_allowed() {
     let answer = start(&policy(&AT_DEAD, &["one"]), None).await;
     assert_denied(&answer, "sendmessage", "two");
@@ -73,7 +73,7 @@ async fn sending_to_every_source_queue_has_to_be_allowed() {
     assert_denied(&answer, "sendmessage", "other");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn every_action_on_the_dead_letter_queue_has_to_be_allowed() {
     for missing in AT_DEAD.into_iter().skip(1) {
         let allowed: Vec<&str> = AT_DEAD.into_iter().filter(|it| *it != missing).collect();
@@ -84,7 +84,7 @@ async fn every_action_on_the_dead_letter_queue_has_to_be_allowed() {
 }
 
 /// An owner may do everything, unless a queue's policy says otherwise.
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_source_whose_policy_denies_its_owner_stops_a_move() {
     let server = server_with_user(&json!({ "Statement": [] })).await;
     let mut client: Client = server.client().await;

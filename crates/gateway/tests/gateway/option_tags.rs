@@ -53,7 +53,7 @@ async fn both(client: &mut Client, url: &str, name: &str) -> Value {
     json!([tags["Tags"][name], attributes[name]])
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_option_follows_its_tag_which_reads_back_as_written() {
     assert_eq!(QueueAttributeName::options().count(), OPTIONS.len());
     let (_server, mut client, existing) = start(json!({})).await;
@@ -70,7 +70,7 @@ async fn every_option_follows_its_tag_which_reads_back_as_written() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_attribute_cannot_contradict_a_tag() {
     let (_server, mut client, url) = start(json!({ CAP: "1" })).await;
     client.act("TagQueue", tag(&url, CAP, "5")).await;
@@ -90,7 +90,7 @@ async fn an_attribute_cannot_contradict_a_tag() {
     assert_eq!(both(&mut client, &url, CAP).await, json!(["5", "5"]));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_miscased_name_or_one_tag_too_many_sets_nothing() {
     let (_server, mut client, url) = start(json!({})).await;
     let (_, _, message) = client
@@ -108,7 +108,7 @@ async fn a_miscased_name_or_one_tag_too_many_sets_nothing() {
     assert_eq!(both(&mut client, &url, CAP).await, json!([null, null]));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_tag_of_an_earlier_release_has_no_effect_until_it_is_written_again() {
     let (server, mut client, url) = start(json!({})).await;
     let record = server.node.catalogue().find(TenantId::DEFAULT, "q");
@@ -134,7 +134,7 @@ async fn a_tag_of_an_earlier_release_has_no_effect_until_it_is_written_again() {
     assert_eq!(both(&mut client, &url, CAP).await, json!(["5", "5"]));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn concurrent_changes_lose_no_tag_and_leave_each_equal_to_its_option() {
     let (server, mut client, url) = start(json!({})).await;
     let (mut second, mut third) = (server.client().await, server.client().await);
@@ -147,7 +147,7 @@ async fn concurrent_changes_lose_no_tag_and_leave_each_equal_to_its_option() {
     assert_eq!(both(&mut client, &url, GROUP_CAP).await, json!(["2", "2"]));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn changing_an_option_by_its_tag_needs_the_permission_to_set_attributes() {
     let actions = ["sqs:CreateQueue", "sqs:TagQueue", "sqs:UntagQueue"];
     let policy =

@@ -21,7 +21,7 @@ async fn labels(client: &mut Client, url: &str) -> BTreeSet<String> {
 }
 
 /// Each request reads the policy before it writes it; a policy has at most twenty statements.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn permissions_added_and_removed_at_once_are_all_in_the_policy() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;

@@ -41,7 +41,7 @@ async fn server_behind_proxy() -> TestServer {
     .await
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn host_scheme_and_address_come_from_a_trusted_proxy() {
     let server = server_behind_proxy().await;
     let mut proxy = Client::over(server.connect_from(PROXY)).await;
@@ -72,7 +72,7 @@ async fn host_scheme_and_address_come_from_a_trusted_proxy() {
     assert_eq!(sent.status, 200, "{sent:?}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn headers_from_an_untrusted_address_are_ignored() {
     let server = server_behind_proxy().await;
     let mut stranger = Client::over(server.connect_from([10, 0, 1, 1])).await;
@@ -87,7 +87,7 @@ async fn headers_from_an_untrusted_address_are_ignored() {
     assert!(created.body.contains("\"http://"), "{created:?}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_signature_for_a_third_host_is_refused() {
     let server = server_behind_proxy().await;
     let mut proxy = Client::over(server.connect_from(PROXY)).await;
@@ -98,7 +98,7 @@ async fn a_signature_for_a_third_host_is_refused() {
     assert_eq!(code(&refused), (403, "SignatureDoesNotMatch"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn pages_of_configured_origins_may_send_requests() {
     let page = "https://console.example";
     let server = TestServer::start_with(GatewayConfig {

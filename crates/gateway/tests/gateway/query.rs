@@ -124,20 +124,20 @@ fn element<'a>(xml: &'a str, name: &str) -> &'a str {
     after.split_once(&format!("</{name}>")).unwrap().0
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn queues_are_made_described_and_deleted() {
     let server = TestServer::start().await;
     check(&mut server.client().await, &QUEUES).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn refusals_are_documents_too() {
     let server = TestServer::start().await;
     let (mut client, _) = server.client_with_queue().await;
     check(&mut client, &REFUSALS).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_message_passes_from_one_dialect_to_the_other_unchanged() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -167,7 +167,7 @@ async fn a_message_passes_from_one_dialect_to_the_other_unchanged() {
     ), "{received}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn received_messages_are_retimed_and_deleted() {
     let server = TestServer::start().await;
     let (mut client, _) = server.client_with_queue().await;
@@ -194,7 +194,7 @@ async fn received_messages_are_retimed_and_deleted() {
     assert_eq!(element(&act(&mut client, counts).await, "Value"), "0");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn batches_answer_entry_by_entry() {
     let server = TestServer::start().await;
     let (mut client, _) = server.client_with_queue().await;
@@ -241,7 +241,7 @@ async fn batches_answer_entry_by_entry() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_client_that_accepts_json_gets_the_tree() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -289,7 +289,7 @@ async fn a_client_that_accepts_json_gets_the_tree() {
     assert_eq!(tree(QUEUE.to_owned()).await, (404, None));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_message_of_the_largest_size_may_triple_in_a_form() {
     let server = TestServer::start_as(Setup {
         log: LogConfig::default(),

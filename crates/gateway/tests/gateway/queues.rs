@@ -7,7 +7,7 @@ use std::time::Duration;
 
 const NO_QUEUE: &str = "AWS.SimpleQueueService.NonExistentQueue";
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_queue_has_a_url_of_the_host_that_was_asked() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -18,7 +18,7 @@ async fn a_queue_has_a_url_of_the_host_that_was_asked() {
     assert_eq!(found["QueueUrl"], url.as_str());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_url_may_be_given_by_configuration() {
     let config = hikyaku_gateway::GatewayConfig {
         public_url: Some("https://sqs.example".to_owned()),
@@ -29,7 +29,7 @@ async fn the_url_may_be_given_by_configuration() {
     assert_eq!(url, "https://sqs.example/000000000000/orders");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn creating_again_compares_what_is_given_with_what_holds() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -55,7 +55,7 @@ async fn creating_again_compares_what_is_given_with_what_holds() {
     client.act("CreateQueue", other).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn policies_are_compared_as_json() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -71,7 +71,7 @@ async fn policies_are_compared_as_json() {
     assert_eq!(code, "QueueAlreadyExists");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_queue_describes_itself() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -97,7 +97,7 @@ async fn a_queue_describes_itself() {
     assert_eq!(none, json!({}));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_fifo_queue_is_asked_for_by_name_and_attribute() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -114,7 +114,7 @@ async fn a_fifo_queue_is_asked_for_by_name_and_attribute() {
     assert_eq!(code, "InvalidParameterValue");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn queues_are_listed_by_name_in_pages() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -132,7 +132,7 @@ async fn queues_are_listed_by_name_in_pages() {
     assert_eq!(output, json!({ "QueueUrls": [url("a-3")] }));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn tags_are_put_over_each_other_and_taken_off() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -162,7 +162,7 @@ async fn tags_are_put_over_each_other_and_taken_off() {
     assert_eq!(message, "Too many tags added for queue orders.");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_purge_empties_and_is_not_repeated_within_a_minute() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -188,7 +188,7 @@ async fn a_purge_empties_and_is_not_repeated_within_a_minute() {
     client.act("PurgeQueue", queue).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_deleted_queue_is_gone_and_its_name_is_blocked_for_a_minute() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -210,7 +210,7 @@ async fn a_deleted_queue_is_gone_and_its_name_is_blocked_for_a_minute() {
     assert_eq!(code, "AWS.SimpleQueueService.QueueDeletedRecently");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_cluster_without_a_cooldown_purges_and_creates_again_at_once() {
     let server = TestServer::start_as(Setup {
         cooldown_ms: Some(0),
@@ -228,7 +228,7 @@ async fn a_cluster_without_a_cooldown_purges_and_creates_again_at_once() {
     assert!(client.receive(&url).await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn another_accounts_queue_does_not_exist() {
     let server = TestServer::start().await;
     let (mut client, _) = server.client_with_queue().await;
@@ -248,7 +248,7 @@ async fn another_accounts_queue_does_not_exist() {
     assert_eq!(client.refused("GetQueueUrl", owner).await.1, NO_QUEUE);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_dead_letter_queue_must_exist_fit_and_allow_it() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -276,7 +276,7 @@ async fn a_dead_letter_queue_must_exist_fit_and_allow_it() {
     assert_eq!(output["Attributes"]["RedrivePolicy"], policy("dead"));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_queue_that_admits_no_source_any_more_gets_no_more_dead_letters() {
     let server = TestServer::start().await;
     let mut client = server.client().await;

@@ -46,7 +46,7 @@ async fn asked(server: &TestServer, signer: Signer, requests: u32) -> (u32, u32)
 }
 
 /// The paused clock moves only while all tasks wait, so the requests themselves take no time.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_tenant_at_ten_times_its_rate_is_throttled_alone() {
     let server = server_with(GatewayLimits {
         tenant_requests_per_second: NonZeroU32::new(20),
@@ -65,7 +65,7 @@ async fn a_tenant_at_ten_times_its_rate_is_throttled_alone() {
     assert_eq!(answered + throttled, 2_000);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_queue_beyond_the_limit_is_refused() {
     let server = server_with(GatewayLimits {
         tenant_queues: NonZeroU32::new(2),
@@ -108,7 +108,7 @@ async fn until_sent(client: &mut Client, members: Value) {
     panic!("no room came back");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_tenant_over_its_stored_bytes_is_refused_and_receives_and_deletes_go_on() {
     let server = server_with(GatewayLimits {
         tenant_stored_bytes: NonZeroU64::new(100),

@@ -58,7 +58,7 @@ fn deny_sends(arn: &Value) -> Value {
     json!({ "Policy": json!({ "Statement": [deny] }).to_string() })
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn dead_letters_and_move_tasks_use_the_signed_region() {
     let server = TestServer::start().await;
     let london = Regional(&server, LONDON);
@@ -92,7 +92,7 @@ async fn dead_letters_and_move_tasks_use_the_signed_region() {
     assert_eq!(tasks["Results"][0]["DestinationArn"], arn(MUMBAI, "jobs"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn clients_of_two_regions_share_queues() {
     let server = TestServer::start().await;
     let (london, mumbai) = (Regional(&server, LONDON), Regional(&server, MUMBAI));
@@ -115,7 +115,7 @@ async fn clients_of_two_regions_share_queues() {
     by_admin.await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_third_region_is_rejected_with_the_policy_as_it_was_sent() {
     let server = TestServer::start().await;
     let london = Regional(&server, LONDON);
@@ -133,7 +133,7 @@ async fn a_third_region_is_rejected_with_the_policy_as_it_was_sent() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_deny_holds_for_clients_of_every_region() {
     let server = TestServer::start().await;
     for written in [LONDON, CONFIGURED] {
@@ -150,7 +150,7 @@ async fn a_deny_holds_for_clients_of_every_region() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn with_access_keys_the_signed_region_is_accepted_but_does_not_affect_policies() {
     let server = server_with_keys().await;
     let mut client = server.client().await;

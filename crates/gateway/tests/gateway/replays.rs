@@ -124,7 +124,7 @@ fn progress(replay: &Value) -> Value {
     json!([replay["Status"], replay["Copied"], replay["Remaining"]])
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_copy_has_a_new_id_and_time_and_does_not_enter_the_history() {
     let queues = Queues::start("jobs", json!({})).await;
     assert!(queues.describe("jobs").await["Replay"].is_null());
@@ -156,7 +156,7 @@ async fn a_copy_has_a_new_id_and_time_and_does_not_enter_the_history() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn only_the_period_is_copied_from_every_partition_and_nothing_is_deleted() {
     let queues = Queues::start("jobs", json!({ "Hikyaku.Spread": "2" })).await;
     let mut times = Vec::new();
@@ -178,7 +178,7 @@ async fn only_the_period_is_copied_from_every_partition_and_nothing_is_deleted()
     assert_eq!(queues.0.drain(ALICE, "jobs").await.concat(), "abcdef");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn copies_keep_the_order_of_their_group_and_are_not_deduplicated() {
     let wide = json!({ "DeduplicationScope": "messageGroup" });
     let queues = Queues::start("jobs.fifo", wide.clone()).await;
@@ -207,7 +207,7 @@ async fn copies_keep_the_order_of_their_group_and_are_not_deduplicated() {
     assert_eq!(queues.drain("copies").await.len(), 40);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_rate_holds_over_all_partitions_and_later_sends_are_not_copied() {
     let queues = Queues::start("jobs", json!({ "Hikyaku.Spread": "2" })).await;
     queues.send_numbers(100).await;
@@ -224,7 +224,7 @@ async fn a_rate_holds_over_all_partitions_and_later_sends_are_not_copied() {
     assert!(copies.len() == 100 && copies.is_sorted_by(|one, next| one < next));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_queue_has_one_replay_at_a_time_until_it_is_cancelled() {
     let queues = Queues::start("jobs", json!({})).await;
     let jobs = || json!({ "QueueUrl": "jobs" });
@@ -250,7 +250,7 @@ async fn a_queue_has_one_replay_at_a_time_until_it_is_cancelled() {
     assert_eq!(queues.replay(json!({})).await.len(), 20);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn of_two_replays_that_start_at_once_one_is_rejected() {
     let queues = Queues::start("jobs", json!({})).await;
     queues.send_numbers(3).await;
@@ -273,7 +273,7 @@ async fn of_two_replays_that_start_at_once_one_is_rejected() {
     assert_eq!(replay["Destination"], winner);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_bad_request_names_its_cause_and_starts_nothing() {
     let queues = Queues::start("jobs", json!({})).await;
     queues.create("other.fifo", json!({})).await;
@@ -303,7 +303,7 @@ async fn a_bad_request_names_its_cause_and_starts_nothing() {
     assert_eq!(queues.describe("copies").await, json!({}));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_queues_of_another_tenant_do_not_exist() {
     let open = json!({ "Statement": { "Effect": "Allow", "Principal": "*", "Action": "sqs:*" } });
     let attributes = json!({ "Policy": open.to_string() });
@@ -321,7 +321,7 @@ async fn the_queues_of_another_tenant_do_not_exist() {
     assert!(error.ends_with("The queue does not exist."), "{error}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replay_fails_without_its_destination_or_its_history() {
     let queues = Queues::start("jobs", json!({})).await;
     queues.send_numbers(20).await;
@@ -337,7 +337,7 @@ async fn a_replay_fails_without_its_destination_or_its_history() {
     assert_eq!(queues.ended("jobs").await["Status"], "Failed");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_history_counts_as_stored_bytes_until_it_is_emptied() {
     let queues = Queues::start("jobs", json!({})).await;
     let body = "x".repeat(1_000);
@@ -368,7 +368,7 @@ async fn the_history_counts_as_stored_bytes_until_it_is_emptied() {
     assert_eq!(queues.replay(json!({})).await, ["with one"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replay_waits_for_room_and_the_history_is_trimmed_afterwards() {
     let queues = Queues::start("jobs", json!({ "Hikyaku.HistorySeconds": "20" })).await;
     queues.send_numbers(10).await;
@@ -393,7 +393,7 @@ async fn a_replay_waits_for_room_and_the_history_is_trimmed_afterwards() {
     assert!(start_ms.unwrap().abs_diff(now_ms - 20_000) < 1_000);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replay_at_the_limit_of_stored_bytes_goes_on_as_its_copies_are_consumed() {
     let queues = Queues::start("jobs", json!({})).await;
     for _ in 0..6 {
@@ -416,7 +416,7 @@ async fn a_replay_at_the_limit_of_stored_bytes_goes_on_as_its_copies_are_consume
     assert_eq!(copies, 6);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn removed_and_scheduled_messages_are_not_copied() {
     let attributes = json!({ "Hikyaku.MaximumDelaySeconds": "86400" });
     let queues = Queues::start("jobs", attributes).await;
@@ -435,7 +435,7 @@ async fn removed_and_scheduled_messages_are_not_copied() {
     assert_eq!(queues.0.drain(ALICE, "copies").await, ["kept"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_copy_keeps_the_rest_of_a_delay_but_no_visibility_timeout() {
     let queues = Queues::start("jobs", json!({ "VisibilityTimeout": "600" })).await;
     queues.send("in flight").await;
@@ -454,7 +454,7 @@ async fn a_copy_keeps_the_rest_of_a_delay_but_no_visibility_timeout() {
     assert_eq!(queues.0.drain(ALICE, "copies").await, ["delayed"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn deliveries_of_topics_enter_the_history_and_dead_letters_do_not() {
     let queues = Queues::start("jobs", json!({})).await;
     let (topic, jobs) = (queues.0.topic(ALICE, "t").await, arn_of(ALICE, "jobs"));
@@ -473,7 +473,7 @@ async fn deliveries_of_topics_enter_the_history_and_dead_letters_do_not() {
     assert_eq!(queues.replay(json!({})).await, ["published"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_history_that_fills_the_limit_is_replayed_and_a_delay_shows_its_reason() {
     let queues = Queues::start("jobs", json!({})).await;
     for _ in 0..6 {
@@ -502,7 +502,7 @@ async fn a_history_that_fills_the_limit_is_replayed_and_a_delay_shows_its_reason
     assert!(replay["DelayReason"].is_null());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_suspension_holds_replays_and_move_tasks() {
     let fixture = Fixture::start().await;
     let bob = async |action: &str, members| fixture.operate(BOB, action, members).await;

@@ -150,7 +150,7 @@ fn are_answers(mut bytes: &[u8]) -> bool {
     true
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn any_bytes_are_answered_or_the_connection_is_closed() {
     let hook = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
@@ -161,6 +161,7 @@ async fn any_bytes_are_answered_or_the_connection_is_closed() {
         header_timeout: Duration::from_millis(50),
         body_stall_timeout: Duration::from_millis(50),
         read_timeout: Duration::from_millis(100),
+        idle_timeout: Duration::from_millis(100),
         ..GatewayLimits::default()
     };
     let server = TestServer::start_with(GatewayConfig {

@@ -84,7 +84,7 @@ async fn with_full_queue() -> (Fixture, String) {
     (fixture, full)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_region_of_a_target_affects_no_policy() {
     let fixture = Fixture::start().await;
     let closed = arn_of(BOB, "closed");
@@ -110,7 +110,7 @@ async fn the_region_of_a_target_affects_no_policy() {
     assert_eq!(fixture.drain(ALICE, "subscriber").await, ["1"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_full_backlog_throttles_only_the_entries_that_match() {
     let (fixture, full) = with_full_queue().await;
     let free = queue(&fixture, ALICE, "free").await;
@@ -161,7 +161,7 @@ async fn a_full_backlog_throttles_only_the_entries_that_match() {
     assert_eq!(fixture.drain(BOB, "full").await, vec!["1"; accepted]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_dead_letter_queue_takes_the_overflow_and_the_backlog_of_a_deleted_queue() {
     let (fixture, full) = with_full_queue().await;
     let dead = queue(&fixture, ALICE, "dead").await;
@@ -186,7 +186,7 @@ async fn the_dead_letter_queue_takes_the_overflow_and_the_backlog_of_a_deleted_q
     assert_eq!(codes_of_letters().await, ["NO_RESOURCE"; 2]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_backlog_counts_for_the_bus_until_its_target_is_removed() {
     let (fixture, full) = with_full_queue().await;
     let inner = fixture
@@ -217,7 +217,7 @@ async fn a_backlog_counts_for_the_bus_until_its_target_is_removed() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn each_copy_is_metered_and_counts_towards_the_storage_limit() {
     let fixture = Fixture::start().await;
     let arn = queue(&fixture, ALICE, "q").await;
@@ -241,7 +241,7 @@ async fn each_copy_is_metered_and_counts_towards_the_storage_limit() {
     assert_eq!(put(&fixture, &["r"]).await, [""]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn statistics_tell_what_became_of_each_event() {
     let fixture = Fixture::start().await;
     let arn = queue(&fixture, ALICE, "q").await;
@@ -310,7 +310,7 @@ async fn statistics_tell_what_became_of_each_event() {
     assert_eq!(topic["Subscriptions"][0]["Delivered"], 2);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn entries_that_exceed_one_command_together_all_arrive() {
     let fixture = Fixture::start().await;
     let arn = queue(&fixture, ALICE, "q").await;
@@ -340,7 +340,7 @@ async fn entries_that_exceed_one_command_together_all_arrive() {
     assert_eq!(copies, [10; 15]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_target_needs_a_policy_if_the_server_requires_one() {
     let mut config = GatewayConfig::default();
     config.topics.require_queue_policy = true;
@@ -366,7 +366,7 @@ async fn a_target_needs_a_policy_if_the_server_requires_one() {
     assert_eq!(counts, [(1, 0), (0, 1), (0, 1)]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_key_may_name_only_the_targets_that_it_may_send_to() {
     let fixture = Fixture::start().await;
     let statement = json!({
@@ -401,7 +401,7 @@ async fn a_key_may_name_only_the_targets_that_it_may_send_to() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_event_for_a_missing_bus_is_counted() {
     let fixture = Fixture::start().await;
     let entries = ["missing", "default"].map(

@@ -11,8 +11,8 @@ use hikyaku_metadata::Limit;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::clock::PausedClock;
 use crate::contract::outcome::Outcome;
-use crate::contract::runner::PausedClock;
 use crate::contract::scheduler::{steps, wire};
 use crate::harness::{Setup, TestServer};
 use crate::signers::{ALICE, BOB, Signer, now, send};
@@ -46,7 +46,7 @@ async fn assert_outcomes(fixture: &Fixture, caller: Signer, rows: &[(&str, &Valu
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_signature_for_another_service_is_rejected() {
     let fixture = Fixture::start().await;
     let mut request = wire::request("GET", "/schedules", String::new());
@@ -55,7 +55,7 @@ async fn a_signature_for_another_service_is_rejected() {
     assert_eq!(answer.headers["x-amzn-errortype"], "SignatureDoesNotMatch");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_restricted_key_needs_each_action_and_its_targets() {
     let fixture = Fixture::start().await;
     let statement = json!({
@@ -86,7 +86,7 @@ async fn a_restricted_key_needs_each_action_and_its_targets() {
     assert_outcomes(&fixture, RESTRICTED, &rows).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_schedule_sends_only_events_that_its_writer_may_put() {
     let fixture = Fixture::start().await;
     let statements = json!([
@@ -104,7 +104,7 @@ async fn a_schedule_sends_only_events_that_its_writer_may_put() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn simultaneous_equal_creations_by_operators_succeed_in_a_new_group() {
     let fixture = Fixture::start().await;
     let attributes = json!({ "ScheduleExpression": "at(2199-01-01T00:00:00)", "Target": "q" });
@@ -115,7 +115,7 @@ async fn simultaneous_equal_creations_by_operators_succeed_in_a_new_group() {
     assert!(results.iter().all(Result::is_ok), "{results:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn limits_reject_only_what_adds_to_them() {
     let fixture = Fixture::start().await;
     for limit in [Limit::Schedules, Limit::ScheduleGroups] {
@@ -156,7 +156,7 @@ async fn limits_reject_only_what_adds_to_them() {
     assert_outcomes(&fixture, BOB, &rows).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn one_concurrent_create_or_delete_succeeds_and_every_update() {
     let fixture = Fixture::start().await;
     for (method, successes) in [("POST", 1), ("PUT", 4), ("DELETE", 1)] {
@@ -170,7 +170,7 @@ async fn one_concurrent_create_or_delete_succeeds_and_every_update() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn groups_and_recurring_schedules_are_audited_without_their_input() {
     let fixture = Fixture::start().await;
     let once = json!({});
@@ -237,7 +237,7 @@ impl Clock for FastClock {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_gateway_whose_clock_is_ahead_skips_no_tick() {
     let clock = Arc::new(FastClock(PausedClock::start(), AtomicU64::new(0)));
     let setup = Setup {

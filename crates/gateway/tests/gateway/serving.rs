@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::harness::{Setup, TestServer};
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn health_readiness_and_metrics_are_served() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -38,7 +38,7 @@ async fn health_readiness_and_metrics_are_served() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_probe_may_ask_for_the_head_alone() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -48,7 +48,7 @@ async fn a_probe_may_ask_for_the_head_alone() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn other_parts_of_the_server_can_add_metrics() {
     let setup = Setup {
         metrics: Some(Arc::new(|page| page.push_str("hikyaku_disk_bytes 1\n"))),
@@ -59,7 +59,7 @@ async fn other_parts_of_the_server_can_add_metrics() {
     assert!(page.ends_with("hikyaku_disk_bytes 1\n"), "{page}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_answer_has_a_request_id_of_its_own() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -79,7 +79,7 @@ async fn every_answer_has_a_request_id_of_its_own() {
     assert_eq!(ids.len(), 4);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_is_not_served_is_unknown() {
     let server = TestServer::start().await;
     let mut client = server.client().await;
@@ -90,7 +90,7 @@ async fn what_is_not_served_is_unknown() {
     assert_eq!((status, code.as_str()), (400, "UnknownOperationException"));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stop_answers_open_polls_and_closes_connections() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -106,7 +106,7 @@ async fn a_stop_answers_open_polls_and_closes_connections() {
     server.serving.await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stop_accepts_no_more_connections() {
     let server = TestServer::start().await;
     assert!(server.accepts());
@@ -115,7 +115,7 @@ async fn a_stop_accepts_no_more_connections() {
     assert!(!server.accepts());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_draining_gateway_still_answers_and_closes_connections() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
@@ -141,7 +141,7 @@ async fn a_draining_gateway_still_answers_and_closes_connections() {
     assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_poll_of_a_closed_connection_takes_no_message() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;

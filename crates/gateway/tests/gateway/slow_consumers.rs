@@ -60,7 +60,7 @@ async fn held_bytes(client: &mut Client) -> usize {
     values.next().unwrap().parse().unwrap()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn slow_consumers_share_one_limit_and_messages_beyond_it_are_not_received() {
     let server = server().await;
     let (mut client, url) = server.client_with_queue().await;

@@ -129,7 +129,7 @@ fn outcome(answer: &Answer, name: &str, handle: &str) -> (u16, Option<String>, S
     (answer.status, code, body)
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_queue_of_another_tenant_is_answered_like_one_that_does_not_exist() {
     let server = server_with_keys().await;
     assert_isolated(&server, ALICE, BOB).await;
@@ -185,7 +185,7 @@ pub async fn assert_isolated(server: &TestServer, owner: Signer, asker: Signer) 
     assert_eq!(attributes["Policy"], Value::Null);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn another_account_can_use_what_the_policy_allows_and_no_more() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -245,7 +245,7 @@ async fn another_account_can_use_what_the_policy_allows_and_no_more() {
 }
 
 /// Not even by a policy that allows everyone everything.
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn some_actions_cannot_be_allowed_to_other_accounts() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -273,7 +273,7 @@ async fn some_actions_cannot_be_allowed_to_other_accounts() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_deny_applies_to_the_owner_who_can_still_remove_it() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -298,7 +298,7 @@ async fn a_deny_applies_to_the_owner_who_can_still_remove_it() {
     act(&mut client, ALICE, "SendMessage", body).await;
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn conditions_can_depend_on_the_connection() {
     let server = server_with_keys().await;
     let mut client = Client::over(server.connect_from([10, 1, 2, 3])).await;
@@ -334,7 +334,7 @@ pub async fn server_with_user(policy: &Value) -> TestServer {
     .await
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_user_does_what_its_policy_allows() {
     let policy = json!({ "Statement": [
         {
@@ -406,7 +406,7 @@ async fn a_user_does_what_its_policy_allows() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_user_can_get_its_identity() {
     let server = server_with_user(&json!({ "Statement": [] })).await;
     let mut client = server.client().await;

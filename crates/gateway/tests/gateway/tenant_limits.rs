@@ -66,7 +66,7 @@ async fn until_throttled(client: &mut Client, action: &str, members: &Value) -> 
     panic!("{action} is never throttled");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_tenant_over_its_send_rate_drains_its_queue() {
     let server = server().await;
     let limits = [(Limit::RequestsPerSecond, 1), (Limit::RequestBurst, 3)];
@@ -113,7 +113,7 @@ async fn a_tenant_over_its_send_rate_drains_its_queue() {
     act(&mut client, ALICE, "SendMessage", message(&url, 1)).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn empty_receives_and_invalid_requests_are_limited_too() {
     let server = server().await;
     let mut client = server.client().await;
@@ -137,7 +137,7 @@ async fn empty_receives_and_invalid_requests_are_limited_too() {
     act(&mut client, BOB, "ListQueues", json!({})).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_message_larger_than_the_burst_is_sent_and_then_repaid() {
     let server = server().await;
     set_limits(&server, &[(Limit::BytesPerSecond, 100)]).await;
@@ -151,7 +151,7 @@ async fn a_message_larger_than_the_burst_is_sent_and_then_repaid() {
     act(&mut client, ALICE, "SendMessage", large).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_owner_is_charged_for_the_sends_that_its_policy_allows_and_no_others() {
     let server = server().await;
     let mut client = server.client().await;
@@ -181,7 +181,7 @@ async fn the_owner_is_charged_for_the_sends_that_its_policy_allows_and_no_others
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_connection_beyond_the_limit_gets_an_error_and_is_closed() {
     let server = server().await;
     set_limits(&server, &[(Limit::Connections, 1)]).await;
@@ -202,7 +202,7 @@ async fn a_connection_beyond_the_limit_gets_an_error_and_is_closed() {
     act(&mut server.client().await, ALICE, "ListQueues", json!({})).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_lower_storage_limit_applies_and_ids_count_towards_a_tenants_own() {
     let server = server_with(GatewayLimits {
         tenant_stored_bytes: NonZeroU64::new(200),
@@ -233,7 +233,7 @@ async fn the_lower_storage_limit_applies_and_ids_count_towards_a_tenants_own() {
     assert_rejected(&answer, "OverLimit", "limits.tenant_stored_bytes = 200");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_trace_header_counts_towards_the_storage_limit() {
     let server = server_with(GatewayLimits::default()).await;
     let mut client = server.client().await;
@@ -251,7 +251,7 @@ async fn a_long_trace_header_counts_towards_the_storage_limit() {
     assert_rejected(&answer, "OverLimit", "stored_bytes = 150");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn parallel_creators_get_exactly_the_lower_queue_limit() {
     for (own, configured, limit) in [
         (100, 150, "queues = 100"),

@@ -98,7 +98,7 @@ async fn assert_refused(client: &mut Client, signer: Signer) {
     assert_eq!(code(&answer), INVALID);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_key_is_accepted_while_it_and_its_tenant_are_active() {
     let server = server(Some(sealing(1))).await;
     let (mut client, node) = (server.client().await, &server.node);
@@ -125,7 +125,7 @@ async fn a_key_is_accepted_while_it_and_its_tenant_are_active() {
     assert_refused(&mut client, CAROL).await;
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn suspending_a_tenant_refuses_its_configured_keys_too() {
     let server = server(None).await;
     let (mut client, node) = (server.client().await, &server.node);
@@ -140,7 +140,7 @@ async fn suspending_a_tenant_refuses_its_configured_keys_too() {
 }
 
 /// Another node may have the sealing key, so SDKs have to retry.
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_secret_that_cannot_be_opened_here_is_a_retryable_error() {
     for opens in [None, Some(sealing(2))] {
         let server = server(opens).await;
@@ -154,7 +154,7 @@ async fn a_secret_that_cannot_be_opened_here_is_a_retryable_error() {
 }
 
 /// The owner and the caller may be in the configuration or in the metadata.
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn tenants_of_the_metadata_are_isolated_as_well() {
     for (owner, asker) in [(ALICE, CAROL), (CAROL, BOB), (CAROL, DAVE)] {
         let server = server(Some(sealing(1))).await;
@@ -166,7 +166,7 @@ async fn tenants_of_the_metadata_are_isolated_as_well() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_deleted_tenant_has_no_queues() {
     let server = server(Some(sealing(1))).await;
     let (mut client, node) = (server.client().await, &server.node);

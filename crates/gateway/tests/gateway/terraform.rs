@@ -33,7 +33,7 @@ async fn attributes(client: &mut Client, url: &str) -> Value {
     output["Attributes"].take()
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn terraform_makes_changes_and_destroys_a_queue() {
     let server = server_with_keys().await;
     let mut client = server.client().await;

@@ -45,7 +45,7 @@ async fn client_of(server: &TestServer, trusted: CertificateDer<'static>) -> Cli
     Client::over(stream.await.unwrap()).await
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn queues_are_at_https() {
     let (server, certificate) = encrypted(GatewayConfig::default()).await;
     let mut client = client_of(&server, certificate).await;
@@ -58,7 +58,7 @@ async fn queues_are_at_https() {
     assert_eq!(received[0]["Body"], body);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_configured_public_url_keeps_its_scheme() {
     let config = GatewayConfig {
         public_url: Some("http://inside".to_owned()),
@@ -70,7 +70,7 @@ async fn a_configured_public_url_keeps_its_scheme() {
     assert_eq!(url, "http://inside/000000000000/orders");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn plaintext_is_closed_unanswered_and_counted() {
     let (server, certificate) = encrypted(GatewayConfig::default()).await;
     let mut plain = server.connect();
@@ -86,7 +86,7 @@ async fn plaintext_is_closed_unanswered_and_counted() {
     assert!(page.body.lines().any(|found| found == line), "{page:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_handshake_times_out() {
     let limits = GatewayLimits {
         handshake_timeout: Duration::from_secs(4),
@@ -106,7 +106,7 @@ async fn a_handshake_times_out() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stop_does_not_wait_for_handshakes() {
     let (server, _) = encrypted(GatewayConfig::default()).await;
     let mut slow = server.connect();

@@ -39,7 +39,7 @@ pub async fn server_for_everyone() -> TestServer {
     .await
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn everyone_may_do_what_the_policy_allows_everyone() {
     let server = server_for_everyone().await;
     let mut client = server.client().await;
@@ -64,7 +64,7 @@ async fn everyone_may_do_what_the_policy_allows_everyone() {
     assert_eq!(code(&answer), UNSIGNED);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn nothing_else_is_open() {
     let server = server_for_everyone().await;
     let mut client = server.client().await;
@@ -89,7 +89,7 @@ async fn nothing_else_is_open() {
     assert_eq!(answer.status, 403, "{answer:?}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn without_the_setting_a_signature_is_needed() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
@@ -101,7 +101,7 @@ async fn without_the_setting_a_signature_is_needed() {
     assert_eq!(code(&answer), UNSIGNED);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_policy_with_an_unknown_user_is_refused() {
     let all = json!({ "Statement": { "Effect": "Allow", "Action": "sqs:*", "Resource": "*" } });
     let server = server_with_user(&all).await;
@@ -128,7 +128,7 @@ async fn a_policy_with_an_unknown_user_is_refused() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_user_is_the_sender_of_its_messages() {
     let all = json!({ "Statement": { "Effect": "Allow", "Action": "sqs:*", "Resource": "*" } });
     let server = server_with_user(&all).await;

@@ -122,7 +122,7 @@ async fn server(configure: fn(Access) -> Access) -> (TestServer, Client) {
     (server, client)
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_error_follows_from_the_token_whether_or_not_the_role_exists() {
     const INVALID: (u16, &str) = (400, "InvalidIdentityToken");
     const DENIED: (u16, &str) = (403, "AccessDenied");
@@ -165,7 +165,7 @@ async fn an_error_follows_from_the_token_whether_or_not_the_role_exists() {
     assert!(metrics.contains("hikyaku_web_identity_rejections_total{reason=\"subject\"} 1\n"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn parameters_are_validated_and_nothing_else_is_served_unsigned() {
     const UNSIGNED: &str = "MissingAuthenticationToken";
     const INVALID: &str = "ValidationError";
@@ -195,7 +195,7 @@ async fn parameters_are_validated_and_nothing_else_is_served_unsigned() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_exchange_may_be_signed_or_in_the_url_in_every_mode() {
     let modes: [fn(Access) -> Access; 3] = [
         |access| access,
@@ -218,7 +218,7 @@ async fn an_exchange_may_be_signed_or_in_the_url_in_every_mode() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn policies_apply_to_a_session_and_its_role() {
     let (server, mut client) = server(|access| access).await;
     let response = send(&mut client, form_request(&form(&token(1, json!({}))))).await;

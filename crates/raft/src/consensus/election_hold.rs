@@ -66,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn the_hold_scales_with_the_flush_up_to_a_limit() {
         for (flush_ms, hold_ms) in [(5, 5), (2_000, 2_000), (60_000, 4_000)] {
             let hold = ElectionHold::default();

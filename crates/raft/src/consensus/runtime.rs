@@ -8,10 +8,12 @@
 use std::time::Duration;
 
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
 
 use crate::config::FLUSH_TIMEOUT;
 
-/// Delegates to [`TokioRuntime`]; only `timeout` differs.
+/// Delegates to [`TokioRuntime`]; only `timeout` and `thread_rng` differ.
 #[derive(Debug)]
 pub struct Runtime(TokioRuntime);
 
@@ -22,7 +24,7 @@ impl AsyncRuntime for Runtime {
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = tokio::time::error::Elapsed;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = tokio::time::Timeout<T>;
-    type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
+    type ThreadLocalRng = SmallRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
@@ -63,7 +65,8 @@ impl AsyncRuntime for Runtime {
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {
-        TokioRuntime::thread_rng()
+        // Only for jitter. Unlike the default generator, this one can be seeded by tests.
+        SmallRng::seed_from_u64(fastrand::u64(..))
     }
 
     fn new(threads: usize) -> Self {

@@ -63,7 +63,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Log> for Builder {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_storage_suite_passes() {
     Suite::test_all(Builder).await.expect("every case passes");
 }

@@ -170,7 +170,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn an_earlier_release_gets_the_state_in_one_message_or_not_at_all() {
         let log = Log::open(Arc::new(SimDisk::new(1)), LogConfig::small(), Work::Task).unwrap();
         let (log, state) = (log.group(GroupId(1)), Bytes::from(vec![7; 5_000]));

@@ -112,14 +112,14 @@ mod tests {
         Clocks::new(Arc::new(At(own)))
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn one_other_clock_proves_nothing() {
         let clocks = clocks(100_000);
         clocks.read(2, 900_000, Duration::ZERO);
         assert_eq!(clocks.skew_ms(), None);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn the_odd_one_out_knows_it() {
         let clocks = clocks(100_000);
         clocks.read(2, 107_000, Duration::from_millis(20));
@@ -127,7 +127,7 @@ mod tests {
         assert_eq!(clocks.skew_ms(), Some(-7_010));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn another_s_odd_clock_is_not_ours() {
         let clocks = clocks(100_000);
         clocks.read(2, 900_000, Duration::ZERO);
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!(clocks.skew_ms(), Some(-3));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn readings_grow_old() {
         let clocks = clocks(100_000);
         clocks.read(2, 107_000, Duration::ZERO);
@@ -145,7 +145,7 @@ mod tests {
         assert_eq!(clocks.skew_ms(), None);
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn slow_and_absurd_readings_do_no_harm() {
         let clocks = clocks(100_000);
         clocks.read(2, 107_000, Duration::from_secs(2));

@@ -147,7 +147,7 @@ mod tests {
         log.save_vote(codec::encode_vote(vote), Box::new(|_| ()));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn only_a_heartbeat_that_asks_for_nothing_new_is_answered_without_the_core() {
         let disk = Arc::new(SimDisk::new(1));
         let log = Log::open(disk, LogConfig::small(), Work::Task).expect("opens");

@@ -93,7 +93,7 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn the_estimate_follows_recurring_delays_and_ignores_accidents() {
         for (round_trips_ms, estimate_ms) in [
             (&[1, 1, 700][..], 700),
@@ -111,7 +111,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_raised_timeout_is_bounded_and_decays() {
         let (latency, minimum) = (Latency::default(), Duration::from_secs(1));
         latency.record(Duration::from_secs(60));

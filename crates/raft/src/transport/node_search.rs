@@ -230,7 +230,7 @@ mod tests {
         OtherProcess::Elsewhere { node: 2, address }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_node_may_start_again_where_it_was() {
         let hosts = Hosts::default();
         let peers = hosts.peers();
@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(peers.is_node(2, &process(22, "old")).await, Ok(()));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_copy_is_refused_wherever_it_says_that_it_is() {
         let hosts = Hosts::default();
         let peers = hosts.peers();
@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(peers.is_node(2, &process(20, "old")).await, Ok(()));
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_node_has_moved_once_nothing_answers_where_it_was() {
         let hosts = Hosts::default();
         let peers = hosts.peers();
@@ -278,7 +278,7 @@ mod tests {
     }
 
     /// Its original may be starting again.
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_short_silence_lets_no_copy_in() {
         let hosts = Hosts::default();
         let peers = hosts.peers();
@@ -292,7 +292,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_node_of_another_cluster_is_not_the_node() {
         let hosts = Hosts::default();
         let peers = hosts.peers();

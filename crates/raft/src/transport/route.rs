@@ -139,7 +139,7 @@ impl RouteState {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_second_process_replaces_the_first_and_its_offers_only_after_it_falls_silent() {
         let route = PeerRoute::default();
         route.state().probed_by(1);

@@ -109,7 +109,7 @@ impl SendWindow {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn grows_on_a_fast_link_with_a_long_round_trip_and_shrinks_when_idle() {
         let round_trip = Duration::from_millis(150);
         let mut window = SendWindow::new(2 * round_trip);

@@ -318,7 +318,7 @@ async fn pipelined(
     matching.collect().await
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn answers_find_their_requests_in_any_order() {
     let mut fake = Fake::new(accepted);
     fake.backwards = true;
@@ -329,7 +329,7 @@ async fn answers_find_their_requests_in_any_order() {
     assert_eq!(pipelined(link, requests).await, expected);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_peer_of_the_first_release_is_spoken_to_by_grpc() {
     let sessions = sessions_with_first_release(&Fake::new(accepted));
     let link = link(&sessions, 1).await;
@@ -338,7 +338,7 @@ async fn a_peer_of_the_first_release_is_spoken_to_by_grpc() {
     assert_eq!(sessions.stats().append.opened, 1);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_slow_replica_holds_up_nobody_else_and_no_stream_is_lost_for_it() {
     let fake = Fake::new(|request| (request.group != 1).then(|| accepted(request)).flatten());
     let sessions = sessions_with(&fake);
@@ -367,7 +367,7 @@ async fn a_slow_replica_holds_up_nobody_else_and_no_stream_is_lost_for_it() {
 }
 
 /// Two sessions of openraft 0.10.0-alpha.37 share what there is to send.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_abandoned_session_takes_nothing_from_the_next() {
     let fake = Fake::new(|_| None);
     let sessions = sessions_with(&fake);
@@ -389,7 +389,7 @@ async fn an_abandoned_session_takes_nothing_from_the_next() {
     assert_eq!(Arc::strong_count(&taken), 1, "the requests are gone");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_peer_without_a_sign_of_life_is_given_up_and_who_waits_is_told() {
     let mut fake = Fake::new(|_| None);
     fake.deaf = true;
@@ -407,7 +407,7 @@ async fn a_peer_without_a_sign_of_life_is_given_up_and_who_waits_is_told() {
     assert!(began.elapsed() < Duration::from_millis(1));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_comes_close_together_travels_together_and_a_vote_waits_for_nobody() {
     let fake = Fake::new(|_| None);
     let sessions = sessions_with(&fake);
@@ -435,7 +435,7 @@ async fn what_comes_close_together_travels_together_and_a_vote_waits_for_nobody(
     assert_eq!(fake.seen(), 52);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_request_that_nobody_waits_for_is_not_sent() {
     let fake = Fake::new(|_| None);
     let sessions = sessions_with(&fake);
@@ -467,7 +467,7 @@ fn commits_seen(fake: &Fake) -> Vec<u64> {
     commits.collect()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn news_of_a_commit_wait_a_moment_for_entries_to_take_them_along() {
     let fake = Fake::new(accepted);
     let sessions = sessions_with(&fake);
@@ -500,7 +500,7 @@ async fn news_of_a_commit_wait_a_moment_for_entries_to_take_them_along() {
     assert_eq!(commits_seen(&fake), [0, 1, 2, 3]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_peer_hears_of_a_command_that_was_given_up() {
     let fake = Fake::new(|_| None);
     let sessions = sessions_with(&fake);
@@ -518,7 +518,7 @@ async fn a_peer_hears_of_a_command_that_was_given_up() {
     assert_eq!(asked.sequence, given_up.sequence);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_peer_hears_of_given_up_commands_although_there_was_no_room_to_say_so() {
     const COMMANDS: usize = 3_000;
     let fake = Fake::new(|_| None);

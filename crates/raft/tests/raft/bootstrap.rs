@@ -15,7 +15,7 @@ fn has_only_voted(member: &Member) -> bool {
     state.vote.is_some() && state.last.is_none()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_group_is_bootstrapped_whenever_its_first_node_is_lost() {
     let voters = BTreeMap::from([(1, 1), (2, 2), (3, 3)]);
     let mut only_voted = 0;

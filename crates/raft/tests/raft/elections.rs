@@ -8,7 +8,7 @@ use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_client::PeerClient;
 use hikyaku_raft::Net;
-use hikyaku_storage::{GroupId, SimDisk};
+use hikyaku_storage::{GroupId, LogConfig, SimDisk};
 use hyper_util::rt::TokioIo;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
@@ -30,8 +30,13 @@ struct Cluster {
 
 impl Cluster {
     async fn start(nodes: u64) -> Self {
+        Self::start_with(nodes, Setup::default().storage).await
+    }
+
+    async fn start_with(nodes: u64, storage: LogConfig) -> Self {
         let setup = Setup {
             nodes,
+            storage,
             groups: GROUPS,
             ..Setup::default()
         };
@@ -92,7 +97,7 @@ impl Cluster {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_is_elected_while_flushes_take_two_seconds() {
     for (nodes, slow) in [
         (3, &[2, 3][..]),
@@ -108,7 +113,7 @@ async fn a_leader_is_elected_while_flushes_take_two_seconds() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_unreachable_leader_is_replaced_in_one_term_within_a_second() {
     for nodes in [3, 5] {
         for phase_ms in [0, 70, 140] {
@@ -123,7 +128,7 @@ async fn an_unreachable_leader_is_replaced_in_one_term_within_a_second() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_that_receives_nothing_is_replaced_although_its_entries_arrive() {
     let cluster = Cluster::start(3).await;
     for follower in [2, 3] {
@@ -140,7 +145,7 @@ async fn a_leader_that_receives_nothing_is_replaced_although_its_entries_arrive(
     assert!(elapsed.as_millis() < 1_200, "{elapsed:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn survivors_with_a_slow_link_elect_a_leader_in_one_term() {
     for delay in [140, 360].map(Duration::from_millis) {
         let cluster = Cluster::start(3).await;
@@ -153,7 +158,7 @@ async fn survivors_with_a_slow_link_elect_a_leader_in_one_term() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn leaders_keep_their_terms_and_commit_while_round_trips_grow_beyond_a_second() {
     let cluster = Cluster::start(3).await;
     let before = cluster.terms();
@@ -172,7 +177,7 @@ async fn leaders_keep_their_terms_and_commit_while_round_trips_grow_beyond_a_sec
     assert_eq!(cluster.terms(), before);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_slow_follower_supports_a_leader_that_it_once_suspected() {
     let cluster = Cluster::start(3).await;
     let (before, wires) = (cluster.terms(), &cluster.setup.wires);
@@ -187,7 +192,7 @@ async fn a_slow_follower_supports_a_leader_that_it_once_suspected() {
     assert_eq!(cluster.terms(), before);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_whose_successor_fails_is_replaced_before_its_lease_expires() {
     let cluster = Cluster::start(3).await;
     cluster.cut(2, [1, 3]);
@@ -198,7 +203,7 @@ async fn a_leader_whose_successor_fails_is_replaced_before_its_lease_expires() {
     assert!(elapsed.as_millis() < 3_000, "{elapsed:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_that_exits_is_replaced_in_one_term_without_an_election_timeout() {
     for (nodes, lagging) in [(3, None), (3, Some(2)), (3, Some(3)), (5, Some(2))] {
         let cluster = Cluster::start(nodes).await;
@@ -225,7 +230,7 @@ async fn a_leader_that_exits_is_replaced_in_one_term_without_an_election_timeout
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn closed_connections_cause_no_election_while_a_majority_can_hear_the_leader() {
     let faults: [fn(&Wires); 4] = [
         |wires| {
@@ -257,13 +262,17 @@ async fn closed_connections_cause_no_election_while_a_majority_can_hear_the_lead
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_commits_and_purges_without_losing_its_term_while_flushes_take_two_seconds() {
-    let cluster = Cluster::start(3).await;
+    let storage = LogConfig {
+        purge_budget_bytes: 128 << 10,
+        ..Setup::default().storage
+    };
+    let cluster = Cluster::start_with(3, storage).await;
     cluster.slow_down(&[1, 2, 3]);
     let leader = &cluster.members[0];
     let before = leader.groups[0].leadership();
-    let body = Bytes::from(vec![7; 4 << 10]);
+    let body = Bytes::from(vec![7; 12 << 10]);
     for _ in 0..4 * cluster.setup.storage.purge_budget_bytes / body.len() as u64 {
         let added = add_with(&leader.groups[0], 2, body.clone());
         let added = timeout(5 * SLOW_FLUSH, added).await;
@@ -273,7 +282,7 @@ async fn a_leader_commits_and_purges_without_losing_its_term_while_flushes_take_
     assert_eq!(leader.groups[0].leadership(), before);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_connected_majority_replaces_a_leader_that_reaches_only_one_follower() {
     for (slow, limit_s) in [(&[][..], 10), (&[2, 3, 4], 50)] {
         let cluster = Cluster::start(5).await;
@@ -290,7 +299,7 @@ async fn a_connected_majority_replaces_a_leader_that_reaches_only_one_follower()
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_commit_index_from_a_later_term_than_the_vote_is_rejected() {
     let cluster = Cluster::start(3).await;
     let follower = &cluster.members[1].groups[0];

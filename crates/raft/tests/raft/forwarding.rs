@@ -11,7 +11,7 @@ use crate::wires::LinkState;
 /// Longer than anything here takes.
 const LIMIT: Duration = Duration::from_secs(60);
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receive_that_nobody_waits_for_any_more_is_given_up_where_it_is_parked() {
     let members = Setup::default().found(&disks()).await;
     let peers = members[0].node.peers().clone();
@@ -34,7 +34,7 @@ async fn a_receive_that_nobody_waits_for_any_more_is_given_up_where_it_is_parked
     until("none waits", || members[1].parked() == 0).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn receives_that_wait_keep_no_other_command_out() {
     /// More than one stream may have.
     const POLLS: usize = 66_000;
@@ -56,7 +56,7 @@ async fn receives_that_wait_keep_no_other_command_out() {
     assert!(again.is_err(), "there is room again: {again:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_that_vanishes_leaves_nobody_waiting_at_either_end() {
     let setup = Setup::default();
     let members = setup.found(&disks()).await;

@@ -76,7 +76,7 @@ async fn open(disk: &Arc<SimDisk>, config: RaftConfig, storage: LogConfig) -> On
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn entries_are_answered_by_the_machine_in_order() {
     let one = open(
         &Arc::new(SimDisk::new(1)),
@@ -99,7 +99,7 @@ async fn entries_are_answered_by_the_machine_in_order() {
     one.node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_power_cut_loses_no_answered_entry() {
     let disk = Arc::new(SimDisk::new(2));
     let one = open(&disk, RaftConfig::default(), LogConfig::small()).await;
@@ -114,7 +114,7 @@ async fn a_power_cut_loses_no_answered_entry() {
 }
 
 /// Consumers without memory for their messages would take the disk from all others.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_body_that_is_refused_is_not_read_from_the_disk() {
     let storage = LogConfig {
         cache_bytes: 4 << 10,
@@ -147,7 +147,7 @@ async fn a_body_that_is_refused_is_not_read_from_the_disk() {
     one.node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_group_whose_core_died_is_opened_again() {
     let one = open(
         &Arc::new(SimDisk::new(3)),
@@ -173,7 +173,7 @@ async fn a_group_whose_core_died_is_opened_again() {
     one.node.stop().await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_log_is_checkpointed_purged_and_reclaimed() {
     let disk = Arc::new(SimDisk::new(4));
     let config = RaftConfig {

@@ -77,7 +77,7 @@ async fn join(mut setup: Setup, bytes: usize) -> usize {
     setup.wires.carried(1, 2) as usize
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_state_over_the_message_limit_arrives_and_resumes_after_an_interruption() {
     let (setup, bytes) = (Setup::default(), 33 << 20);
     setup.wires.break_after(1, 2, 20 << 20);
@@ -85,7 +85,7 @@ async fn a_state_over_the_message_limit_arrives_and_resumes_after_an_interruptio
     assert!(sent < bytes + bytes / 10, "sent {sent} bytes");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_transfer_that_makes_progress_has_no_deadline() {
     let mut setup = Setup::default();
     setup.config.message_bytes_max = 64 << 10;

@@ -138,7 +138,7 @@ impl Load {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn voters_are_added_and_removed_under_load_and_nothing_is_lost() {
     let five = Five::new().await;
     let load = Load::start(&five);
@@ -197,7 +197,7 @@ fn written_voters(member: &Member) -> Vec<Vec<Vec<u64>>> {
 }
 
 /// Else two leaders could each commit a successor of the same voters, with no majority in common.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn voters_always_follow_voters_with_whom_they_share_a_set() {
     let five = Five::new().await;
     let (node, group) = five.leader().await;
@@ -217,7 +217,7 @@ async fn voters_always_follow_voters_with_whom_they_share_a_set() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_removed_leader_answers_what_it_owes_and_hands_over() {
     let five = Five::new().await;
     let load = Load::start(&five);
@@ -262,7 +262,7 @@ async fn a_removed_leader_answers_what_it_owes_and_hands_over() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_next_leader_finishes_a_change_that_was_left_between_two_sets() {
     let mut five = Five::new().await;
     let (old, group) = five.leader().await;
@@ -317,7 +317,7 @@ async fn the_next_leader_finishes_a_change_that_was_left_between_two_sets() {
     assert_eq!(five.term(leads), term);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_change_is_abandoned_by_asking_for_the_voters_before() {
     let five = Five::new().await;
     let (node, group) = five.leader().await;
@@ -356,7 +356,7 @@ async fn a_change_is_abandoned_by_asking_for_the_voters_before() {
 }
 
 /// Its few entries are not what makes a newcomer fit to vote.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_newcomer_that_is_not_there_does_not_become_a_voter_of_a_small_group() {
     let five = Five::new().await;
     let (_, group) = five.leader().await;
@@ -370,7 +370,7 @@ async fn a_newcomer_that_is_not_there_does_not_become_a_voter_of_a_small_group()
     assert_eq!(voters(&group), [1, 2, 3]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_a_group_cannot_have_is_refused_and_changes_nothing() {
     let five = Five::new().await;
     let (_, group) = five.leader().await;
@@ -398,7 +398,7 @@ async fn what_a_group_cannot_have_is_refused_and_changes_nothing() {
     ));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replica_that_nobody_added_waits() {
     let five = Five::new().await;
     let (leads, _) = five.leader().await;
@@ -410,7 +410,7 @@ async fn a_replica_that_nobody_added_waits() {
     assert_eq!(five.term(leads), term);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_removed_follower_that_was_not_told_disturbs_nobody() {
     let five = Five::new().await;
     let (leads, group) = five.leader().await;
@@ -433,7 +433,7 @@ async fn a_removed_follower_that_was_not_told_disturbs_nobody() {
     assert_eq!(five.group(removed).with_machine(|sum| sum.total), 0);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn leadership_goes_to_the_best_successor() {
     let five = Five::new().await;
     let (leads, group) = five.leader().await;

@@ -65,7 +65,7 @@ pub fn cut(setup: &Setup, id: u64, member: Member, disk: &Arc<SimDisk>) -> Arc<S
     disk
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replica_on_an_old_image_is_given_up_and_the_others_go_on() {
     let (setup, disks) = (Setup::default(), disks());
     let mut members = led_by_the_first(&setup, &disks).await;
@@ -80,7 +80,7 @@ async fn a_replica_on_an_old_image_is_given_up_and_the_others_go_on() {
 }
 
 /// What was confirmed is on nodes 1 and 3 alone. Node 1 is away, and node 3 has forgotten it.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_old_image_gives_no_majority_even_when_all_others_were_restarted() {
     let (setup, disks) = (Setup::default(), disks());
     let mut members = led_by_the_first(&setup, &disks).await;
@@ -119,7 +119,7 @@ async fn an_old_image_gives_no_majority_even_when_all_others_were_restarted() {
 }
 
 /// What the others remember of the old copy is not about the replica that takes its place, and may be on its way then.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replica_made_anew_in_place_of_an_old_copy_is_not_old() {
     let (setup, disks) = (Setup::default(), disks());
     let mut members = led_by_the_first(&setup, &disks).await;
@@ -145,7 +145,7 @@ async fn a_replica_made_anew_in_place_of_an_old_copy_is_not_old() {
 
 /// Nodes 1 and 3 had confirmed it while node 2 was away. That is back for a moment only when node 1 goes and node 3
 /// forgets.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_hears_at_its_start_what_others_confirmed_while_it_was_away() {
     let (setup, disks) = (Setup::default(), disks());
     let mut members = led_by_the_first(&setup, &disks).await;
@@ -172,7 +172,7 @@ async fn a_node_hears_at_its_start_what_others_confirmed_while_it_was_away() {
 }
 
 /// The images are of different moments; none has all that was confirmed, and the last has most.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_cluster_of_old_images_starts_from_the_most_complete_one() {
     let (setup, disks) = (Setup::default(), disks());
     let mut members = led_by_the_first(&setup, &disks).await;
@@ -216,7 +216,7 @@ async fn a_cluster_of_old_images_starts_from_the_most_complete_one() {
     until("it follows again", || total(&back) == 40).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn restarts_and_power_cuts_under_load_make_no_replica_old() {
     let (setup, mut disks) = (Setup::default(), disks());
     let mut members = setup.found(&disks).await;

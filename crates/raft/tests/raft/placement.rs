@@ -36,7 +36,7 @@ fn total(member: &Member) -> u64 {
     member.groups[0].with_machine(|sum| sum.total)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_closed_group_is_refused_and_goes_on_when_it_is_opened_again() {
     let (mut members, leader, other) = three(&Setup::default(), &disks()).await;
     let group = members[leader].groups[0].clone();
@@ -64,7 +64,7 @@ async fn a_closed_group_is_refused_and_goes_on_when_it_is_opened_again() {
     until("it has caught up", || total(&members[other]) == 3).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_that_is_closed_leaves_no_caller_waiting() {
     let (members, leader, _) = three(&Setup::default(), &disks()).await;
     let group = members[leader].groups[0].clone();
@@ -85,7 +85,7 @@ async fn a_leader_that_is_closed_leaves_no_caller_waiting() {
     assert!(!group.leadership().serving);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_dropped_replica_s_node_comes_back_as_another_replica_with_a_snapshot() {
     let setup = setup();
     let (mut members, leader, other) = three(&setup, &disks()).await;
@@ -148,7 +148,7 @@ async fn a_dropped_replica_s_node_comes_back_as_another_replica_with_a_snapshot(
 }
 
 /// The leader does not know yet that its follower is gone.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn messages_to_a_dropped_replica_do_not_reach_the_next_one() {
     let (mut members, leader, other) = three(&Setup::default(), &disks()).await;
     let group = members[leader].groups[0].clone();
@@ -175,7 +175,7 @@ async fn messages_to_a_dropped_replica_do_not_reach_the_next_one() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_volume_opens_only_as_the_replica_that_it_is_of() {
     let setup = setup();
     let disks = disks();

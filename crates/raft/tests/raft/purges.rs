@@ -23,7 +23,7 @@ fn unpurged(member: &Member) -> u64 {
     member.log.stats().unpurged_bytes
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_idle_group_lets_go_of_log_beyond_the_budget() {
     let setup = Setup {
         config: RaftConfig {
@@ -49,7 +49,7 @@ async fn an_idle_group_lets_go_of_log_beyond_the_budget() {
     assert_eq!(applied(), before, "nothing is written any longer");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_alone_keeps_no_log_for_others() {
     let setup = Setup {
         nodes: 1,

@@ -33,7 +33,7 @@ impl Net for LatePort {
 }
 
 /// The direct probe is refused at once, while the reverse probe of the same round waits until the node is back.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_that_returns_during_a_round_of_probes_is_reached_directly() {
     let is_open = Arc::new(AtomicBool::new(false));
     let port = Arc::clone(&is_open);

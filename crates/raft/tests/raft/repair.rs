@@ -64,7 +64,7 @@ async fn read(member: &Member, index: u64) -> Option<Bytes> {
     read.into_iter().next().expect("one was asked for").ok()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_body_that_rots_comes_from_another_node_and_is_here_again_afterwards() {
     let (setup, disks) = (setup(), disks());
     let (members, indexes) = filled(&setup, &disks).await;
@@ -86,7 +86,7 @@ async fn a_body_that_rots_comes_from_another_node_and_is_here_again_afterwards()
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_body_that_nobody_can_be_asked_for_is_not_served_and_waits_to_be_mended() {
     let (setup, disks) = (setup(), disks());
     let (members, indexes) = filled(&setup, &disks).await;
@@ -96,7 +96,7 @@ async fn a_body_that_nobody_can_be_asked_for_is_not_served_and_waits_to_be_mende
     assert!(!members[0].log.damages().bodies.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_the_scrub_finds_is_mended_without_a_reader() {
     let (setup, disks) = (setup(), disks());
     let (members, indexes) = filled(&setup, &disks).await;
@@ -115,7 +115,7 @@ async fn what_the_scrub_finds_is_mended_without_a_reader() {
 }
 
 /// Node 9 was decommissioned, say. It has no replica, and nothing answers at its address.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_body_that_no_member_has_is_no_longer_listed_whatever_other_nodes_are_known() {
     let (setup, disks) = (setup(), disks());
     let (members, _) = filled(&setup, &disks).await;
@@ -131,7 +131,7 @@ async fn a_body_that_no_member_has_is_no_longer_listed_whatever_other_nodes_are_
     until("it is given up", || log.damages().bodies.is_empty()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_body_that_no_member_has_stays_listed_until_all_members_have_answered() {
     let (setup, disks) = (setup(), disks());
     let (members, _) = filled(&setup, &disks).await;
@@ -152,7 +152,7 @@ async fn a_body_that_no_member_has_stays_listed_until_all_members_have_answered(
 }
 
 /// Each node that is asked finds its own damage, and asks the others.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn nodes_that_all_lack_a_body_do_not_ask_each_other_without_a_pause() {
     let (setup, disks) = (setup(), disks());
     let (members, _) = filled(&setup, &disks).await;
@@ -170,7 +170,7 @@ async fn nodes_that_all_lack_a_body_do_not_ask_each_other_without_a_pause() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_start_with_a_body_that_rotted_meanwhile_gets_it_from_the_others() {
     let (setup, mut disks) = (setup(), disks());
     let (mut members, _) = filled(&setup, &disks).await;
@@ -185,7 +185,7 @@ async fn a_start_with_a_body_that_rotted_meanwhile_gets_it_from_the_others() {
     assert!(member.log.damages().bodies.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replica_that_needs_a_body_that_nobody_has_is_given_up() {
     let (setup, mut disks) = (setup(), disks());
     let (mut members, _) = filled(&setup, &disks).await;
@@ -201,7 +201,7 @@ async fn a_replica_that_needs_a_body_that_nobody_has_is_given_up() {
     assert!(back.node.damaged().contains_key(&1), "it is to be replaced");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replica_with_a_damaged_entry_stops_wherever_it_is_and_the_others_go_on() {
     for damaged_leads in [true, false] {
         let (setup, disks) = (setup(), disks());
@@ -240,7 +240,7 @@ async fn a_replica_with_a_damaged_entry_stops_wherever_it_is_and_the_others_go_o
 }
 
 /// Nothing is applied meanwhile that would have made a new one necessary anyway.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn each_checkpoint_that_rots_is_replaced_in_a_quiet_group() {
     let (mut setup, disks) = (setup(), disks());
     setup.config.checkpoint_every_entries = 10;
@@ -279,7 +279,7 @@ fn header_of(disk: &SimDisk, body: &[u8]) -> (String, u64) {
     (path, at as u64)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn only_the_leader_caches_applied_bodies() {
     let setup = Setup::default();
     let (members, indexes) = filled(&setup, &disks()).await;

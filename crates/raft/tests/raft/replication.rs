@@ -24,7 +24,7 @@ fn id(place: usize) -> u64 {
     place as u64 + 1
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_is_proposed_together_is_applied_everywhere_in_order() {
     let members = Setup::default().found(&disks()).await;
     let leader = leader_of(&members, 0).await;
@@ -43,7 +43,7 @@ async fn what_is_proposed_together_is_applied_everywhere_in_order() {
 }
 
 /// One message at a time would need a round trip of the slow link for each.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn replication_does_not_wait_for_answers() {
     let setup = Setup::default();
     let members = setup.found(&disks()).await;
@@ -71,7 +71,7 @@ async fn replication_does_not_wait_for_answers() {
     assert!(took < delay * 20, "20 entries took {took:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn heartbeats_of_all_groups_travel_together() {
     let setup = Setup {
         groups: 32,
@@ -104,7 +104,7 @@ async fn heartbeats_of_all_groups_travel_together() {
 }
 
 /// Each time that the only thread of the test goes to sleep, something woke it before.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn idle_groups_wake_a_node_for_their_heartbeats_alone() {
     let setup = Setup {
         groups: 32,
@@ -122,7 +122,7 @@ async fn idle_groups_wake_a_node_for_their_heartbeats_alone() {
     assert!(woken < 3_000, "woken {woken} times");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn followers_whose_disks_stand_still_are_heard() {
     let (setup, disks) = (Setup::default(), disks());
     let members = setup.found(&disks).await;
@@ -151,7 +151,7 @@ async fn followers_whose_disks_stand_still_are_heard() {
     assert_eq!(group.leadership().term, term);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_follower_whose_disk_was_full_when_it_ended_catches_up_on_a_larger_one() {
     let (setup, disks) = (Setup::default(), disks());
     let mut members = setup.found(&disks).await;
@@ -177,7 +177,7 @@ async fn a_follower_whose_disk_was_full_when_it_ended_catches_up_on_a_larger_one
     assert!(caught_up.is_ok(), "it gets no entries");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_with_a_full_disk_stops_without_its_last_checkpoints() {
     let (setup, disks) = (Setup::default(), disks());
     let members = setup.found(&disks).await;
@@ -194,7 +194,7 @@ async fn a_node_with_a_full_disk_stops_without_its_last_checkpoints() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_follower_behind_a_silent_link_catches_up_when_it_carries_again() {
     let setup = Setup::default();
     let members = setup.found(&disks()).await;
@@ -218,7 +218,7 @@ async fn a_follower_behind_a_silent_link_catches_up_when_it_carries_again() {
     assert!(took < Duration::from_secs(4), "it took {took:?}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn nothing_is_lost_when_connections_break_again_and_again() {
     let setup = Setup::default();
     let members = setup.found(&disks()).await;
@@ -237,7 +237,7 @@ async fn nothing_is_lost_when_connections_break_again_and_again() {
     sums(&members, 200).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn nodes_of_another_cluster_are_not_heard() {
     let setup = Setup::default();
     let foreign = Setup {
@@ -256,7 +256,7 @@ async fn nodes_of_another_cluster_are_not_heard() {
     assert!(two.groups[0].voters().is_empty(), "it heard of no group");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_that_knows_no_cluster_yet_hears_the_others() {
     let setup = Setup::default();
     let fresh = Setup {
@@ -273,7 +273,7 @@ async fn a_node_that_knows_no_cluster_yet_hears_the_others() {
 }
 
 /// Each group would elect either of the two that are left.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_whose_clock_is_far_off_does_not_campaign() {
     let setup = Setup {
         groups: 12,
@@ -319,7 +319,7 @@ async fn a_node_whose_clock_is_far_off_does_not_campaign() {
 }
 
 /// Only the node whose clock is far off has all entries.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_with_a_wrong_clock_is_better_than_none() {
     let setup = Setup::default();
     let mut members = setup.found(&disks()).await;
@@ -345,7 +345,7 @@ async fn a_leader_with_a_wrong_clock_is_better_than_none() {
     assert_eq!(sum.expect("two agree"), 6);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_request_with_one_entry_larger_than_all_bounds_still_goes() {
     let setup = Setup {
         config: RaftConfig {
@@ -371,7 +371,7 @@ async fn a_request_with_one_entry_larger_than_all_bounds_still_goes() {
     sums(&members, 3).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_peer_that_was_removed_is_not_spoken_to_until_it_has_an_address_again() {
     let setup = Setup::default();
     let members = setup.found(&disks()).await;

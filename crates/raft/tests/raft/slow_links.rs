@@ -173,7 +173,7 @@ async fn assert_catches_up(
     assert_eq!(terms(), before);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn many_groups_send_their_backlog_once_and_leave_room_for_heartbeats() {
     let link = Bottleneck::new(50, 512);
     let setup = setup(&link, 16);
@@ -189,7 +189,7 @@ async fn many_groups_send_their_backlog_once_and_leave_room_for_heartbeats() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_entry_may_take_longer_than_every_timeout() {
     let link = Bottleneck::new(1, 1);
     let setup = setup(&link, 1);
@@ -200,7 +200,7 @@ async fn an_entry_may_take_longer_than_every_timeout() {
     assert_catches_up(&setup, &link, &members, 3, backlog).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_new_leader_finds_the_end_of_a_log_without_sending_entries() {
     let link = Bottleneck::new(100, 4);
     let setup = setup(&link, 1);
@@ -219,7 +219,7 @@ async fn a_new_leader_finds_the_end_of_a_log_without_sending_entries() {
     assert_catches_up(&setup, &link, &members, 263, backlog).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_corrupt_body_is_fetched_although_that_takes_longer_than_a_request_may() {
     let (setup, disks) = (setup(&Bottleneck::new(2, 1), 1), disks());
     let members = setup.found(&disks).await;

@@ -103,7 +103,7 @@ impl Behind {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_follower_behind_a_purged_log_catches_up() {
     let behind = Behind::new(setup()).await;
     let member = behind.back().await;
@@ -114,7 +114,7 @@ async fn a_follower_behind_a_purged_log_catches_up() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_transfer_that_broke_off_goes_on_where_it_was() {
     let behind = Behind::new(setup()).await;
     let before = behind.setup.wires.carried(behind.leader, 3);
@@ -130,7 +130,7 @@ async fn a_transfer_that_broke_off_goes_on_where_it_was() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receiver_that_loses_its_power_half_way_begins_anew() {
     let slow = RaftConfig {
         snapshot_bytes_per_second: 1 << 20,

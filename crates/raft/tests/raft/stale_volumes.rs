@@ -67,7 +67,7 @@ async fn assert_no_leader(members: [&Member; 2]) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stale_volume_does_not_vote_in_groups_that_were_quiet() {
     let it = scenario(2).await;
     let first = it.setup.start(1, &it.first).await;
@@ -86,7 +86,7 @@ async fn a_stale_volume_does_not_vote_in_groups_that_were_quiet() {
     until("both are replaced", || second.node.damaged().len() == 2).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_volume_stays_stale_after_a_restart_without_the_replica_that_proved_it() {
     let it = scenario(2).await;
     let first = it.setup.start(1, &it.first).await;
@@ -104,7 +104,7 @@ async fn a_volume_stays_stale_after_a_restart_without_the_replica_that_proved_it
     assert_eq!(second.node.old_copies(), [1], "the new replica is intact");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn no_stale_replica_is_replaced_until_the_stale_marks_are_durable() {
     let it = scenario(2).await;
     connect_third(&it.setup, LinkState::Up);
@@ -135,7 +135,7 @@ async fn diverge(it: &Scenario, entries: u64) -> [Member; 2] {
 }
 
 /// The log of the majority is shorter than that of node 3, longer, or purged beyond its end.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_diverged_replica_is_reported_and_keeps_its_data() {
     for (entries, restarts) in [0, 70, 300]
         .into_iter()
@@ -165,7 +165,7 @@ async fn a_diverged_replica_is_reported_and_keeps_its_data() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_diverged_replica_stays_so_across_a_restart_until_it_is_recovered() {
     let it = scenario(1).await;
     let _majority = diverge(&it, 5).await;
@@ -183,7 +183,7 @@ async fn a_diverged_replica_stays_so_across_a_restart_until_it_is_recovered() {
     until("cleared", || third[0].node.diverged_replicas().is_empty()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_majority_prevails_when_it_starts_after_the_diverged_replica() {
     let it = scenario(1).await;
     let [first, second] = diverge(&it, 5).await;
@@ -201,7 +201,7 @@ async fn the_majority_prevails_when_it_starts_after_the_diverged_replica() {
 }
 
 /// Node 3 stands for one that joined after the images were taken: they do not know its address at first.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn stale_replicas_elect_nobody_who_lacks_what_an_unknown_node_has_committed() {
     let it = scenario(1).await;
     let disk = cut(&it.setup, 3, it.third, &it.third_disk);

@@ -73,7 +73,7 @@ fn secured(
     }))
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn nodes_with_certificates_of_the_cluster_replicate() {
     let authority = Authority::new();
     let setup = Setup {
@@ -135,7 +135,7 @@ async fn never_meet(
     [one, two]
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn another_authority_is_refused() {
     never_meet(Authority::new(), true, |authority| {
         let other = Authority::new();
@@ -144,7 +144,7 @@ async fn another_authority_is_refused() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn another_cluster_s_certificate_is_refused() {
     never_meet(Authority::new(), true, |authority| {
         let own = authority.issue(["billing.hikyaku", "node-2"], |_| {});
@@ -153,7 +153,7 @@ async fn another_cluster_s_certificate_is_refused() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_expired_certificate_is_refused() {
     never_meet(Authority::new(), true, |authority| {
         let own = authority.issue([CLUSTER, "node-2"], |params| {
@@ -165,7 +165,7 @@ async fn an_expired_certificate_is_refused() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn another_node_s_certificate_is_refused() {
     never_meet(Authority::new(), true, |authority| {
         credentials(&[authority], authority.node(3))
@@ -173,7 +173,7 @@ async fn another_node_s_certificate_is_refused() {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_that_encrypts_nothing_is_refused() {
     never_meet(Authority::new(), false, |authority| {
         credentials(&[authority], authority.node(2))
@@ -183,7 +183,7 @@ async fn a_node_that_encrypts_nothing_is_refused() {
 
 /// From one authority's certificates to another's while entries are applied, in the order that an
 /// operator would take: trust both, show the new, trust only the new.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn certificates_are_renewed_without_a_lost_entry() {
     let (old, new) = (Authority::new(), Authority::new());
     let mut senders = Vec::new();
@@ -266,7 +266,7 @@ impl Net for Firewall {
 }
 
 /// Node 3 accepts no connections and reaches only node 2, so node 1 needs a relay and a reverse connection.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn certificates_are_checked_end_to_end_through_tunnels() {
     let authority = Authority::new();
     let secure =
@@ -311,7 +311,7 @@ async fn certificates_are_checked_end_to_end_through_tunnels() {
     assert!(error.to_string().contains("certificate"), "{error}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn idle_connections_do_not_block_the_handshake_of_a_peer() {
     let (authority, wires) = (Authority::new(), crate::wires::Wires::default());
     let net = |node| {
@@ -370,7 +370,7 @@ impl Link {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_open_connection_ends_when_the_ca_of_its_peer_is_removed() {
     let (old, new) = (Authority::new(), Authority::new());
     for end in 0..2_usize {
@@ -392,7 +392,7 @@ async fn an_open_connection_ends_when_the_ca_of_its_peer_is_removed() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_connecting_node_reports_which_end_lacks_a_ca() {
     let (old, new) = (Authority::new(), Authority::new());
     for (trusted, cause) in [

@@ -29,7 +29,7 @@ async fn set_voters<const N: usize>(leader: &Member, voters: [(u64, u64); N]) ->
     change.await.is_ok()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_first_voter_continues_whenever_the_second_is_corrupted() {
     let mut during_change = 0;
     for corrupted_after_ms in (0..300).step_by(20) {
@@ -60,7 +60,7 @@ async fn the_first_voter_continues_whenever_the_second_is_corrupted() {
     assert!(during_change > 0, "never corrupted during the change");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_second_voter_that_is_down_or_not_open_yet_stays_a_voter() {
     let (setup, disks) = (Setup::default(), disks());
     let mut members = one_voter(&setup, &disks).await;
@@ -72,7 +72,7 @@ async fn a_second_voter_that_is_down_or_not_open_yet_stays_a_voter() {
     assert_eq!(members[0].groups[0].members().voters.len(), 2);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_image_does_not_continue_a_group_that_has_moved_away() {
     let (setup, disks) = (Setup::default(), disks());
     let mut members = one_voter(&setup, &disks).await;

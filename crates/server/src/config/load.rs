@@ -201,7 +201,6 @@ impl Loaded {
     /// Checks what a node needs to serve. The configuration can be printed without it.
     pub fn check_servable(&self) -> Result<(), ConfigError> {
         let checked = self.config.check_has_credentials();
-        let checked = checked.and_then(|()| self.config.check_can_trace());
         checked.map_err(|broken| self.explain(&broken))
     }
 

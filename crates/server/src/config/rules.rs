@@ -108,13 +108,6 @@ impl Config {
         holds(has_credentials, "auth.keys", rule, any)
     }
 
-    /// Checks that this build can send traces, if it is to.
-    pub(crate) fn check_can_trace(&self) -> Result<(), Disagreement> {
-        let can_trace = cfg!(feature = "otlp") || self.traces.endpoint.is_none();
-        let rule = "requires a binary built with `--features otlp`";
-        holds(can_trace, "traces.endpoint", rule, Nothing)
-    }
-
     fn check_transit(&self) -> Result<(), Disagreement> {
         let transit = &self.encryption.transit;
         together(&[

@@ -346,7 +346,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_lost_key_is_told_from_an_outage() {
         let error = |text: &str| json!({ "errors": [text] });
         let cases = [
@@ -369,7 +369,7 @@ mod tests {
         futures_util::future::join_all(checks).await;
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_transient_failure_is_retried() {
         for status in [0, 307, 412, 429, 500, 503] {
             let success = (200, json!({ "data": { "plaintext": "YQ==" } }));
@@ -378,7 +378,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_slow_handshake_gets_the_whole_timeout() {
         let (_silent, transit, _token) = server_and_client("https").await;
         let began = Instant::now();

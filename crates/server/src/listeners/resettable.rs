@@ -94,7 +94,7 @@ mod tests {
     use tokio::io::AsyncReadExt;
     use tokio::net::TcpListener;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn both_ends_of_an_open_connection_see_it_closed() -> io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let connections = Connections::new();

@@ -269,7 +269,7 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn the_end_of_the_bootstrap_is_recorded_once_a_full_disk_has_space() {
         let disk = Arc::new(SimDisk::new(1));
         let volume = Membership::new(Arc::clone(&disk) as _);

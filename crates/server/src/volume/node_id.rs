@@ -81,29 +81,28 @@ fn parse(text: &str) -> Option<(u64, FormatLevel)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hikyaku_cluster::SystemEntropy;
     use hikyaku_storage::{CrashKind, SimDisk};
 
     #[test]
     fn an_id_survives_a_power_cut() {
         let disk = SimDisk::new(1);
-        let minted = of_volume(&disk, &SystemEntropy).unwrap();
+        let minted = of_volume(&disk, &seeded::fill_bytes).unwrap();
         let disk = disk.crash(CrashKind::PowerCut);
-        assert_eq!(of_volume(&disk, &SystemEntropy).unwrap(), minted);
+        assert_eq!(of_volume(&disk, &seeded::fill_bytes).unwrap(), minted);
     }
 
     #[test]
     fn a_volume_opens_only_up_to_the_latest_level() {
         let disk = SimDisk::new(1);
-        let id = of_volume(&disk, &SystemEntropy).unwrap();
+        let id = of_volume(&disk, &seeded::fill_bytes).unwrap();
         require_level(&disk, FormatLevel::LATEST).unwrap();
-        assert_eq!(of_volume(&disk, &SystemEntropy).unwrap(), id);
+        assert_eq!(of_volume(&disk, &seeded::fill_bytes).unwrap(), id);
         let text = small_file::read(&disk, FILE).unwrap().unwrap();
         assert!((0..text.len()).all(|length| parse(&text[..length]).is_none()));
 
         require_level(&disk, FormatLevel(FormatLevel::LATEST.0 + 1)).unwrap();
         require_level(&disk, FormatLevel::LATEST).unwrap();
-        let error = of_volume(&disk, &SystemEntropy).unwrap_err();
+        let error = of_volume(&disk, &seeded::fill_bytes).unwrap_err();
         assert!(matches!(error, IdentityError::NewerLevel(_)), "{error}");
     }
 
@@ -111,7 +110,7 @@ mod tests {
     fn a_file_without_an_id_is_refused() {
         let disk = SimDisk::new(1);
         small_file::replace(&disk, FILE, "hikyaku node 2\n07\n").unwrap();
-        let refused = of_volume(&disk, &SystemEntropy).unwrap_err();
+        let refused = of_volume(&disk, &seeded::fill_bytes).unwrap_err();
         assert!(matches!(refused, IdentityError::Malformed(_)), "{refused}");
     }
 }

@@ -88,7 +88,7 @@ mod tests {
         TimeNote::from([(0, time(5)), (12, time(1_759_999_999_999))])
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_note_survives_a_power_cut() {
         let disk = Arc::new(SimDisk::new(1));
         let notes = VolumeTime::new(Arc::clone(&disk) as _);

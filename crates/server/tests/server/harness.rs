@@ -14,11 +14,10 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -64,7 +63,7 @@ impl Node {
         let directory = tempfile::tempdir().unwrap();
         let files = TlsFiles::in_directory(&directory);
         files.write(pair);
-        let address = free_address().await;
+        let address = free_address();
         let data = directory.path().join("data").display().to_string();
         let [cert, key] = [&files.cert, &files.key].map(|path| path.display().to_string());
         let listen = address.to_string();
@@ -201,14 +200,6 @@ impl Client {
 }
 
 /// A free port below the ephemeral range, so that no other socket gets it by chance.
-pub async fn free_address() -> SocketAddr {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    for _ in 0..1_000 {
-        let offset = std::process::id().wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 31_000 + (offset % 1_000) as u16));
-        if TcpListener::bind(address).await.is_ok() {
-            return address;
-        }
-    }
-    panic!("no port is free");
+pub fn free_address() -> SocketAddr {
+    hikyaku_chaos::ports::reserve_address(Ipv4Addr::LOCALHOST).expect("a port is free")
 }

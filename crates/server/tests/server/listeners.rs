@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 
 const TOKEN: &str = "cGxhbnRlZC10b2tlbi1vZi10aGUtb3BlcmF0b3I";
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn the_ipv6_wildcard_serves_both_families_and_metrics_can_be_private() {
     let (folder, pair) = (tempfile::tempdir().unwrap(), Pair::new());
     let file = |name: &str, text: &str| {
@@ -14,7 +14,7 @@ async fn the_ipv6_wildcard_serves_both_families_and_metrics_can_be_private() {
         fs::write(&path, text).unwrap();
         path.display().to_string()
     };
-    let (clients, peers, admin) = tokio::join!(free_address(), free_address(), free_address());
+    let (clients, peers, admin) = (free_address(), free_address(), free_address());
     let wildcard = |address: SocketAddr| format!("[::]:{}", address.port());
     let keys = [
         ("auth.accept_any_credentials", "true".to_owned()),

@@ -20,7 +20,7 @@ impl Port {
     async fn open() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (clients, operators) = (Pair::new(), Pair::new());
-        let address = free_address().await;
+        let address = free_address();
         let file = |name: &str, text: &str| {
             let path = folder.path().join(name);
             fs::write(&path, text).unwrap();
@@ -57,7 +57,7 @@ impl Port {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn every_queue_has_metrics_without_being_configured() {
     let port = Port::open().await;
     let mut client = port.node.client(&[&port.clients]).await;
@@ -92,7 +92,7 @@ async fn every_queue_has_metrics_without_being_configured() {
     port.node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn held_and_paused_messages_are_not_receivable() {
     let port = Port::open().await;
     let mut admin = Client::connect(port.address, &[&port.operators])
@@ -124,7 +124,7 @@ async fn held_and_paused_messages_are_not_receivable() {
     port.node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn the_token_for_metrics_allows_nothing_else() {
     let port = Port::open().await;
     for (method, path, token, status) in [
@@ -149,7 +149,7 @@ async fn the_token_for_metrics_allows_nothing_else() {
     port.node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn idle_connections_without_a_token_do_not_block_the_port() {
     let port = Port::open().await;
     let trusted = [&port.operators];

@@ -106,7 +106,7 @@ fn holds(haystack: &[u8], needle: &[u8]) -> bool {
     haystack.windows(needle.len()).any(|bytes| bytes == needle)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn planted_secrets_are_found_nowhere() {
     let logged = Logged::default();
     let lines = tracing_subscriber::fmt::layer().with_writer(logged.clone());

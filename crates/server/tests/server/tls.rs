@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn a_renewed_certificate_needs_no_restart_and_ends_no_connection() {
     let (old, new) = (Pair::new(), Pair::new());
     let open = [("auth.accept_any_credentials", "true")];
@@ -39,7 +39,7 @@ async fn a_renewed_certificate_needs_no_restart_and_ends_no_connection() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn plaintext_gets_no_answer() {
     let pair = Pair::new();
     let open = [("auth.accept_any_credentials", "true")];
@@ -57,7 +57,7 @@ async fn plaintext_gets_no_answer() {
     node.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_start_without_a_valid_certificate_names_the_file() {
     let directory = tempfile::tempdir().unwrap();
     let cert = directory.path().join("absent.crt").display().to_string();

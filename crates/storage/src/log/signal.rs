@@ -77,7 +77,7 @@ impl Signal {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_deferred_signal_follows_the_tasks_that_are_ready() {
         let signal = Arc::<Signal>::default();
         for _ in 0..2 {

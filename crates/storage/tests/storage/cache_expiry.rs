@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn old_entries_leave_the_cache_and_stay_readable() {
     let log = Log::open(Arc::new(SimDisk::new(1)), LogConfig::small(), Work::Task).unwrap();
     let group = log.group(GROUP);

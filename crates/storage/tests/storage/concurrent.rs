@@ -4,8 +4,9 @@
 //! and recycled under it.
 
 use crate::common::model::Random;
+use crate::common::places::{OnDisk, Place};
 use crate::common::{body, checkpoint, durable, entry, id, ignore, threaded};
-use hikyaku_storage::{Disk, GroupId, GroupLog, Log, LogConfig, RealDisk, SimDisk};
+use hikyaku_storage::{Disk, GroupId, GroupLog, Log, LogConfig, SimDisk};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -91,8 +92,8 @@ fn live_bodies_are_found_while_segments_are_recycled_under_them() {
 
 #[test]
 fn live_bodies_are_found_on_a_real_disk_too() {
-    let dir = tempfile::tempdir().unwrap();
-    together(Arc::new(RealDisk::open(dir.path()).unwrap()));
+    let place = OnDisk::create();
+    together(place.disk());
 }
 
 /// One small live body far below a few large entries that may not go yet: by averages nearly all

@@ -245,7 +245,7 @@ fn a_second_cut_during_recovery_leaves_a_dropped_replica_whole_or_gone() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn segments_that_end_with_an_idle_mark_survive_a_power_cut() {
     let open = |disk: SimDisk| Log::open(Arc::new(disk), LogConfig::small(), Work::Task).unwrap();
     for seed in 0..4 {

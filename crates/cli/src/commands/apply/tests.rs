@@ -196,7 +196,7 @@ fn tenants() -> impl Strategy<Value = Tenant> {
     })
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_invalid_option_tag_fails_the_plan() {
     for (keys, cause) in [
         ("tags.'Hikyaku.Rate' = 'fast'", "COUNT/SECONDS"),

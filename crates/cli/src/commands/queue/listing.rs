@@ -72,7 +72,7 @@ impl Listing {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_node_without_paging_gives_a_truncated_listing() {
         let page = QueuePage {
             truncated: true,
@@ -85,7 +85,7 @@ mod tests {
         assert!(listing.await.unwrap().is_truncated);
     }
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn a_repeated_token_is_an_error() {
         let page = QueuePage {
             next_token: Some("a".to_owned()),

@@ -38,7 +38,7 @@ fn all_pages_of_queues_are_read() {
     );
     assert_eq!(server.ok(&at_endpoint).lines().count(), 1_002);
 
-    // Small pages, because 10,000 queues take minutes to create.
+    // Small pages, because 10,000 queues are slow to create.
     server.intercept(|action, input| {
         if action == "ListQueueNumbers" {
             input["MaxResults"] = 334.into();
@@ -49,7 +49,7 @@ fn all_pages_of_queues_are_read() {
 }
 
 #[test]
-#[ignore = "slow: cargo test -p hikyaku --test operator -- --ignored ten_thousand"]
+#[ignore = "slow; CI runs it: cargo test -p hikyaku -- --ignored ten_thousand"]
 fn queues_after_the_first_ten_thousand_are_included() {
     assert_last_queue_is_included(&many_queues(10_002), 10_002);
 }

@@ -17,7 +17,7 @@ fn with_active(tenants: &[TenantId]) -> Background {
     background
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_tenant_is_alone_only_while_the_leader_says_so() {
     let background = with_active(&[QUIET]);
     assert!(background.is_contended(NOISY));
@@ -32,7 +32,7 @@ async fn a_tenant_is_alone_only_while_the_leader_says_so() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn stalled_jobs_delay_no_other_tenant_and_give_up_their_slots() {
     let background = with_active(&[NOISY, QUIET]);
     let mut stalled = pin!(join_all((0..30).map(|_| async {
@@ -49,7 +49,7 @@ async fn stalled_jobs_delay_no_other_tenant_and_give_up_their_slots() {
     assert_eq!((load.waiting, load.used_slots), (0, 0));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishes_are_delayed_by_their_tenants_copies_and_then_throttled() {
     let background = with_active(&[NOISY, QUIET]);
     let per_second = 2 * COPIES_PER_THREAD;

@@ -15,7 +15,7 @@ fn cluster(cluster_id: u128) -> ClusterRecord {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_copy_that_was_being_replaced_is_empty() {
     let store = MemoryCopy::default();
     let puts = vec![(b"c".to_vec(), cluster(5).encode())];
@@ -29,7 +29,7 @@ async fn a_copy_that_was_being_replaced_is_empty() {
     assert_eq!(Catalogue::open(Arc::new(store)).cluster(), None);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_copy_starts_from_what_the_store_has() {
     let store = MemoryCopy::default();
     let replicas = Replicas {
@@ -57,7 +57,7 @@ async fn a_copy_starts_from_what_the_store_has() {
     assert!(catalogue.replicas(GroupKey::Metadata).is_some());
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_store_that_knows_no_replicas_is_made_anew() {
     let store = MemoryCopy::default();
     let whole = CopyUpdate {
@@ -84,7 +84,7 @@ fn a_store_that_cannot_be_read_is_as_good_as_empty() {
     assert_eq!(Catalogue::open(Arc::new(Broken)).cluster(), None);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_store_with_an_unknown_kind_is_rebuilt() {
     let store = MemoryCopy::default();
     let whole = CopyUpdate {

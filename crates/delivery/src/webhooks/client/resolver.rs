@@ -87,7 +87,7 @@ mod tests {
     use crate::webhooks::claim::Class;
     use crate::webhooks::endpoint::Endpoint;
 
-    #[tokio::test]
+    #[tokio::test(crate = "seeded")]
     async fn hanging_lookups_delay_only_their_tenant() {
         let claim = |tenant| Claim {
             tenant,

@@ -108,7 +108,7 @@ fn unauthorized(challenge: &str) -> String {
     format!("HTTP/1.1 401 No\r\nWWW-Authenticate: {challenge}\r\nContent-Length: 0\r\n\r\n")
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_connection_is_reused_and_a_stale_one_is_replaced() {
     let (client, server) = (loopback_client(), Server::plain().await);
     let endpoint = server.endpoint("http://localhost");
@@ -133,7 +133,7 @@ async fn a_connection_is_reused_and_a_stale_one_is_replaced() {
     assert!(head.starts_with("POST /hook?a=b HTTP/1.1\r\n"), "{head}");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn loopback_is_rejected_by_address_and_by_name_unless_allowed() {
     let (client, server) = (
         Client::new(Vec::new(), WebhookConfig::default()),
@@ -154,7 +154,7 @@ async fn loopback_is_rejected_by_address_and_by_name_unless_allowed() {
     assert!(server.listener.into_std().unwrap().accept().is_err());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn silence_is_retryable() {
     let server = Server::plain().await;
     let posted = post(&loopback_client(), &server.endpoint("http://127.0.0.1")).await;
@@ -163,7 +163,7 @@ async fn silence_is_retryable() {
     assert_eq!(error.reason, "no response in 15 s");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_status_decides_even_if_the_body_never_ends() {
     let (client, server) = (loopback_client(), Server::plain().await);
     let endpoint = server.endpoint("http://127.0.0.1");
@@ -177,7 +177,7 @@ async fn the_status_decides_even_if_the_body_never_ends() {
     assert!(client.pool.take(&endpoint.origin).is_none());
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn credentials_follow_a_challenge_over_tls() {
     let client = loopback_client();
     let server = Server::encrypted("127.0.0.1", &client).await;
@@ -206,7 +206,7 @@ async fn credentials_follow_a_challenge_over_tls() {
     assert_eq!(error.reason, "HTTP status 401");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_certificate_for_another_name_is_rejected() {
     let client = loopback_client();
     let server = Server::encrypted("other.test", &client).await;
@@ -220,7 +220,7 @@ async fn a_certificate_for_another_name_is_rejected() {
     assert!(posted.unwrap_err().reason.starts_with("TLS handshake"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_full_pool_closes_a_connection_of_the_tenant_that_has_most() {
     let endpoint = |url| Endpoint::parse(url).unwrap();
     let quiet = claim(TenantId::DEFAULT, &endpoint("http://quiet.test"));

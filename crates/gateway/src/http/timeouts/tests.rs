@@ -31,7 +31,7 @@ async fn trickle(mut client: DuplexStream) {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_head_that_trickles_times_out_ten_seconds_after_it_began() {
     let (client, server) = tokio::io::duplex(64);
     let mut server = TimeoutStream::new(server, phase(), &limits());
@@ -50,7 +50,7 @@ async fn a_head_that_trickles_times_out_ten_seconds_after_it_began() {
     assert_eq!(sent.len(), 4);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_body_may_trickle_for_a_while_and_not_stall() {
     let (mut client, server) = tokio::io::duplex(64);
     let phase = phase();
@@ -83,7 +83,7 @@ async fn a_body_may_trickle_for_a_while_and_not_stall() {
     assert_eq!(stalled.elapsed().as_secs(), 5);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_unused_connection_may_stay_longer_once_it_was_authenticated() {
     let (mut client, server) = tokio::io::duplex(64);
     let phase = phase();
@@ -103,7 +103,7 @@ async fn an_unused_connection_may_stay_longer_once_it_was_authenticated() {
     assert_eq!(error.kind(), std::io::ErrorKind::TimedOut);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_unused_connection_that_was_never_authenticated_is_soon_closed() {
     let (mut client, server) = tokio::io::duplex(64);
     let phase = phase();
@@ -118,7 +118,7 @@ async fn an_unused_connection_that_was_never_authenticated_is_soon_closed() {
     assert_eq!(begun.elapsed().as_secs(), 10);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_first_byte_is_waited_for_and_not_lost() {
     let (mut client, server) = tokio::io::duplex(64);
     let mut server = TimeoutStream::new(server, phase(), &limits());
@@ -139,7 +139,7 @@ async fn the_first_byte_is_waited_for_and_not_lost() {
     assert_eq!(begun.elapsed().as_secs(), 10);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn unauthenticated_bytes_are_counted_over_all_connections() {
     let pre_auth_memory = PreAuthMemory::new(16 << 10);
     let connect = |phase: &Phase| {
@@ -172,7 +172,7 @@ async fn unauthenticated_bytes_are_counted_over_all_connections() {
     assert!(large_server.read_exact(&mut read).await.is_err());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn there_is_no_timeout_while_a_request_is_answered() {
     let (_client, server) = tokio::io::duplex(64);
     let phase = phase();
@@ -182,7 +182,7 @@ async fn there_is_no_timeout_while_a_request_is_answered() {
     assert!(tokio::time::timeout(hour, server.read_u8()).await.is_err());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_client_that_does_not_read_its_answer_times_out() {
     let (_client, server) = tokio::io::duplex(4);
     let mut server = TimeoutStream::new(server, phase(), &limits());

@@ -37,7 +37,7 @@ const DEAD_LETTERS: &str = include_str!("dead_letters.txt");
 const FAIR_QUEUES: &str = include_str!("fair_queues.txt");
 const LIMITS: &str = include_str!("limits.txt");
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn protocols() {
     hold(25, PROTOCOLS).await;
 }
@@ -47,42 +47,42 @@ fn errors() {
     errors::hold(ERRORS);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn queue_attributes() {
     hold(30, QUEUE_ATTRIBUTES).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn queues() {
     hold(22, QUEUES).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn sending() {
     hold(30, SENDING).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn receiving() {
     hold(27, RECEIVING).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn fifo() {
     hold(17, FIFO).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn dead_letters() {
     hold(18, DEAD_LETTERS).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn fair_queues() {
     hold(5, FAIR_QUEUES).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn limits() {
     hold(21, LIMITS).await;
 }

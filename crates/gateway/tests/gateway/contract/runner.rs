@@ -18,32 +18,11 @@ use super::outcome::Outcome;
 use super::table::{Act, Answer, Ask, Case, Dialect, Expected, HttpAnswer, HttpRequest};
 use super::text::Known;
 use super::{json, outcome, query, rows};
+use crate::clock::PausedClock;
 use crate::harness::{self, Setup, TestServer};
 
 const HOST: &str = "queues.example:9324";
 const ACCOUNT: &str = "000000000000";
-
-/// The wall clock at the start of a server, in milliseconds since 1970.
-const START_MS: u64 = 1_760_000_000_000;
-
-/// A wall clock that follows the clock of the runtime.
-pub struct PausedClock(Instant);
-
-impl PausedClock {
-    pub fn start() -> Arc<Self> {
-        Arc::new(Self(Instant::now()))
-    }
-}
-
-impl Clock for PausedClock {
-    fn elapsed(&self) -> Duration {
-        self.0.elapsed()
-    }
-
-    fn wall_ms(&self) -> u64 {
-        START_MS + u64::try_from(self.0.elapsed().as_millis()).unwrap()
-    }
-}
 
 /// Runs all cases of a table, and panics with all that fail. `rows` is the number of rows that the table must have.
 pub async fn hold(rows: usize, text: &str) {

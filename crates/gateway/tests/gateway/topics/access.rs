@@ -66,7 +66,7 @@ fn requests(topic: &str, subscription: &str) -> Vec<(&'static str, Value)> {
     requests
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn another_tenant_cannot_find_out_whether_a_topic_exists() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -101,7 +101,7 @@ async fn another_tenant_cannot_find_out_whether_a_topic_exists() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn only_the_links_need_no_signature() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -131,7 +131,7 @@ async fn only_the_links_need_no_signature() {
     assert_eq!(snapshot(&fixture.0).await, before);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn tenants_have_their_own_topics_of_one_name() {
     let fixture = Fixture::start().await;
     for owner in [ALICE, BOB] {
@@ -145,7 +145,7 @@ async fn tenants_have_their_own_topics_of_one_name() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_subscriber_manages_its_own_subscription_and_no_other() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -171,7 +171,7 @@ async fn a_subscriber_manages_its_own_subscription_and_no_other() {
     assert!(fixture.drain(BOB, "q").await.is_empty());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_owner_of_a_queue_confirms_with_the_token_that_it_received() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -189,7 +189,7 @@ async fn the_owner_of_a_queue_confirms_with_the_token_that_it_received() {
     assert_eq!(fixture.drain(BOB, "q").await, ["late"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_restricted_key_gains_nothing_from_the_default_policy() {
     let fixture = Fixture::start().await;
     let open = fixture.topic(BOB, "open").await;
@@ -217,7 +217,7 @@ async fn a_restricted_key_gains_nothing_from_the_default_policy() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_loopback_endpoint_is_rejected_by_default() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -248,7 +248,7 @@ pub async fn restrict(fixture: &Fixture, statement: serde_json::Value) {
     fixture.0.node.create_restricted_key(key).await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_key_reaches_no_queue_through_a_topic_until_one_that_may_send_subscribes_it_too() {
     let fixture = Fixture::start().await;
     restrict(
@@ -290,7 +290,7 @@ async fn a_key_reaches_no_queue_through_a_topic_until_one_that_may_send_subscrib
     assert_eq!(fixture.drain(BOB, "dead").await, [""; 0]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_deny_counts_in_the_configured_and_in_the_subscribed_region() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;

@@ -115,7 +115,7 @@ impl Archive {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn after_an_ending_point_nothing_follows_until_a_replay_without_one() {
     let archive = Archive::start().await;
     archive.publish(0..1).await;
@@ -139,7 +139,7 @@ async fn after_an_ending_point_nothing_follows_until_a_replay_without_one() {
     assert_eq!(archive.arrived().await, "6");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn new_messages_follow_in_order_and_each_once_while_publishing_continues() {
     /// More than a replay takes from the archive while its queue has no room.
     const ARCHIVED: usize = 4_700;
@@ -175,7 +175,7 @@ async fn new_messages_follow_in_order_and_each_once_while_publishing_continues()
     assert_eq!(found.iter().zip(&expected).find(|it| it.0 != it.1), None);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn of_two_replays_that_start_at_once_one_is_rejected() {
     let archive = Archive::start().await;
     let fixture = &archive.fixture;
@@ -217,7 +217,7 @@ async fn of_two_replays_that_start_at_once_one_is_rejected() {
     assert_eq!(archive.arrived().await, ["01", "1"][loser]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_held_replay_of_another_tenant_does_not_keep_the_archive_for_ever() {
     let archive = Archive::start().await;
     let (fixture, node) = (&archive.fixture, &archive.fixture.0.node);

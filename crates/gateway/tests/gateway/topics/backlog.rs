@@ -73,7 +73,7 @@ async fn make_room(fixture: &Fixture) -> Vec<String> {
     fixture.drain(BOB, "full").await
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_full_backlog_throttles_only_the_publishes_that_match() {
     let (fixture, topic, subscription) = start().await;
     let acknowledged = publish_all(&fixture, &topic).await;
@@ -99,7 +99,7 @@ async fn a_full_backlog_throttles_only_the_publishes_that_match() {
     assert_eq!(drained["Delivered"], count);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_confirmation_does_not_reveal_the_limit_of_another_tenant() {
     let (fixture, topic, _) = start().await;
     let queue = fixture.queue(BOB, "pending", &topic).await;
@@ -110,7 +110,7 @@ async fn a_confirmation_does_not_reveal_the_limit_of_another_tenant() {
     assert_eq!(fixture.drain(BOB, "pending").await.len(), 1);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_dead_letter_queue_takes_what_the_backlog_cannot() {
     let (fixture, topic, subscription) = start().await;
     let dead = fixture.queue(ALICE, "dead", &topic).await;

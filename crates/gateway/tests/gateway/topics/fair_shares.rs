@@ -30,7 +30,7 @@ fn deliveries_of(fixture: &Fixture, owner: Signer) -> (u64, u64) {
     (used.deliveries, used.delivery_bytes)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_delivery_overtakes_the_fan_out_of_another_tenant() {
     let fixture = Fixture::start().await;
     let wide = topic_with_queues(&fixture, ALICE, 40).await;
@@ -55,7 +55,7 @@ async fn a_delivery_overtakes_the_fan_out_of_another_tenant() {
     assert_eq!(fixture.metric("hikyaku_background_jobs").await, 0.0);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishes_are_paced_by_their_copies_only_while_another_tenant_is_active() {
     let fixture = Fixture::start().await;
     let topic = topic_with_queues(&fixture, ALICE, 21).await;
@@ -75,7 +75,7 @@ async fn publishes_are_paced_by_their_copies_only_while_another_tenant_is_active
     assert!(second_publish_waits().await);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn another_tenant_is_served_while_costly_filters_run() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -111,7 +111,7 @@ async fn another_tenant_is_served_while_costly_filters_run() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn deliveries_are_metered_for_the_topics_owner_unless_they_are_filtered() {
     let fixture = Fixture::start().await;
     let topic = topic_with_queues(&fixture, ALICE, 2).await;

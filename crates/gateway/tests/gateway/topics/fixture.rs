@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::contract::events;
 use crate::contract::outcome::Outcome;
-use crate::contract::runner::{PausedClock, room_for_large_messages};
+use crate::contract::runner::room_for_large_messages;
 use crate::contract::sns::{state, wire};
 use crate::harness::{Setup, TestServer, bodies};
 use crate::signers::{ALICE, BOB, FixedClock, Signer, form_request, now, send};
@@ -45,7 +45,6 @@ impl Fixture {
         let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
         let server = TestServer::start_as(Setup {
             access: access.with_sealing_keys(sealing(1)),
-            clock: PausedClock::start(),
             log: room_for_large_messages(),
             config,
             ..Setup::default()

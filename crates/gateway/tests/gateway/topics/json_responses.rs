@@ -22,7 +22,7 @@ async fn call(fixture: &Fixture, action: &str, members: Value) -> Value {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn lists_are_arrays_and_maps_are_objects() {
     let fixture = Fixture::start().await;
     let topic = call(&fixture, "CreateTopic", json!({ "Name": "t" })).await;

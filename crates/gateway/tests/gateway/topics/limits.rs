@@ -19,7 +19,7 @@ fn assert_rejected<T: std::fmt::Debug>(result: Result<T, Rejection>, code: &str,
     assert!(message.contains(limit), "{message}");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn topics_and_queues_share_the_limit_on_queues() {
     let fixture = Fixture::start().await;
     fixture.set_limit(ALICE, Limit::Queues, Some(2)).await;
@@ -38,7 +38,7 @@ async fn topics_and_queues_share_the_limit_on_queues() {
     fixture.topic(ALICE, "u").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_tenant_at_its_storage_limit_cannot_publish_or_subscribe_a_url() {
     let mut config = GatewayConfig::default();
     config.topics.allowed_networks = vec!["127.0.0.1/32".parse().unwrap()];
@@ -67,7 +67,7 @@ async fn a_tenant_at_its_storage_limit_cannot_publish_or_subscribe_a_url() {
     fixture.publish(ALICE, &topic, &body).await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishes_use_the_send_rate_of_the_owner() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -91,7 +91,7 @@ async fn publishes_use_the_send_rate_of_the_owner() {
     fixture.sns(ALICE, "ListTopics", json!({})).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishes_use_the_byte_rate() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -106,7 +106,7 @@ async fn publishes_use_the_byte_rate() {
     fixture.publish(ALICE, &topic, &body).await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_work_of_filters_on_one_request_is_limited() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;

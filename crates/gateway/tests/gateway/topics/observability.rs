@@ -17,7 +17,7 @@ use crate::tenant_isolation::arn_of;
 /// Longer than counts take to be reported, on the paused clock.
 const REPORTED: Duration = Duration::from_secs(5);
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_queues_behind_topics_and_endpoints_are_hidden_from_sqs() {
     let mut config = GatewayConfig::default();
     config.topics.allowed_networks = vec!["127.0.0.1/32".parse().unwrap()];
@@ -69,7 +69,7 @@ async fn the_queues_behind_topics_and_endpoints_are_hidden_from_sqs() {
     fixture.publish(ALICE, &topic, "m").await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishes_are_metered_for_the_owner() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -93,7 +93,7 @@ async fn publishes_are_metered_for_the_owner() {
     assert!(!totals.contains_key(&tenant(BOB)));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn changes_are_audited_but_not_reads_or_publishes() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -161,7 +161,7 @@ async fn changes_are_audited_but_not_reads_or_publishes() {
     assert_eq!(by(BOB.id), ["DeleteTopic AuthorizationError"]);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_version_selects_the_service_of_an_unsigned_add_permission() {
     let server = TestServer::start().await;
     server.node.finalize(false).await.unwrap();
@@ -202,7 +202,7 @@ async fn the_version_selects_the_service_of_an_unsigned_add_permission() {
     assert_eq!(added, 2);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn describe_topic_explains_why_nothing_arrived() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(ALICE, "t").await;
@@ -271,7 +271,7 @@ async fn describe_topic_explains_why_nothing_arrived() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_audit_log_stores_only_the_host_of_a_url() {
     let mut config = GatewayConfig::default();
     config.topics.allowed_networks = vec!["127.0.0.1/32".parse().unwrap()];

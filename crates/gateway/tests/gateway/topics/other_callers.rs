@@ -26,7 +26,7 @@ fn open_to_all(action: &str) -> Value {
     json!({ "Policy": policy.to_string() })
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn nobody_but_an_operator_can_use_the_resources_of_a_suspended_tenant() {
     let fixture = Fixture::start().await;
     let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
@@ -61,7 +61,7 @@ async fn nobody_but_an_operator_can_use_the_resources_of_a_suspended_tenant() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn links_count_towards_neither_the_usage_nor_the_rate_of_the_owner() {
     let fixture = Fixture::start().await;
     let topic = fixture.topic(BOB, "t").await;

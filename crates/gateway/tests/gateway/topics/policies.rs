@@ -10,7 +10,7 @@ use super::fixture::{Fixture, tenant};
 use crate::signers::{ALICE, FixedClock};
 use crate::tenant_isolation::arn_of;
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_deny_stops_a_delivery_only_if_its_condition_holds() {
     let config = GatewayConfig {
         organisation_id: Some("o-1".to_owned()),
@@ -68,7 +68,7 @@ async fn a_deny_stops_a_delivery_only_if_its_condition_holds() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_mistake_in_a_policy_file_is_a_condition_until_it_is_corrected() {
     let fixture = Fixture::start().await;
     let access = || Access::of_keys([ALICE.key()], None, Arc::new(FixedClock));
@@ -80,7 +80,7 @@ async fn a_mistake_in_a_policy_file_is_a_condition_until_it_is_corrected() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_mistaken_policy_that_an_older_release_stored_can_be_set_again() {
     let fixture = Fixture::start().await;
     let node = &fixture.0.node;

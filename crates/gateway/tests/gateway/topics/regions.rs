@@ -28,7 +28,7 @@ async fn publish_as_operator(fixture: &Fixture) -> Value {
     serde_json::from_str(&fixture.drain(ALICE, "q").await[0]).unwrap()
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn operators_see_the_region_in_which_a_topic_was_created() {
     let fixture = start().await;
     assert_eq!(fixture.topic(ALICE, "t").await, TOPIC);
@@ -39,7 +39,7 @@ async fn operators_see_the_region_in_which_a_topic_was_created() {
     assert!(envelope["UnsubscribeURL"].as_str().unwrap().contains(TOPIC));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_condition_on_the_source_ignores_its_region() {
     let fixture = start().await;
     fixture
@@ -49,7 +49,7 @@ async fn a_condition_on_the_source_ignores_its_region() {
     assert_eq!(envelope["TopicArn"], "arn:aws:sns:us-east-1:000000000000:t");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_confirmation_link_works_only_with_the_region_of_its_topic() {
     let fixture = start().await;
     let bob = CreateTenant {

@@ -111,7 +111,7 @@ impl Tenants {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_foreign_message_that_does_not_fit_blocks_no_publish_behind_it() {
     let tenants = Tenants::start().await;
     let (foreign, _) = tenants.connect(ALICE, "t", BOB).await;
@@ -129,7 +129,7 @@ async fn a_foreign_message_that_does_not_fit_blocks_no_publish_behind_it() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_tenant_whose_backlog_fills_its_limit_still_gets_deliveries() {
     let tenants = Tenants::start().await;
     let (to_bob, _) = tenants.connect(ALICE, "t", BOB).await;
@@ -149,7 +149,7 @@ async fn a_tenant_whose_backlog_fills_its_limit_still_gets_deliveries() {
     assert_eq!(tenants.charge(ALICE).await, StorageCharge::default());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn unsubscribing_a_full_queue_frees_the_publisher_and_loses_nothing() {
     let tenants = Tenants::start().await;
     let (topic, subscription) = tenants.connect(ALICE, "t", BOB).await;
@@ -174,7 +174,7 @@ async fn unsubscribing_a_full_queue_frees_the_publisher_and_loses_nothing() {
     assert_eq!(tenants.charge(BOB).await, StorageCharge::default());
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_backlogs_of_deleted_topics_are_charged_and_bounded_behind_a_live_one() {
     let tenants = Tenants::start().await;
     tenants.store(BOB, LIMIT).await;
@@ -200,7 +200,7 @@ async fn the_backlogs_of_deleted_topics_are_charged_and_bounded_behind_a_live_on
     assert_eq!(arrived.len() + dropped as usize, 4 + 3 * 9);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_dead_letter_queue_takes_what_a_full_tenant_cannot_inherit() {
     let tenants = Tenants::start().await;
     tenants.0.set_limit(ALICE, Limit::StoredBytes, None).await;
@@ -223,7 +223,7 @@ async fn a_dead_letter_queue_takes_what_a_full_tenant_cannot_inherit() {
     assert_eq!(arrived, published);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_deleted() {
     let tenants = Tenants::start().await;
     let (topic, _) = tenants.connect(BOB, "t", ALICE).await;
@@ -247,7 +247,7 @@ async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_dele
     assert_eq!(tenants.waiting_items().await, 0);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_replay_behind_a_foreign_message_shows_why_it_waits_and_proceeds_with_a_full_history() {
     let tenants = Tenants::start().await;
     let history =
@@ -285,7 +285,7 @@ async fn a_replay_behind_a_foreign_message_shows_why_it_waits_and_proceeds_with_
     assert!((0..10).all(|number| arrived.contains(&body(number))));
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn envelopes_count_when_they_are_published() {
     let tenants = Tenants::start().await;
     let topic = tenants.0.topic(ALICE, "t").await;
@@ -304,7 +304,7 @@ async fn envelopes_count_when_they_are_published() {
     assert_eq!(tenants.0.drain(ALICE, "a").await.len(), accepted);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn envelopes_count_when_they_reach_another_tenant() {
     let tenants = Tenants::start().await;
     tenants.0.set_limit(ALICE, Limit::StoredBytes, None).await;
@@ -322,7 +322,7 @@ async fn envelopes_count_when_they_reach_another_tenant() {
     assert_eq!(tenants.consume(BOB).await.len(), 4);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn by_default_an_inherited_backlog_outlasts_the_restart_of_its_consumer() {
     let tenants = Tenants::start_with(GatewayConfig::default()).await;
     tenants
@@ -336,7 +336,7 @@ async fn by_default_an_inherited_backlog_outlasts_the_restart_of_its_consumer() 
     assert_eq!(tenants.consume(BOB).await, published);
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_slow_consumer_keeps_an_inherited_backlog_above_its_limit() {
     let tenants = Tenants::start().await;
     tenants

@@ -62,7 +62,7 @@ fn usage_of_alice(fixture: &Fixture) -> WebhookUsage {
     fixture.0.gateway.webhook_usage()[&TenantId::DEFAULT]
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_hanging_server_leaves_requests_for_other_servers_and_tenants() {
     const SUBSCRIPTIONS: usize = 12;
     let fixture = start(64 << 20).await;
@@ -89,7 +89,7 @@ async fn a_hanging_server_leaves_requests_for_other_servers_and_tenants() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn large_bodies_wait_for_their_tenants_memory_without_using_a_retry() {
     const MESSAGES: usize = 6;
     let fixture = start(2 << 20).await;
@@ -115,7 +115,7 @@ async fn large_bodies_wait_for_their_tenants_memory_without_using_a_retry() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_suspension_holds_webhooks_without_using_a_retry() {
     let fixture = Fixture::start().await;
     let (node, tenant) = (&fixture.0.node, TenantId::parse(BOB.tenant).unwrap());

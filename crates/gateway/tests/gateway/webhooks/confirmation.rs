@@ -6,7 +6,7 @@ use serde_json::json;
 use super::fixture::{Fixture, TOPIC, immediate_retries};
 use super::receiver::Receiver;
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn only_messages_after_the_confirmation_are_delivered() {
     let (fixture, mut receiver) = (Fixture::start().await, Receiver::start().await);
     let raw = json!({ "RawMessageDelivery": "true" });
@@ -29,7 +29,7 @@ async fn only_messages_after_the_confirmation_are_delivered() {
     assert!(!receiver.has_request());
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_confirmation_is_retried_and_repeated_but_never_dead_lettered() {
     let (fixture, mut receiver) = (Fixture::start().await, Receiver::start().await);
     let attributes = json!({
@@ -51,7 +51,7 @@ async fn a_confirmation_is_retried_and_repeated_but_never_dead_lettered() {
     fixture.described(&arn, counts).await;
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_confirmation_keeps_the_delivery_policy_of_its_request() {
     let (fixture, mut receiver) = (Fixture::start().await, Receiver::start().await);
     let attributes = json!({ "DeliveryPolicy": immediate_retries(2) });
@@ -65,7 +65,7 @@ async fn a_confirmation_keeps_the_delivery_policy_of_its_request() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_unsubscribe_link_can_be_undone() {
     let fixture = Fixture::start().await;
     let (mut receiver, arn) = fixture.confirmed(json!({})).await;
@@ -85,7 +85,7 @@ async fn the_unsubscribe_link_can_be_undone() {
     assert_eq!(receiver.respond(200).await.member("Message"), "second");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_authenticated_confirmation_disables_the_unsubscribe_link() {
     let (fixture, mut receiver) = (Fixture::start().await, Receiver::start().await);
     fixture.subscribe(&receiver.url, json!({})).await;
@@ -100,7 +100,7 @@ async fn an_authenticated_confirmation_disables_the_unsubscribe_link() {
     assert_eq!(receiver.respond(200).await.member("Message"), "second");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_loopback_endpoint_is_rejected_by_default() {
     let fixture = Fixture::start_with(GatewayConfig::default()).await;
     let receiver = Receiver::start().await;
@@ -117,7 +117,7 @@ async fn a_loopback_endpoint_is_rejected_by_default() {
     assert!(!receiver.has_request());
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_password_is_never_shown() {
     let (fixture, receiver) = (Fixture::start().await, Receiver::start().await);
     let url = receiver.url.replace("http://", "https://user:secret@");

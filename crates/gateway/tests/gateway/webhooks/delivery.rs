@@ -30,7 +30,7 @@ fn assert_headers(post: &Post, receiver: &Receiver, others: &[(&str, &str)]) {
     assert_eq!(post.target, "POST /hook?key=a%20b");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn envelopes_have_exactly_the_headers_of_sns() {
     let (fixture, mut receiver) = (Fixture::start().await, Receiver::start().await);
     let arn = fixture.subscribe(&receiver.url, json!({})).await;
@@ -53,7 +53,7 @@ async fn envelopes_have_exactly_the_headers_of_sns() {
     assert_eq!(post.member("Message"), "飛脚");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_raw_message_has_its_content_type_and_no_attributes() {
     let fixture = Fixture::start().await;
     let policy = json!({ "requestPolicy": { "headerContentType": "text/csv" } });
@@ -76,7 +76,7 @@ async fn a_raw_message_has_its_content_type_and_no_attributes() {
     assert_headers(&post, &receiver, &headers);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_topic_s_throttle_policy_spreads_requests() {
     let fixture = Fixture::start().await;
     let policy = json!({ "http": { "defaultThrottlePolicy": { "maxReceivesPerSecond": 4 } } });
@@ -100,7 +100,7 @@ async fn the_topic_s_throttle_policy_spreads_requests() {
     assert!(start.elapsed() >= Duration::from_secs(1));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_hanging_endpoint_holds_up_no_other() {
     const MESSAGES: usize = 40;
     let fixture = Fixture::start().await;
@@ -128,7 +128,7 @@ async fn a_hanging_endpoint_holds_up_no_other() {
     fixture.described(&hanging_arn, done).await;
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_hanging_request_holds_up_no_later_message() {
     let fixture = Fixture::start().await;
     let (mut receiver, _) = fixture

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::fixture::{Fixture, TOPIC, immediate_retries};
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn server_errors_throttling_and_lost_connections_are_retried_with_the_same_bytes() {
     let fixture = Fixture::start().await;
     let attributes = json!({ "DeliveryPolicy": immediate_retries(4) });
@@ -26,7 +26,7 @@ async fn server_errors_throttling_and_lost_connections_are_retried_with_the_same
     fixture.described(&arn, counts).await;
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn the_last_retry_is_delayed_and_followed_by_the_dead_letter_queue() {
     let fixture = Fixture::start().await;
     let mut policy = immediate_retries(1);
@@ -53,7 +53,7 @@ async fn the_last_retry_is_delayed_and_followed_by_the_dead_letter_queue() {
     assert!(!receiver.has_request());
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn redirects_and_client_errors_are_lasting_failures() {
     let fixture = Fixture::start().await;
     let attributes = json!({
@@ -73,7 +73,7 @@ async fn redirects_and_client_errors_are_lasting_failures() {
     assert!(!receiver.has_request());
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_failure_without_a_dead_letter_queue_is_dropped_and_counted() {
     let fixture = Fixture::start().await;
     let missing = "arn:aws:sqs:us-east-1:000000000000:missing";
@@ -94,7 +94,7 @@ async fn a_failure_without_a_dead_letter_queue_is_dropped_and_counted() {
     assert!(metrics.contains("\nhikyaku_topic_dropped_total 2\n"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_raw_dead_letter_keeps_its_attributes_and_gets_an_envelope_if_it_needs_one() {
     let fixture = Fixture::start().await;
     let attributes = json!({

@@ -51,7 +51,7 @@ async fn verifies(fixture: &Fixture, envelope: &Value) -> bool {
         .is_ok()
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn every_type_of_envelope_verifies_in_both_versions() {
     let fixture = Fixture::start().await;
     let queue = fixture.queue("copies").await;
@@ -85,7 +85,7 @@ async fn every_type_of_envelope_verifies_in_both_versions() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_unknown_certificate_is_not_found() {
     let fixture = Fixture::start().await;
     let url = format!(

@@ -12,7 +12,7 @@ use super::receiver::PATIENCE;
 use crate::signers::{ALICE, BOB};
 use crate::topics;
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_dead_letter_stays_in_the_buffer_while_another_tenant_has_no_room_for_it() {
     let mut config = GatewayConfig::default();
     config.topics.allowed_networks = vec!["127.0.0.0/8".parse().unwrap()];

@@ -62,7 +62,7 @@ async fn installed() -> (IdentitySync, MemoryStore) {
     (sync, store)
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_restarted_controller_deletes_the_last_declared_records_but_no_others() {
     let (_, mut store) = installed().await;
     store.records.insert(role("manual"), json!({}));
@@ -72,7 +72,7 @@ async fn a_restarted_controller_deletes_the_last_declared_records_but_no_others(
     assert_eq!(Vec::from_iter(store.records.into_keys()), [role("manual")]);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn only_changed_records_are_written() {
     let (mut sync, mut store) = installed().await;
     for (stored, declared, writes) in [("a", "a", 0), ("*", "a", 1), ("a", "b", 1)] {
@@ -85,7 +85,7 @@ async fn only_changed_records_are_written() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_mistake_blocks_neither_deletions_nor_other_records() {
     let (mut sync, mut store) = installed().await;
     let roles = json!({ "absent": { "a": {} }, "acme": { "bad": { "send": "" }, "good": {} } });
@@ -98,7 +98,7 @@ async fn a_mistake_blocks_neither_deletions_nor_other_records() {
     assert_eq!(Vec::from_iter(store.records.into_keys()), [role("good")]);
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_failed_tenant_lookup_deletes_nothing() {
     let (mut sync, mut store) = installed().await;
     let declared = json!({ "roles": { "unreachable": { "orders": {} } } });

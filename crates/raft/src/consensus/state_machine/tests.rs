@@ -33,7 +33,7 @@ impl Machine for Slow {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 1)]
 async fn other_tasks_run_while_one_waits_for_a_checkpoint() {
     let (machine, begins, ran) = slow_machine();
     let encoded = Arc::clone(&machine);

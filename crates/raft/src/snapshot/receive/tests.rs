@@ -51,7 +51,7 @@ async fn fill(log: &Log, disk: &SimDisk) {
     panic!("the disk takes everything");
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_snapshot_that_is_passed_over_is_confirmed_once_its_entries_are_on_the_disk() {
     let disk = Arc::new(SimDisk::new(1));
     let log = Log::open(Arc::clone(&disk) as _, LogConfig::small(), Work::Task).expect("opens");

@@ -202,7 +202,7 @@ mod tests {
         assert!(small.decode(&mut buffer).is_err());
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_large_write_buffer_is_kept_only_while_it_is_needed() {
         let (mut codec, mut buffer) = (codec(), BytesMut::new());
         let mut capacity_after = |bytes| {

@@ -75,7 +75,7 @@ async fn probe(stream: &mut PeerStream, number: u64) -> Option<u64> {
     Some(stream.inbound.next().await?.ok()?.probe)
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_of_another_cluster_is_refused_and_told_why() {
     let (near, _running) = connected();
     let refused = open_as(&member(1, 8), near).await.err().expect("refused");
@@ -85,7 +85,7 @@ async fn a_node_of_another_cluster_is_refused_and_told_why() {
     );
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_stream_ends_with_its_server() {
     let (near, running) = connected();
     let mut stream = open_as(&member(1, 7), near).await.expect("opened");
@@ -95,7 +95,7 @@ async fn a_stream_ends_with_its_server() {
 }
 
 /// A peer that lost its power closes no connection.
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_silent_stream_is_closed_and_one_that_is_probed_is_not() {
     let (near, _running) = connected();
     let mut stream = open_as(&member(1, 7), near).await.expect("opened");

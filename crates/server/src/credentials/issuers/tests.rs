@@ -90,7 +90,7 @@ fn outside_kubernetes() -> HttpIssuers {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn discovers_the_signing_keys_below_any_path() {
     let server = Server::start().await;
     let source = KeySource::Discovery {
@@ -124,7 +124,7 @@ async fn discovers_the_signing_keys_below_any_path() {
     assert_eq!(keys.unwrap(), "");
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn a_failure_names_its_cause() {
     let server = Server::start().await;
     let url = server.url.as_str();
@@ -177,7 +177,7 @@ async fn a_failure_names_its_cause() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn only_the_api_server_gets_the_current_service_account_token() {
     let (server, public) = (Server::start().await, Server::start().await);
     let mount = tempfile::tempdir().unwrap();

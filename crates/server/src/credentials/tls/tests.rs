@@ -100,7 +100,7 @@ fn page(certificate: &Certificate) -> String {
     page
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn new_connections_get_the_new_certificate_and_open_ones_keep_theirs() {
     let (old, new) = (made(), made());
     let (directory, mut certificate) = shown(&old);
@@ -123,7 +123,7 @@ async fn new_connections_get_the_new_certificate_and_open_ones_keep_theirs() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn invalid_files_are_not_used_until_they_are_valid() {
     let (old, new) = (made(), made());
     let (directory, mut certificate) = shown(&old);
@@ -159,7 +159,7 @@ async fn invalid_files_are_not_used_until_they_are_valid() {
     assert!(page(&certificate).contains("\nhikyaku_tls_certificate_refused 0\n"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn restoring_the_files_in_use_ends_the_refusal() {
     let pair = made();
     let (directory, mut certificate) = shown(&pair);
@@ -179,7 +179,7 @@ async fn restoring_the_files_in_use_ends_the_refusal() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn an_expired_certificate_does_not_replace_a_valid_one() {
     let (good, next) = (made_for(2001, 2090), made_for(2002, 2091));
     let (directory, mut certificate) = shown(&good);
@@ -213,7 +213,7 @@ fn of_two_expired_certificates_the_newer_one_is_used() {
     assert!(page(&certificate).contains("\nhikyaku_tls_certificate_renewals_total 1\n"));
 }
 
-#[tokio::test]
+#[tokio::test(crate = "seeded")]
 async fn http_2_is_not_offered() {
     let pair = made();
     let (_directory, certificate) = shown(&pair);

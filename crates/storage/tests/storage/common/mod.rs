@@ -10,10 +10,12 @@ use hikyaku_storage::{
 };
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, LazyLock, Mutex, mpsc};
 
 pub const GROUP: GroupId = GroupId(7);
 pub const OTHER: GroupId = GroupId(8);
+
+const LARGEST_BODY: usize = 4 << 20;
 
 pub fn id(term: u64, index: u64) -> LogId {
     LogId {
@@ -28,11 +30,13 @@ pub fn id(term: u64, index: u64) -> LogId {
 /// A body that can only be the one of this name.
 pub fn body(index: u64, ordinal: u32, size: usize) -> Bytes {
     let seed = index.wrapping_mul(31).wrapping_add(u64::from(ordinal));
-    Bytes::from(
-        (0..size)
-            .map(|at| (seed.wrapping_mul(7) as usize + at) as u8)
-            .collect::<Vec<u8>>(),
-    )
+    // Counts upwards from a byte that the name selects. All bodies share one buffer, which saves building them.
+    static COUNTING: LazyLock<Bytes> = LazyLock::new(|| {
+        let cycle: Vec<u8> = (0..=u8::MAX).collect();
+        cycle.repeat(LARGEST_BODY / cycle.len() + 1).into()
+    });
+    let first = usize::from(seed.wrapping_mul(7) as u8);
+    COUNTING.slice(first..first + size)
 }
 
 pub fn entry(term: u64, index: u64, sizes: &[usize]) -> Entry {
@@ -96,7 +100,7 @@ impl Sim {
     }
 
     pub fn try_open(disk: SimDisk, config: LogConfig) -> Result<Sim, hikyaku_storage::OpenError> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
+        let runtime = seeded::runtime::Builder::new_current_thread()
             .enable_time()
             .build()
             .unwrap();

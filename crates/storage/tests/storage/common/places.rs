@@ -2,18 +2,49 @@
 
 use crate::common::threaded;
 use hikyaku_storage::{Disk, Log, LogConfig, RealDisk, SimDisk};
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
 
 /// A place for a log that can be opened again and again.
 pub trait Place {
     fn disk(&self) -> Arc<dyn Disk>;
 }
 
-pub struct OnDisk(pub tempfile::TempDir);
+/// A temporary directory that is removed only after its logs have stopped. The threads of a dropped log run on for a
+/// moment, and abort the process if they cannot sync the directory.
+pub struct OnDisk {
+    folder: tempfile::TempDir,
+    opened: RefCell<Vec<Weak<RealDisk>>>,
+}
+
+impl OnDisk {
+    pub fn create() -> Self {
+        Self {
+            folder: tempfile::tempdir().unwrap(),
+            opened: RefCell::default(),
+        }
+    }
+}
 
 impl Place for OnDisk {
     fn disk(&self) -> Arc<dyn Disk> {
-        Arc::new(RealDisk::open(self.0.path()).unwrap())
+        let disk = Arc::new(RealDisk::open(self.folder.path()).unwrap());
+        self.opened.borrow_mut().push(Arc::downgrade(&disk));
+        disk
+    }
+}
+
+impl Drop for OnDisk {
+    fn drop(&mut self) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let is_in_use = |disk: &Weak<RealDisk>| disk.strong_count() > 0;
+        while self.opened.get_mut().iter().any(is_in_use) && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
+        }
+        let has_stopped = !self.opened.get_mut().iter().any(is_in_use);
+        assert!(has_stopped || thread::panicking(), "a log does not stop");
     }
 }
 
@@ -30,7 +61,7 @@ pub fn open(place: &dyn Place) -> Log {
 }
 
 pub fn close(log: Log) {
-    tokio::runtime::Builder::new_current_thread()
+    seeded::runtime::Builder::new_current_thread()
         .build()
         .unwrap()
         .block_on(log.close());
@@ -41,7 +72,7 @@ macro_rules! stories {
     ($($name:ident)*) => {
         mod real_disk {
             $(#[test] fn $name() {
-                super::$name(&$crate::common::places::OnDisk(tempfile::tempdir().unwrap()));
+                super::$name(&$crate::common::places::OnDisk::create());
             })*
         }
         mod sim_disk {

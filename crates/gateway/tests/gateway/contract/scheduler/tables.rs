@@ -13,22 +13,22 @@ async fn hold(rows: usize, file: &str) {
     .await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn protocol() {
     hold(13, "protocol.txt").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn schedules() {
     hold(8, "schedules.txt").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn ticks() {
     hold(14, "ticks.txt").await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn payloads() {
     hold(7, "payloads.txt").await;
 }

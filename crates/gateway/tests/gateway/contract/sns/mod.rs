@@ -12,57 +12,57 @@ use hikyaku_gateway::GatewayConfig;
 
 use runner::hold;
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn protocol() {
     hold(22, "protocol.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn topics() {
     hold(11, "topics.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn subscriptions() {
     hold(12, "subscriptions.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishing() {
     hold(18, "publishing.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn delivery() {
     hold(9, "delivery.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn confirmation() {
     hold(12, "confirmation.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn filters() {
     hold(17, "filters.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn permissions() {
     hold(6, "permissions.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn archive() {
     hold(6, "archive.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn queue_options() {
     hold(9, "queue_options.txt", GatewayConfig::default()).await;
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn settings() {
     let mut config = GatewayConfig {
         public_url: Some("https://public.example".to_owned()),

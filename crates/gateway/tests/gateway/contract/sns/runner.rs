@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::steps::{self, Step, object, project, words};
 use super::{state, wire};
 use crate::contract::outcome::Outcome;
-use crate::contract::runner::{PausedClock, is_so, room_for_large_messages};
+use crate::contract::runner::{is_so, room_for_large_messages};
 use crate::contract::table::{Expected, json, seconds};
 use crate::contract::text::{Known, shown};
 use crate::contract::{events, json as sqs_json, rows, scheduler};
@@ -38,7 +38,6 @@ pub async fn hold(rows: usize, file: &str, mut config: GatewayConfig) {
     config.topics.allowed_networks = vec!["127.0.0.1/32".parse().unwrap()];
     let server = TestServer::start_as(Setup {
         access: Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock)),
-        clock: PausedClock::start(),
         log: room_for_large_messages(),
         cooldown_ms: Some(0),
         config,

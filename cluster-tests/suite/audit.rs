@@ -1,0 +1,227 @@
+//! The audit log of a real cluster, from requests on both ports to `ListAudit`.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use aws_sdk_sqs::config::Credentials;
+use aws_sdk_sqs::config::retry::RetryConfig;
+use aws_sdk_sqs::types::QueueAttributeName;
+use hikyaku_cluster_tests::process::{Server, TIMEOUT};
+use hikyaku_proto::admin::admin_client::AdminClient;
+use hikyaku_proto::admin::{CallRequest, SqsRequest};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status};
+
+const TENANT: &str = "111111111111";
+
+/// A client of one admin port.
+struct Admin {
+    client: AdminClient<Channel>,
+    token: Option<String>,
+}
+
+impl Admin {
+    async fn connect(server: &Server, token: Option<&Value>) -> anyhow::Result<Self> {
+        let endpoint = Channel::from_shared(format!("http://{}", server.admin()))?;
+        Ok(Self {
+            client: AdminClient::new(endpoint.connect().await?),
+            token: token.map(|it| text(&it["secret"]).to_owned()),
+        })
+    }
+
+    async fn call(&mut self, operation: &str, input: Value) -> Result<Value, Status> {
+        let mut request = Request::new(CallRequest {
+            operation: operation.to_owned(),
+            input: input.to_string().into(),
+        });
+        if let Some(token) = &self.token {
+            let value = format!("Bearer {token}").parse().expect("a token is ASCII");
+            request.metadata_mut().insert("authorization", value);
+        }
+        let output = self.client.call(request).await?.into_inner().output;
+        Ok(serde_json::from_slice(&output).expect("the output is JSON"))
+    }
+
+    async fn sqs(&mut self, action: &str, input: Value) -> anyhow::Result<()> {
+        let request = SqsRequest {
+            tenant: TENANT.to_owned(),
+            action: action.to_owned(),
+            input: input.to_string().into(),
+        };
+        self.client.sqs(request).await?;
+        Ok(())
+    }
+
+    /// All pages of `ListAudit`.
+    async fn audit(&mut self, mut query: Value) -> Result<Vec<Value>, Status> {
+        let mut records = Vec::new();
+        query["limit"] = json!(3);
+        loop {
+            let page = self.call("ListAudit", query.clone()).await?;
+            records.extend(page["items"].as_array().into_iter().flatten().cloned());
+            query["cursor"] = page["next_cursor"].clone();
+            if query["cursor"].is_null() {
+                return Ok(records);
+            }
+        }
+    }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+fn outcomes(records: &[Value]) -> Vec<String> {
+    let show = |it: &Value| format!("{} {}", text(&it["action"]), text(&it["outcome"]));
+    records.iter().map(show).collect()
+}
+
+async fn until<T, E: std::fmt::Debug>(
+    mut attempt: impl AsyncFnMut() -> Result<T, E>,
+) -> anyhow::Result<T> {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match attempt().await {
+            Ok(value) => return Ok(value),
+            Err(error) => ensure!(Instant::now() < deadline, "{error:?}"),
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// A node and a router that require created keys, with the tenant `acme`.
+async fn start(folder: &tempfile::TempDir) -> anyhow::Result<(Vec<Server>, Admin)> {
+    let sealing_key = folder.path().join("sealing");
+    fs::write(&sealing_key, "0123456789abcdef".repeat(8))?;
+    let mut servers = Server::partitioned_cluster(1, 2)?;
+    servers.push(Server::routing(&servers)?);
+    for server in &mut servers {
+        server.require_keys(&sealing_key)?;
+    }
+    Server::restart_all(&mut servers).await?;
+    for server in &servers {
+        let mut admin = Admin::connect(server, None).await?;
+        until(async || admin.audit(json!({})).await).await?;
+    }
+    let mut admin = Admin::connect(&servers[0], None).await?;
+    let tenant = json!({ "name": "acme", "id": TENANT });
+    admin.call("CreateTenant", tenant).await?;
+    Ok((servers, admin))
+}
+
+#[tokio::test(crate = "seeded")]
+async fn changes_on_both_ports_are_recorded_without_bodies_or_secrets() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (mut servers, mut admin) = start(&folder).await?;
+    let new_key = json!({ "tenant": "acme", "key": {} });
+    let key = admin.call("CreateKey", new_key).await?;
+    let (id, secret) = (text(&key["id"]), text(&key["secret"]));
+    let credentials = Credentials::new(id, secret, None, None, "tests");
+    let sqs = crate::sdk::client(servers[1].address(), credentials, RetryConfig::disabled());
+    until(async || sqs.list_queues().send().await).await?;
+
+    sqs.create_queue().queue_name("jobs").send().await?;
+    let existing = sqs.create_queue().queue_name("jobs").send().await?;
+    let url = existing.queue_url().context("a queue has a URL")?;
+    let invalid = sqs.create_queue().queue_name("a b").send().await;
+    assert!(invalid.is_err());
+    let set = sqs.set_queue_attributes().queue_url(url);
+    let set = set.attributes(QueueAttributeName::DelaySeconds, "0");
+    set.send().await?;
+    let send = sqs.send_message().queue_url(url).message_body("private");
+    send.send().await?;
+    let search = json!({ "QueueUrl": url, "Text": "private" });
+    admin.sqs("PeekMessages", search).await?;
+    let message = json!({ "QueueUrl": "jobs", "MessageBody": "private" });
+    admin.sqs("SendMessage", message).await?;
+    admin.sqs("PurgeQueue", json!({ "QueueUrl": url })).await?;
+    sqs.delete_queue().queue_url(url).send().await?;
+    assert!(sqs.purge_queue().queue_url(url).send().await.is_err());
+    let tenant = json!({ "tenant": "acme" });
+    admin.call("DeleteTenant", tenant).await?;
+
+    let records = admin.audit(json!({ "tenant": TENANT })).await?;
+    let expected = [
+        "CreateTenant Ok",
+        "CreateKey Ok",
+        "CreateQueue Ok",
+        "CreateQueue InvalidParameterValueException",
+        "SetQueueAttributes Ok",
+        "PeekMessages Ok",
+        "SendMessage Ok",
+        "PurgeQueue Ok",
+        "DeleteQueue Ok",
+        "PurgeQueue QueueDoesNotExist",
+        "DeleteTenant Ok",
+    ];
+    assert_eq!(outcomes(&records), expected);
+    let (set, peek) = (&records[4], &records[5]);
+    assert_eq!(set["actor"]["name"], id);
+    assert_eq!(set["source"], "127.0.0.1");
+    let details = json!({ "queue": "jobs", "attributes": "DelaySeconds" });
+    assert_eq!(set["details"], details);
+    assert_eq!(peek["details"], json!({ "queue": "jobs", "affected": "1" }));
+    assert_ne!(set["node"], peek["node"]);
+    let all = json!(records).to_string();
+    assert!(!all.contains("private") && !all.contains(secret), "{all}");
+
+    let purges = json!({ "action": "PurgeQueue", "actor": id });
+    assert_eq!(admin.audit(purges).await?, records[9..10]);
+    let range = json!({ "from": set["time"], "to": records[6]["time"] });
+    assert_eq!(admin.audit(range).await?, records[4..6]);
+    for (field, value) in [("cursor", "1-1"), ("from", "yesterday")] {
+        let rejected = admin.audit(json!({ field: value })).await.unwrap_err();
+        assert_eq!(rejected.code(), Code::InvalidArgument);
+        assert!(rejected.message().starts_with(field), "{rejected}");
+    }
+
+    servers.iter_mut().try_for_each(Server::kill)?;
+    Server::restart_all(&mut servers).await?;
+    let mut router = Admin::connect(&servers[1], None).await?;
+    assert_eq!(
+        until(async || router.audit(json!({})).await).await?,
+        records
+    );
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded")]
+async fn a_tenant_token_sees_nothing_of_other_tenants() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (servers, mut admin) = start(&folder).await?;
+    admin
+        .call("CreateTenant", json!({ "name": "other" }))
+        .await?;
+    let namesake = json!({ "name": "acme", "labels": { "customer": "hidden" } });
+    assert!(admin.call("CreateTenant", namesake).await.is_err());
+    let token = json!({ "name": "portal", "role": "tenant", "tenant": "acme" });
+    let token = admin.call("CreateToken", token).await?;
+    let mut portal = Admin::connect(&servers[0], Some(&token)).await?;
+    let denied = portal.call("DeleteTenant", json!({ "tenant": "other" }));
+    assert_eq!(denied.await.unwrap_err().code(), Code::PermissionDenied);
+
+    let records = portal.audit(json!({})).await?;
+    let expected = [
+        "CreateTenant Ok",
+        "CreateTenant AlreadyExists",
+        "CreateToken Ok",
+        "DeleteTenant PermissionDenied",
+    ];
+    assert_eq!(outcomes(&records), expected);
+    assert_eq!(records[0]["source"], Value::Null);
+    assert_eq!(records[1]["details"], json!({}));
+    assert_eq!(records[3]["actor"]["name"], "portal");
+    assert_eq!(records[3]["source"], "127.0.0.1");
+    assert_eq!(
+        records[3]["details"],
+        json!({ "requested_tenant": "other" })
+    );
+    let foreign = portal.audit(json!({ "tenant": "other" })).await;
+    assert_eq!(foreign.unwrap_err().code(), Code::NotFound);
+    let all = json!(admin.audit(json!({})).await?).to_string();
+    assert!(all.contains("hidden") && !all.contains(text(&token["secret"])));
+    Ok(())
+}

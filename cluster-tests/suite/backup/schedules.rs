@@ -1,0 +1,246 @@
+//! Schedules, event buses and rules in backups.
+
+use anyhow::{anyhow, ensure};
+use hikyaku_backup::{BackupError, Cluster, CreateOptions, Pace, Repository};
+use hikyaku_cluster_tests::operator::operate;
+use hikyaku_proto::admin as wire;
+use hikyaku_proto::admin::admin_client::AdminClient;
+use serde_json::{Value, json};
+use tonic::transport::Channel;
+
+use super::node::{Node, bodies, rejected, until};
+use super::unfinished::interrupt_restore;
+
+const FUTURE: &str = "at(2100-01-01T00:00:00)";
+
+/// An admin port on which one schedule is replaced and one deleted, and both are freed, before their bodies are read.
+struct Racing<'a> {
+    client: AdminClient<Channel>,
+    /// Until the first read.
+    node: Option<&'a Node>,
+}
+
+macro_rules! forward {
+    ($($name:ident($request:ident) -> $response:ident;)+) => {
+        $(async fn $name(&mut self, request: wire::$request) -> Result<wire::$response, BackupError> {
+            Ok(self.client.$name(request).await.map_err(failed)?.into_inner())
+        })+
+    };
+}
+
+impl Cluster for Racing<'_> {
+    forward! {
+        read_snapshot(ReadSnapshotRequest) -> SnapshotPage;
+        record_backup(RecordBackupRequest) -> RecordBackupResponse;
+        restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse;
+        restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse;
+        finish_restore(FinishRestoreRequest) -> FinishRestoreResponse;
+    }
+
+    async fn read_bodies(
+        &mut self,
+        request: wire::ReadBodiesRequest,
+    ) -> Result<wire::StoredBodies, BackupError> {
+        let mut read = self
+            .client
+            .read_bodies(request)
+            .await
+            .map_err(failed)?
+            .into_inner();
+        if let Some(node) = self.node.take() {
+            let changes = [
+                "schedule set replaced Input=new",
+                "schedule delete deleted --yes",
+            ];
+            node.run_all(&changes).await.map_err(failed)?;
+            read.bodies.fill(Vec::new().into());
+        }
+        Ok(read)
+    }
+}
+
+/// An admin port that does not report the format level that it supports, like that of 0.11.0.
+struct OlderRouter {
+    client: AdminClient<Channel>,
+}
+
+impl Cluster for OlderRouter {
+    forward! {
+        read_bodies(ReadBodiesRequest) -> StoredBodies;
+        record_backup(RecordBackupRequest) -> RecordBackupResponse;
+        restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse;
+        restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse;
+        finish_restore(FinishRestoreRequest) -> FinishRestoreResponse;
+    }
+
+    async fn read_snapshot(
+        &mut self,
+        request: wire::ReadSnapshotRequest,
+    ) -> Result<wire::SnapshotPage, BackupError> {
+        let page = self.client.read_snapshot(request).await.map_err(failed)?;
+        Ok(wire::SnapshotPage {
+            supported_format_level: 0,
+            ..page.into_inner()
+        })
+    }
+}
+
+fn failed(error: impl std::fmt::Display) -> BackupError {
+    BackupError::Cluster(error.to_string())
+}
+
+/// Adds a finished, an enabled and a disabled schedule, a rule with a pattern, and a scheduled one.
+pub async fn fill(node: &Node) -> anyhow::Result<()> {
+    node.run_all(&[
+        "queue create ticks",
+        "schedule create done at(2020-01-01T00:00:00) ticks Input=done",
+        &format!("schedule create reminders/on {FUTURE} ticks Input=on"),
+        &format!("schedule create reminders/off {FUTURE} ticks State=DISABLED"),
+        "bus create shop Description=Orders",
+        r#"bus put-rule shop paid EventPattern={"source":["till"]}"#,
+        "bus put-target shop paid first Target=ticks InputPath=$.detail",
+    ])
+    .await?;
+    let scheduled = [
+        "bus",
+        "put-rule",
+        "default",
+        "yearly",
+        "ScheduleExpression=cron(0 0 1 1 ? 2100)",
+    ];
+    operate(&[node.server.admin()], &scheduled).await?.well()?;
+    until("the tick", async || Ok(node.count("ticks").await? == 1)).await
+}
+
+async fn first_rule(node: &Node, bus: &str) -> anyhow::Result<Value> {
+    Ok(node.run(&format!("bus show {bus}")).await?["Rules"][0].take())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn schedules_and_rules_survive_a_resumed_restore_and_a_second_one() -> anyhow::Result<()> {
+    let (source, target, third) = tokio::try_join!(Node::start(2), Node::start(1), Node::start(1))?;
+    let location = &source.location();
+    fill(&source).await?;
+    let created = source.backup("create", location).await?;
+    ensure!(
+        created["schedules"] == 3 && created["messages"] == 1,
+        "{created}"
+    );
+    let shown = &source.backup("show", location).await?["tenants"][0];
+    assert_eq!(shown["event_buses"], json!({"default": 1, "shop": 1}));
+    assert_eq!(
+        shown["schedule_groups"],
+        json!({"default": 1, "reminders": 2})
+    );
+
+    let rehearsed = target.backup("restore --dry-run", location).await?;
+    interrupt_restore(&target, location).await?;
+    let restored = target.backup("restore", location).await?;
+    for (field, count) in [
+        ("event_buses", 2),
+        ("rules", 2),
+        ("schedule_groups", 2),
+        ("schedules", 3),
+        ("messages", 1),
+    ] {
+        ensure!(
+            restored[field] == count && rehearsed[field] == count,
+            "{restored}"
+        );
+    }
+    assert_eq!(restored["complete"], true);
+    for line in ["schedule list", "bus show shop"] {
+        assert_eq!(target.run(line).await?, source.run(line).await?);
+    }
+    let has_timer = async || Ok(first_rule(&target, "default").await?["NextTick"].is_u64());
+    until("the rule's timer", has_timer).await?;
+    target
+        .run("bus send shop {} --source till --detail-type paid")
+        .await?;
+    until("the event", async || Ok(target.count("ticks").await? == 2)).await?;
+    assert_eq!(bodies(&target.messages("ticks").await?), ["done", "{}"]);
+
+    let location = &target.location();
+    target.backup("create", location).await?;
+    interrupt_restore(&third, location).await?;
+    assert_eq!(
+        third.run("backup abandon --yes").await?[0]["schedule_groups"],
+        2
+    );
+    third
+        .backup("restore --disable-schedules", location)
+        .await?;
+    assert_eq!(
+        third.run("schedule list reminders/on").await?[0]["State"],
+        "DISABLED"
+    );
+    assert_eq!(
+        first_rule(&third, "default").await?["Attributes"]["State"],
+        "DISABLED"
+    );
+    assert_eq!(
+        first_rule(&third, "shop").await?,
+        first_rule(&source, "shop").await?
+    );
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_schedule_that_is_replaced_during_a_backup_can_be_restored_into_another_group()
+-> anyhow::Result<()> {
+    let node = Node::start(1).await?;
+    let location = &node.location();
+    for name in ["replaced", "deleted"] {
+        node.run(&format!("schedule create {name} {FUTURE} ticks Input=old"))
+            .await?;
+    }
+    let parsed = location.display().to_string().parse();
+    let repository = Repository::open(parsed.map_err(|error| anyhow!("{error}"))?, true, |_| ())?;
+    let endpoint = Channel::from_shared(format!("http://{}", node.server.admin()))?;
+    let mut cluster = Racing {
+        client: AdminClient::new(endpoint.connect().await?),
+        node: Some(&node),
+    };
+    let mut report = |_| ();
+    let pace = &mut Pace::new(None, &mut report);
+    let created =
+        hikyaku_backup::create(&repository, &mut cluster, CreateOptions::default(), pace).await?;
+    let contents = created.backup.manifest.contents;
+    assert_eq!((contents.schedules, contents.is_complete()), (1, true));
+
+    rejected(
+        &node.try_backup("restore", location).await?,
+        "schedule group default",
+    )?;
+    let skipped = node.backup("restore --skip-existing", location).await?;
+    assert_eq!(
+        skipped["left_out"]["schedule_groups"],
+        json!(["000000000000/default"])
+    );
+    node.backup("restore --queue schedules:default --as copy", location)
+        .await?;
+    assert_eq!(
+        node.run("schedule show copy/replaced").await?["Attributes"]["Input"],
+        "new"
+    );
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn no_backup_is_created_through_an_older_router() -> anyhow::Result<()> {
+    let node = Node::start(1).await?;
+    node.run(&format!("schedule create unseen {FUTURE} ticks"))
+        .await?;
+    let parsed = node.location().display().to_string().parse();
+    let repository = Repository::open(parsed.map_err(|error| anyhow!("{error}"))?, true, |_| ())?;
+    let endpoint = Channel::from_shared(format!("http://{}", node.server.admin()))?;
+    let mut router = OlderRouter {
+        client: AdminClient::new(endpoint.connect().await?),
+    };
+    let mut report = |_| ();
+    let pace = &mut Pace::new(None, &mut report);
+    let created =
+        hikyaku_backup::create(&repository, &mut router, CreateOptions::default(), pace).await;
+    ensure!(created.is_err_and(|error| error.to_string().contains("use a node's address")));
+    Ok(())
+}

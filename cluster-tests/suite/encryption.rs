@@ -1,0 +1,512 @@
+//! Encryption at rest under a sealing key: what volumes hold, rotation, a missing key, and erasure.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use hikyaku_chaos::client::{Incoming, Wanted};
+use hikyaku_client::query::Form;
+use hikyaku_cluster_tests::operator::{Answer, operate};
+use hikyaku_cluster_tests::process::Server;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+use tokio::time::{sleep, timeout};
+
+const MARKER: &str = "planted-marker";
+const DEADLINE: Duration = Duration::from_secs(120);
+
+/// One node that accepts any credentials, and its key file outside the volume.
+struct Node {
+    server: Server,
+    key_file: PathBuf,
+    _keys: TempDir,
+}
+
+impl Node {
+    async fn start(arguments: &[&str]) -> anyhow::Result<Self> {
+        let keys = tempfile::tempdir()?;
+        let key_file = keys.path().join("sealing");
+        write_keys(&key_file, &[1])?;
+        let mut server = Server::alone(arguments)?;
+        server.argue(&["--auth-sealing-key-file", &key_file.display().to_string()]);
+        server.argue(&[
+            "--tls-reload-ms",
+            "100",
+            "--topics-allowed-networks",
+            "127.0.0.0/8",
+        ]);
+        server.restart().await?;
+        Ok(Self {
+            server,
+            key_file,
+            _keys: keys,
+        })
+    }
+
+    async fn restart_with(&mut self, keys: &[u8]) -> anyhow::Result<()> {
+        self.server.kill()?;
+        write_keys(&self.key_file, keys)?;
+        self.server.restart().await
+    }
+
+    async fn try_run(&self, line: &str) -> anyhow::Result<Answer> {
+        operate(&[self.server.admin()], &line.split(' ').collect::<Vec<_>>()).await
+    }
+
+    async fn run(&self, line: &str) -> anyhow::Result<Value> {
+        self.try_run(line).await?.well().context(line.to_owned())
+    }
+
+    /// Repeats a command until its output has this text.
+    async fn wait_for(&self, line: &str, text: &str) -> anyhow::Result<()> {
+        let found = async {
+            while !format!("{:?}", self.try_run(line).await?).contains(text) {
+                sleep(Duration::from_millis(100)).await;
+            }
+            Ok(())
+        };
+        timeout(DEADLINE, found)
+            .await
+            .with_context(|| format!("`{line}` never showed {text}"))?
+    }
+
+    /// Waits for the next message of one of the default tenant's queues.
+    async fn receive(&self, queue: &str) -> anyhow::Result<Incoming> {
+        let wanted = Wanted {
+            max: 1,
+            visibility_timeout: Some(600),
+            wait: Some(20),
+        };
+        let received = self
+            .server
+            .connect()
+            .await?
+            .receive(&url(queue), wanted)
+            .await?;
+        received
+            .into_iter()
+            .next()
+            .with_context(|| format!("{queue} is empty"))
+    }
+
+    /// Whether a file of the volume has this text. The node is paused meanwhile.
+    fn stores(&self, text: &str) -> anyhow::Result<bool> {
+        self.server.pause(true)?;
+        let found = contains(&self.server.data_dir(), text.as_bytes());
+        self.server.pause(false)?;
+        found
+    }
+}
+
+fn url(queue: &str) -> String {
+    format!("http://localhost/000000000000/{queue}")
+}
+
+pub fn write_keys(file: &Path, keys: &[u8]) -> anyhow::Result<()> {
+    let line = |first: &u8| {
+        (*first..first + 64)
+            .map(|it| format!("{it:02x}"))
+            .collect::<Vec<_>>()
+            .concat()
+    };
+    Ok(fs::write(
+        file,
+        keys.iter().map(line).collect::<Vec<_>>().join("\n"),
+    )?)
+}
+
+fn contains(path: &Path, text: &[u8]) -> anyhow::Result<bool> {
+    if !path.is_dir() {
+        // `str::contains` is fast even in a debug build.
+        return Ok(String::from_utf8_lossy(&fs::read(path)?).contains(str::from_utf8(text)?));
+    }
+    for entry in fs::read_dir(path)? {
+        if contains(&entry?.path(), text)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Responds to the next request of a subscription with this status, and returns its JSON.
+pub async fn serve(endpoint: &TcpListener, status: u16) -> anyhow::Result<Value> {
+    let mut stream = BufReader::new(timeout(DEADLINE, endpoint.accept()).await??.0);
+    let (mut line, mut length) = (String::new(), 0);
+    while stream.read_line(&mut line).await? > 2 {
+        if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
+            length = value.trim().parse()?;
+        }
+        line.clear();
+    }
+    let mut body = vec![0; length];
+    stream.read_exact(&mut body).await?;
+    let response = format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
+    stream.write_all(response.as_bytes()).await?;
+    Ok(serde_json::from_slice(&body)?)
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn no_path_of_a_message_leaves_its_text_in_the_volume() -> anyhow::Result<()> {
+    let node = Node::start(&[]).await?;
+    for queue in [
+        "dead",
+        "copies",
+        "subscriber",
+        "undelivered",
+        "jobs Hikyaku.HistorySeconds=600",
+    ] {
+        node.run(&format!("queue create {queue}")).await?;
+    }
+    let shown = node.run("queue show jobs").await?;
+    ensure!(
+        shown["Encrypted"] == true && shown["MayHavePlaintext"] == false,
+        "{shown}"
+    );
+
+    let policy = json!({ "deadLetterTargetArn": "arn:aws:sqs:us-east-1:000000000000:dead", "maxReceiveCount": 1 });
+    node.run(&format!("queue set jobs RedrivePolicy={policy}"))
+        .await?;
+    node.run(&format!("send jobs {MARKER} --attribute {MARKER}={MARKER}"))
+        .await?;
+    ensure!(node.run("peek jobs").await?.to_string().contains(MARKER));
+    let (handle, mut connection) = (
+        node.receive("jobs").await?.receipt_handle,
+        node.server.connect().await?,
+    );
+    connection
+        .change_visibility(&url("jobs"), &handle, 0)
+        .await?;
+    node.run("receive jobs").await?;
+    node.run("queue replay jobs --from start --to copies")
+        .await?;
+
+    node.run("queue create orders.fifo ContentBasedDeduplication=true")
+        .await?;
+    let send = format!("send orders.fifo {MARKER} --group plain-group-id");
+    ensure!(
+        node.run(&send).await? == node.run(&send).await?,
+        "the second is a duplicate"
+    );
+
+    let endpoint = TcpListener::bind("127.0.0.1:0").await?;
+    node.run("topic create news").await?;
+    node.run("topic subscribe news subscriber").await?;
+    let address = endpoint.local_addr()?;
+    node.run(&format!(
+        "topic subscribe news http://{address}/ DeadLetterQueue=undelivered"
+    ))
+    .await?;
+    let confirmation = serve(&endpoint, 200).await?;
+    let field = |name: &str| confirmation[name].as_str().context("a confirmation has it");
+    let confirm = Form::new("ConfirmSubscription")
+        .with("TopicArn", field("TopicArn")?)
+        .with("Token", field("Token")?);
+    connection.query(confirm).await?;
+    node.run(&format!("publish news {MARKER} --subject {MARKER}"))
+        .await?;
+    ensure!(serve(&endpoint, 404).await?["Message"] == MARKER);
+
+    for queue in ["dead", "copies", "orders.fifo", "subscriber", "undelivered"] {
+        ensure!(node.receive(queue).await?.body.contains(MARKER), "{queue}");
+    }
+    let digest = Sha256::digest(MARKER)
+        .iter()
+        .map(|it| format!("{it:02x}"))
+        .collect::<Vec<_>>()
+        .concat();
+    ensure!(
+        node.stores("plain-group-id")?,
+        "the search finds what is not encrypted"
+    );
+    ensure!(!node.stores(MARKER)? && !node.stores(&digest)?);
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_opts_in_and_a_missing_key_raises_no_receive_count() -> anyhow::Result<()> {
+    let mut node = Node::start(&["--encryption-on-bootstrap", "false"]).await?;
+    node.run("queue create jobs").await?;
+    node.run("send jobs earlier-text").await?;
+    ensure!(node.run("queue show jobs").await?["Encrypted"] == false);
+    let rejected = node.try_run("encryption rotate default").await?;
+    ensure!(rejected.said.contains("not enabled"), "{rejected:?}");
+
+    ensure!(node.run("encryption enable --yes").await?["enabled"] == true);
+    node.run(&format!("send jobs {MARKER}")).await?;
+    let shown = node.run("queue show jobs").await?;
+    ensure!(
+        shown["Encrypted"] == true && shown["MayHavePlaintext"] == true,
+        "{shown}"
+    );
+    ensure!(node.stores("earlier-text")? && !node.stores(MARKER)?);
+
+    node.restart_with(&[2]).await?;
+    node.wait_for("cluster status", "auth.sealing_key_file does not have it")
+        .await?;
+    let (mut connection, input) = (
+        node.server.connect().await?,
+        json!({ "QueueUrl": url("jobs") }),
+    );
+    let send = json!({ "QueueUrl": url("jobs"), "MessageBody": MARKER });
+    for (action, input) in [("ReceiveMessage", &input), ("SendMessage", &send)] {
+        let error = format!("{:?}", connection.call(action, input).await);
+        ensure!(
+            error.contains("ServiceUnavailable") && error.contains("encryption key"),
+            "{error}"
+        );
+    }
+
+    write_keys(&node.key_file, &[2, 1])?;
+    node.wait_for("cluster status", "code: 0").await?;
+    for expected in ["earlier-text", MARKER] {
+        let message = node.receive("jobs").await?;
+        ensure!(
+            message.body == expected && message.receive_count == 1,
+            "{message:?}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Result<()> {
+    let mut node = Node::start(&[]).await?;
+    let allow = |action: &str| json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": action }] });
+    node.run("queue create jobs").await?;
+    node.run("send jobs first").await?;
+    node.run("encryption rotate default").await?;
+    node.run("send jobs second").await?;
+    node.run("key create default").await?;
+
+    // Both tenants publish to a queue that takes nothing for now.
+    node.run(&format!(
+        "queue create inbox.fifo Policy={}",
+        allow("sqs:SendMessage")
+    ))
+    .await?;
+    for tenant in ["leaving", "staying"] {
+        node.run(&format!("tenant create {tenant}")).await?;
+        node.run(&format!(
+            "topic create news.fifo Policy={} --tenant {tenant}",
+            allow("sns:Subscribe")
+        ))
+        .await?;
+        let topic = node
+            .run(&format!("topic show news.fifo --tenant {tenant}"))
+            .await?;
+        let subscribe = Form::new("Subscribe")
+            .with(
+                "TopicArn",
+                topic["Arn"].as_str().context("a topic has an ARN")?,
+            )
+            .with("Protocol", "sqs")
+            .with("Endpoint", "arn:aws:sqs:us-east-1:000000000000:inbox.fifo")
+            .with_attributes(&[("RawMessageDelivery", "true")]);
+        node.server.connect().await?.query(subscribe).await?;
+    }
+    node.run("tenant limits default --stored-bytes 1").await?;
+    for tenant in ["leaving", "staying"] {
+        node.run(&format!(
+            "publish news.fifo from-{tenant} --group g --deduplication-id 1 --tenant {tenant}"
+        ))
+        .await?;
+    }
+
+    let old = node.run("encryption status").await?["wrapping_key"].clone();
+    let erasure = node.run("tenant delete leaving --yes").await?["erasure"].clone();
+    ensure!(
+        old == format!(
+            "sealing:{}",
+            erasure["sealing_keys"][0].as_str().unwrap_or_default()
+        ),
+        "{erasure}"
+    );
+    ensure!(erasure["encrypted_since"].is_null(), "{erasure}");
+
+    write_keys(&node.key_file, &[2, 1])?;
+    node.wait_for("encryption reseal", "SIGHUP").await?;
+    node.restart_with(&[2, 1]).await?;
+    let state = node.run("encryption reseal").await?;
+    let in_use = json!([{ "name": state["wrapping_key"], "data_keys": 3, "access_keys": 1 }]);
+    ensure!(
+        state["wrapping_keys"] == in_use && state["wrapping_key"] != old,
+        "{state}"
+    );
+    node.restart_with(&[2]).await?;
+
+    node.run("tenant limits default --stored-bytes unlimited")
+        .await?;
+    for (queue, expected) in [
+        ("jobs", "first"),
+        ("jobs", "second"),
+        ("inbox.fifo", "from-staying"),
+    ] {
+        let message = node.receive(queue).await?;
+        ensure!(message.body == expected, "{message:?}");
+    }
+    ensure!(!node.stores("from-leaving")?);
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_data_key_is_wrapped_only_by_the_sealing_key_in_use() -> anyhow::Result<()> {
+    let mut node = Node::start(&[]).await?;
+    for line in [
+        "queue create q",
+        "send q first",
+        "tenant create late",
+        "queue create q --tenant late",
+    ] {
+        node.run(line).await?;
+    }
+    let in_use = node.run("encryption status").await?["wrapping_key"].clone();
+
+    node.restart_with(&[2]).await?;
+    let rotated = node.try_run("encryption rotate late").await?;
+    ensure!(
+        rotated.code != 0 && rotated.said.contains("does not have it"),
+        "{rotated:?}"
+    );
+
+    node.restart_with(&[2, 1]).await?;
+    node.run("send q second --tenant late").await?;
+    let keys = node.run("encryption status").await?["wrapping_keys"].clone();
+    assert_eq!(
+        keys,
+        json!([{ "name": in_use, "data_keys": 2, "access_keys": 0 }])
+    );
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_encrypts_a_plaintext_backup_but_claims_no_erasure_of_it() -> anyhow::Result<()> {
+    let (plain, node) = tokio::try_join!(
+        Node::start(&["--encryption-on-bootstrap", "false"]),
+        Node::start(&[])
+    )?;
+    let (folder, send) = (
+        tempfile::tempdir()?,
+        format!("send q {MARKER} --tenant acme"),
+    );
+    let location = folder.path().display();
+    for line in ["tenant create acme", "queue create q --tenant acme", &send] {
+        plain.run(line).await?;
+    }
+    plain.run(&format!("backup create {location}")).await?;
+    node.run(&format!("backup restore {location}")).await?;
+    let peeked = node.run("peek q --tenant acme").await?;
+    ensure!(
+        peeked[0]["Body"] == MARKER && !node.stores(MARKER)?,
+        "{peeked}"
+    );
+
+    node.run(&format!("backup create {location}/encrypted"))
+        .await?;
+    let decrypted = plain
+        .try_run(&format!(
+            "backup restore {location}/encrypted --skip-existing"
+        ))
+        .await?;
+    ensure!(
+        decrypted.said.contains("encryption enable"),
+        "{decrypted:?}"
+    );
+    let erasure = node.run("tenant delete acme --yes").await?["erasure"].clone();
+    ensure!(erasure["encrypted_since"].is_string(), "{erasure}");
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn abandoning_a_lost_key_needs_consent_and_is_reported() -> anyhow::Result<()> {
+    let mut node = Node::start(&[]).await?;
+    node.run("queue create jobs").await?;
+    node.run("send jobs lost").await?;
+    let second = node.run("encryption rotate default").await?;
+    node.restart_with(&[2]).await?;
+
+    let abandon = "encryption rotate default --abandon-missing";
+    let rejected = node.try_run(abandon).await?;
+    ensure!(
+        rejected.code != 0 && rejected.said.contains("--yes"),
+        "{rejected:?}"
+    );
+    let rotated = node.run(&format!("{abandon} --yes")).await?;
+    let abandoned = rotated["abandoned"].as_array().context("a list")?;
+    ensure!(
+        abandoned.len() == 2 && abandoned.contains(&second["id"]),
+        "{rotated}"
+    );
+    ensure!(node.run("encryption status").await?["abandoned_data_keys"] == 2);
+    node.run("send jobs new").await?;
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn an_erased_tenant_stays_deleted_after_a_restore_from_before_its_erasure()
+-> anyhow::Result<()> {
+    let (mut source, mut target) = tokio::try_join!(Node::start(&[]), Node::start(&[]))?;
+    let folder = tempfile::tempdir()?;
+    let location = folder.path().display();
+    for line in [
+        "tenant create acme",
+        "queue create q --tenant acme",
+        "send q text --tenant acme",
+    ] {
+        source.run(line).await?;
+    }
+    let first = source.run(&format!("backup create {location}")).await?;
+    let erased = source.run("tenant delete acme --yes").await?;
+    source.run(&format!("backup create {location}")).await?;
+    source.server.kill()?;
+
+    target.restart_with(&[2]).await?;
+    let (first, id) = (first["id"].as_str(), erased["tenant"].as_str());
+    let (first, id) = first.zip(id).context("both have ids")?;
+    let restore = format!("backup restore {location} --backup {first} --skip-unreadable");
+    let restored = format!("{:?}", target.try_run(&restore).await?);
+    ensure!(
+        restored.contains("acme is left out") && !restored.contains("suspended"),
+        "{restored}"
+    );
+    ensure!(target.run(&format!("tenant show {id}")).await?["state"] == "deleted");
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_names_an_active_access_key_whose_sealing_key_is_missing() -> anyhow::Result<()>
+{
+    let mut node = Node::start(&[]).await?;
+    let key = node.run("key create default").await?;
+    let id = key["access_key_id"].as_str().context("a key has an id")?;
+    node.restart_with(&[2]).await?;
+    node.wait_for("cluster status", &format!("key_missing (access key {id}"))
+        .await?;
+    node.run(&format!("key disable {id}")).await?;
+    node.wait_for("cluster status", "code: 0").await
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_drill_does_not_advise_destroying_the_sealing_key_of_its_source() -> anyhow::Result<()> {
+    let (source, drill) = tokio::try_join!(Node::start(&[]), Node::start(&[]))?;
+    let folder = tempfile::tempdir()?;
+    let location = folder.path().display();
+    for (node, tenant, command) in [(&source, "acme", "create"), (&drill, "local", "restore")] {
+        node.run(&format!("tenant create {tenant}")).await?;
+        node.run(&format!("queue create q --tenant {tenant}"))
+            .await?;
+        node.run(&format!("send q text --tenant {tenant}")).await?;
+        node.run(&format!("backup {command} {location}")).await?;
+    }
+    let original = source.run("tenant delete acme --yes").await?["erasure"].take();
+    for tenant in ["acme", "local"] {
+        let erasure = drill.run(&format!("tenant delete {tenant} --yes")).await?["erasure"].take();
+        ensure!(!erasure.to_string().contains("Destroy"), "{erasure}");
+        assert_eq!(erasure["sealing_keys"], json!([]));
+        assert_eq!(erasure["shared_keys"], original["sealing_keys"]);
+    }
+    Ok(())
+}

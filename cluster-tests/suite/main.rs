@@ -1,0 +1,39 @@
+//! The tests across crates that `cargo test-quick` omits: the real binary through faults, restores and upgrades, the
+//! AWS SDK, and checks of the repository and the manual.
+
+mod architecture;
+mod audit;
+mod backup;
+mod bench;
+mod builds;
+mod chaos;
+mod chaos_command;
+mod citations;
+mod cluster;
+mod copies;
+mod damage;
+mod encryption;
+mod ends;
+mod generated;
+mod import_circles;
+mod open_files;
+mod operator;
+mod pages;
+mod peer_tls;
+mod power;
+mod recovery;
+mod released;
+mod reseal;
+mod resources;
+mod restored_records;
+mod roles;
+mod sdk;
+mod sled;
+mod tenants;
+mod time_series;
+mod topic_diagnosis;
+mod traces;
+mod usage;
+mod version;
+mod volume;
+mod web_identity;

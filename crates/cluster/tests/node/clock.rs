@@ -1,0 +1,36 @@
+//! The clocks of a test's nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::Clock;
+use tokio::time::Instant;
+
+/// The wall clock when a test starts its first node, in milliseconds since the epoch.
+const START_MS: u64 = 1_760_000_000_000;
+
+thread_local! {
+    /// When that was. All nodes of a test run on its thread.
+    static TEST_START: Instant = Instant::now();
+}
+
+/// Follows the runtime's paused time, so that a test depends neither on the date nor on the machine's speed.
+struct PausedClock {
+    node_start: Instant,
+}
+
+/// The clock of a node that starts now. The wall clocks of all nodes agree.
+pub fn paused_clock() -> Arc<dyn Clock> {
+    let node_start = Instant::now();
+    Arc::new(PausedClock { node_start })
+}
+
+impl Clock for PausedClock {
+    fn elapsed(&self) -> Duration {
+        self.node_start.elapsed()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        START_MS + TEST_START.with(Instant::elapsed).as_millis() as u64
+    }
+}
