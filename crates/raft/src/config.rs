@@ -140,15 +140,13 @@ impl RaftConfig {
             election_timeout_min: self.election_min_ms,
             election_timeout_max: lease_ms,
             enable_pre_vote: Some(true),
-            // A leader without a quorum pauses its heartbeats, or the followers that it still reaches would reject
+            // A leader without a quorum pauses its heartbeats and entries, or the followers that it still reaches would reject
             // every candidate. The pause covers their lease, their election timeout and the election.
             quorum_loss_probe_interval: Some(lease_ms.saturating_mul(2)),
-            // Checkpoints and purges are ours (`group::maintenance`): openraft's own purge may overtake a
-            // queued apply (openraft#2116).
+            // Checkpoints and purges are decided per node (`group::maintenance`).
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
-            // A restarted leader must win an election before it serves: its machine is a checkpoint
-            // plus a log whose committed end is only a hint.
+            // A restarted leader must not campaign before it has been checked for staleness (`old_copy`).
             enable_leader_restore: Some(false),
             ..Config::default()
         };

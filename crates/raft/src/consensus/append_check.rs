@@ -1,9 +1,8 @@
 //! Detects append requests that mix two leaderships.
 //!
-//! A replication task of openraft 0.10.0-alpha.37 reads the commit index after checking that it still leads. If its
-//! replica is deposed and re-elected in between, it sends the old vote with the new commit index. A follower that is still
-//! in the old term would then apply entries that the new leader has overwritten. Both ends check, because either may run
-//! an earlier release.
+//! A leader of release 0.14 or earlier reads the commit index after checking that it still leads. If it is deposed and
+//! re-elected in between, it sends the old vote with the new commit index. A follower that is still in the old term would
+//! then apply entries that the new leader has overwritten.
 
 use openraft::raft::AppendEntriesRequest;
 

@@ -7,7 +7,7 @@
 use std::pin::pin;
 
 use futures_util::{Stream, StreamExt, stream};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 
 use crate::consensus::link::Link;
 use crate::consensus::pipeline::{Appended, Pipeline, cost};
@@ -28,8 +28,8 @@ pub fn replicate(
         let mut first = input.next().await;
         if let Some(request) = &mut first
             && is_large(&request.entries)
-// Boxed, to keep the future of a heartbeat small.
-&& let Some(failure) = Box::pin(trim(&link, request)).await
+            // Boxed, to keep the future of a heartbeat small.
+            && let Some(failure) = Box::pin(trim(&link, request)).await
         {
             return stream::iter([failure]).left_stream();
         }
@@ -56,8 +56,8 @@ async fn trim(link: &Link, request: &mut Request) -> Option<Appended> {
         let count = usual.next().unwrap_or((low + high).div_ceil(2));
         match check(link, request, count).await {
             Ok(Ok(_)) => low = count,
-            Ok(Err(StreamAppendError::Conflict(_))) => high = count - 1,
-            failure @ (Ok(Err(StreamAppendError::HigherVote(_))) | Err(_)) => return Some(failure),
+            Ok(Err(AppendError::Conflict { .. })) => high = count - 1,
+            failure @ (Ok(Err(AppendError::HigherVote(_))) | Err(_)) => return Some(failure),
         }
     }
     if let Some(last) = request.entries.drain(..low).next_back() {

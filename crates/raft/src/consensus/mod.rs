@@ -11,7 +11,6 @@ pub mod log_match;
 pub mod log_store;
 pub mod network;
 pub mod pipeline;
-pub mod runtime;
 mod spacing;
 pub mod state_machine;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Every request has a deadline: a peer that neither answers nor breaks the connection would
 //! otherwise hold the group up.
 
-use std::future::{Future, ready};
+use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,22 +18,20 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RPCTypes};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::storage::Snapshot;
-use openraft::{AnyError, RaftNetworkFactory, RaftNetworkV2};
+use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
 
 use crate::config::FLUSH_TIMEOUT;
-use crate::consensus::append_check;
 use crate::consensus::codec;
 use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
 use crate::consensus::log_match;
 use crate::consensus::pipeline::{Appended, Pipeline};
-use crate::consensus::state_machine::SnapshotData;
-use crate::consensus::types::{CommittedLeaderId, Placement, TypeConfig, Vote};
+use crate::consensus::state_machine::{MachineSnapshot, SnapshotData};
+use crate::consensus::types::{Placement, TypeConfig, Vote};
 use crate::machine::GroupClock;
 use crate::members::space::GroupSpace;
 use crate::snapshot::{self, send::Sender};
@@ -123,7 +121,7 @@ impl Link {
         let content = Content::Vote(wire::VoteRequest {
             vote: Some(codec::vote_to_wire(&request.vote)),
             last: request.last_log_id.as_ref().map(codec::log_id_to_wire),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
             pre_vote,
         });
         // A vote is flushed before the response; a pre-vote is not.
@@ -150,19 +148,10 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Appended {
         let input = futures_util::stream::iter([request]);
-        let mut answers = std::pin::pin!(Pipeline::new(self.clone(), input).answers());
-        match answers.next().await {
-            Some(answer) => Ok(match answer? {
-                Ok(_) => AppendEntriesResponse::Success,
-                Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-                Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-            }),
-            None => {
-                Err(Unreachable::new(&AnyError::error("no response to the append request")).into())
-            }
-        }
+        let mut responses = std::pin::pin!(Pipeline::new(self.clone(), input).answers());
+        responses.next().await.expect("each request has a response")
     }
 
     fn stream_append<'s, S>(
@@ -173,7 +162,6 @@ impl RaftNetworkV2<TypeConfig> for Link {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        let input = input.take_while(|request| ready(append_check::check(request).is_ok()));
         let answers = log_match::replicate(self.clone(), input);
         let answers: BoxStream<'s, Appended> = if self.for_heartbeats {
             // The next heartbeat waits for this one, and must arrive before the follower's election timeout.
@@ -205,7 +193,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<CommittedLeaderId, u64, Placement, SnapshotData>,
+        snapshot: MachineSnapshot,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {

@@ -12,8 +12,8 @@
 //! waits a moment for that one ([`COMMIT_LINGER`]) and is usually never sent: under load that saves half of
 //! all messages between nodes. openraft takes an answer for those of all requests before it.
 //!
-//! What openraft has to send is taken only while it waits for answers, and only here: in 0.10.0-alpha.37
-//! two sessions share it, and one that went on after its end would take entries from the next.
+//! What openraft has to send is taken only while it waits for answers, and only here:
+//! successive sessions share it, and one that went on after its end would take entries from the next.
 //!
 //! Entries for a follower that commits do not wait for are gathered for a moment (`spacing`). Under load, the commit
 //! index advances in steps (`commit_steps`).
@@ -35,7 +35,7 @@ use hikyaku_proto::node::peer_request::Request as Content;
 use openraft::AnyError;
 use openraft::errors::{RPCError, Unreachable};
 use openraft::network::RPCTypes;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
@@ -66,7 +66,7 @@ const HELD_MAX: Duration = Duration::from_secs(10);
 const ENTRY_OVERHEAD: usize = 64;
 
 /// The outcome of one append request.
-pub type Appended = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+pub type Appended = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// An append request that was sent.
 struct UnderWay {
@@ -260,7 +260,7 @@ where
         Ok(match response.result {
             Some(Verdict::Success(_)) => Ok(sent.last),
             Some(Verdict::Conflict(_)) => match sent.prev {
-                Some(prev) => Err(StreamAppendError::Conflict(prev)),
+                Some(log_id) => Err(AppendError::Conflict { log_id, hint: None }),
                 None => {
                     return Err(malformed(
                         "the follower reported a conflict before the first entry",
@@ -268,7 +268,7 @@ where
                 }
             },
             Some(Verdict::HigherVote(vote)) => {
-                Err(StreamAppendError::HigherVote(codec::vote_from_wire(vote)))
+                Err(AppendError::HigherVote(codec::vote_from_wire(vote)))
             }
             None => return Err(malformed("the append response has no result")),
         })

@@ -27,7 +27,7 @@ use crate::consensus::codec;
 use crate::consensus::history::History;
 use crate::consensus::leaders::Leaders;
 use crate::consensus::types::{
-    AnyReply, CommittedLeaderId, Entry, LogId, Placement, SnapshotMeta, StoredMembership,
+    AnyReply, CommittedLeaderId, Entry, LogId, Membership, SnapshotMeta, StoredMembership,
     TypeConfig,
 };
 use crate::machine::{Machine, MachineError};
@@ -329,7 +329,7 @@ pub struct ReceivedSnapshot {
 }
 
 /// A snapshot as openraft passes it on.
-pub type MachineSnapshot = Snapshot<CommittedLeaderId, u64, Placement, SnapshotData>;
+pub type MachineSnapshot = Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotData;

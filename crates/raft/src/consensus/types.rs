@@ -5,8 +5,6 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::consensus::runtime::Runtime;
-
 /// What an entry carries: the head that the machine reads, and the bodies that it never touches.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EntryData {
@@ -61,7 +59,6 @@ openraft::declare_raft_types!(
         Node = Placement,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
-        AsyncRuntime = Runtime,
 );
 
 pub type LeaderId = openraft::type_config::alias::LeaderIdOf<TypeConfig>;

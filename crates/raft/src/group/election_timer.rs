@@ -143,7 +143,7 @@ pub async fn countdown(timeout: impl Fn() -> Option<Duration>) -> Option<()> {
 /// Lets a follower of `leader` request and grant votes. Returns `None` if its core has stopped.
 pub async fn end_lease(core: &GroupCore, leader: Vote) -> Option<()> {
     if leader.committed {
-        // A transfer to any other replica only ends the lease.
+        // A transfer to any other replica only ends the lease, also the one that openraft renews at a start.
         let transfer = TransferLeaderRequest::new(leader, !core.replica, None);
         let handled = core.raft().handle_transfer_leader(transfer).await;
         handled.ok()?.ok()?;

@@ -2,8 +2,7 @@
 //!
 //! A group is checkpointed when it has applied much since its newest checkpoint, or when the shared
 //! log asks for it because the group pins old segments. It is purged up to its *oldest* kept
-//! checkpoint, which is always applied: a purge that overtakes an apply kills openraft's core
-//! (openraft#2116).
+//! checkpoint, from which it can still restart.
 //!
 //! Two checkpoints are kept (one while the disk is full), and the entries between them. A group that is idle
 //! gets no newer one, which would replace the first. If it holds too much, its leader writes an empty entry, to

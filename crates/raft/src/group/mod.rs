@@ -274,7 +274,9 @@ impl<M: Machine> Group<M> {
                 Ok(())
             }
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(RaftError::APIError(InitializeError::NotInMembers(_)))
+            Err(RaftError::APIError(
+                InitializeError::NotInMembers(_) | InitializeError::InvalidMembership(_),
+            ))
             | Err(RaftError::Fatal(_)) => Err(ProposeError::NotLeader { leader_node: None }),
         }
     }

@@ -402,7 +402,7 @@ fn watched(opener: Opener, parts: Parts, core: Arc<GroupCore>) -> BoxFuture<'sta
 }
 
 /// Publishes who leads, and opens the group again when its core has died: a panicked core leaves the
-/// process alive and the group dead (openraft#2116).
+/// process alive and the group dead.
 async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
     loop {
         follow(&core).await;
@@ -461,8 +461,7 @@ async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
 
 /// Returns when the core has stopped.
 ///
-/// Wakes when the state of the replica changes, not with every entry: only a leader that does not serve
-/// yet looks at what is applied.
+/// A follower wakes with each request of its leader. A leader looks at what is applied only until it serves.
 async fn follow(core: &GroupCore) {
     let raft = core.raft();
     let mut metrics = raft.server_metrics();

@@ -7,8 +7,8 @@
 //! undone by asking for the old voters.
 //!
 //! Two leaders never make two sets of voters out of one that have no majority in common: a new set comes into
-//! force after one that holds it and the old set together. openraft 0.10.0-alpha.37 can also write a set at
-//! once, for which it needs an entry of the leader's own term; that is not used here.
+//! force after one that holds it and the old set together. openraft can also write a set at once, which is
+//! not used here.
 //!
 //! A newcomer is counted only when it has nearly all of the log: a voter without it would take part
 //! in no quorum for as long as it takes to send it.
@@ -220,7 +220,10 @@ impl Change<'_> {
                 refusal @ (ChangeMembershipError::EmptyMembership(_)
                 | ChangeMembershipError::LearnerNotFound(_)
                 | ChangeMembershipError::UnsupportedMembershipTransition(_)
-                | ChangeMembershipError::NodeMetadataChanged(_)),
+                | ChangeMembershipError::NodeMetadataChanged(_)
+                | ChangeMembershipError::UnprovenReadWriteIntersection(_)
+                | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+                | ChangeMembershipError::UserDefined(_)),
             ) => Err(MembersError::Refused(refusal.to_string())),
         }
     }

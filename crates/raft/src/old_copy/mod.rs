@@ -67,6 +67,7 @@ use crate::consensus::codec;
 use crate::consensus::types::Vote;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
+use crate::group::election_timer::vote_of;
 use crate::tick::until_tick;
 use crate::transport::clocks::Clocks;
 use crate::transport::peers::Peers;
@@ -486,7 +487,8 @@ async fn skip_to_term(core: &GroupCore, here: Progress, term: u64) -> bool {
     let request = VoteRequest {
         vote: Vote::new(term, core.replica),
         last_log_id: here.last.map(codec::log_id_from_storage),
-        leadership_transfer: false,
+        // A restarted follower begins with a lease of its last leader.
+        leadership_transfer_from: Some(vote_of(core)),
     };
     let voted = core.raft().vote(request).await;
     voted.is_ok_and(|response| response.vote_granted)

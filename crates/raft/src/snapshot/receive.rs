@@ -1,8 +1,4 @@
 //! Receiving a snapshot: bodies to the disk as they come, then the state, then openraft decides.
-//!
-//! openraft 0.10.0-alpha.37 passes over a snapshot of which it has committed everything, and says at once
-//! that it is installed. The entries may not be on the disk yet, while the leader counts them as confirmed.
-//! So the answer waits for the disk here.
 
 use std::io;
 use std::sync::Arc;
@@ -23,7 +19,7 @@ use tonic::{Status, Streaming};
 
 use super::incoming::{Partial, refused};
 use super::state_pieces::ReceivedState;
-use crate::blocking::{all_durable, on_disk};
+use crate::blocking::on_disk;
 use crate::config::STALL_TIMEOUT;
 use crate::consensus::codec;
 use crate::consensus::state_machine::{MachineSnapshot, ReceivedSnapshot, SnapshotData};
@@ -271,9 +267,7 @@ impl Receiving {
 /// Gives a snapshot to a replica's core; on return what it covers is on the disk, however it came there.
 async fn put(core: &GroupCore, vote: Vote, snapshot: MachineSnapshot) -> io::Result<Vote> {
     let installed = core.raft().install_full_snapshot(vote, snapshot).await;
-    let answer = installed.map_err(io::Error::other)?;
-    all_durable(&core.log).await?;
-    Ok(answer.vote)
+    Ok(installed.map_err(io::Error::other)?.vote)
 }
 
 impl Partial {

@@ -6,9 +6,8 @@
 //! another one writes its vote to the log before it answers, and the vote in the log is compared here. About once
 //! a second the core answers itself, so that one that died is found.
 //!
-//! openraft 0.10.0-alpha.37 answers a heartbeat when everything that came before it is on the disk, and not
-//! only what the answer confirms. On a disk that takes longer than an election a leader then hears from
-//! no follower, and refuses requests that need no disk at all. A later version answers at once. So a heartbeat that
+//! A core handles no request while it flushes a vote, a truncation or a purge. On a disk that takes longer than an
+//! election a leader would then hear from no follower, and reject requests that need no disk at all. So a heartbeat that
 //! confirms nothing new is answered from here, too, when the disk is slow.
 
 use std::pin::pin;
@@ -17,7 +16,7 @@ use std::time::Duration;
 
 use hikyaku_storage::{GroupLog, GroupState};
 use openraft::errors::RaftError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::time::Instant;
 
 use crate::consensus::Raft;
@@ -79,8 +78,12 @@ impl Confirmed {
 
 /// Whether the last vote submitted to the log is the leader's.
 fn follows(state: &GroupState, leader: Vote) -> bool {
-    let vote = state.vote.as_ref();
-    vote.and_then(|vote| codec::decode_vote(vote).ok()) == Some(leader)
+    submitted_vote(state) == Some(leader)
+}
+
+/// The last vote that was submitted to the log. The core's metrics show it only once it is flushed.
+pub fn submitted_vote(state: &GroupState) -> Option<Vote> {
+    codec::decode_vote(state.vote.as_ref()?).ok()
 }
 
 /// Puts an append request to a replica's core and gives its answer.
@@ -89,14 +92,14 @@ pub async fn append(
     log: &GroupLog,
     confirmed: &Confirmed,
     request: AppendEntriesRequest<TypeConfig>,
-) -> Result<AppendEntriesResponse<TypeConfig>, RaftError<TypeConfig>> {
+) -> Result<AppendResult<TypeConfig>, RaftError<TypeConfig>> {
     let leader = request.vote;
     let is_heartbeat = request.entries.is_empty();
-    if is_heartbeat && confirmed.is_known(log, &request) {
-        return Ok(AppendEntriesResponse::Success);
-    }
     let last = request.entries.last().map(|entry| entry.log_id);
     let last = last.or(request.prev_log_id);
+    if is_heartbeat && confirmed.is_known(log, &request) {
+        return Ok(Ok(last));
+    }
     let mut answer = pin!(raft.append_entries(request));
     let mut quick = None;
     if is_heartbeat {
@@ -104,14 +107,14 @@ pub async fn append(
         // A new leader's first heartbeats name no entry. The core is not asked, since it may be awaiting a flush.
         let is_durable = last.is_none() || confirmed.covers(&leader, last).is_some();
         if quick.is_none() && is_durable && follows(&log.state(), leader) {
-            return Ok(AppendEntriesResponse::Success);
+            return Ok(Ok(last));
         }
     }
     let answer = match quick {
         Some(answer) => answer,
         None => answer.await,
     }?;
-    if matches!(answer, AppendEntriesResponse::Success) {
+    if answer.is_ok() {
         confirmed.note(leader, last);
     }
     Ok(answer)

@@ -15,9 +15,7 @@ use hikyaku_proto::node::failure::Reason;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
 use hikyaku_storage::{DiskSpace, Log};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use prost::Message;
 use tokio::sync::watch;
 use tokio::task::coop::unconstrained;
@@ -25,7 +23,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::clocks::Clocks;
-use super::heartbeat_answers;
+use super::heartbeat_answers::{self, submitted_vote};
 use super::memory_pressure::MemoryPressure;
 use super::peer_requests::HandlerSlot;
 use super::plain::server::{AnswerMessages, RequestMessages};
@@ -345,7 +343,7 @@ async fn put_append(
     let answer = heartbeat_answers::append(&raft, &core.log, &core.confirmed, append).await;
     use wire::append_response::Result as Verdict;
     let result = match answer.map_err(stopped)? {
-        AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
+        Ok(_) => {
             core.leader_contact.note(came, is_heartbeat, commit);
             // A leader that was deposed meanwhile knows no log time.
             if leader_time.time_ms > 0 {
@@ -353,8 +351,8 @@ async fn put_append(
             }
             Verdict::Success(wire::Accepted {})
         }
-        AppendEntriesResponse::Conflict => Verdict::Conflict(wire::Accepted {}),
-        AppendEntriesResponse::HigherVote(vote) => Verdict::HigherVote(codec::vote_to_wire(&vote)),
+        Err(AppendError::Conflict { .. }) => Verdict::Conflict(wire::Accepted {}),
+        Err(AppendError::HigherVote(vote)) => Verdict::HigherVote(codec::vote_to_wire(&vote)),
     };
     let noted = core.clock.noted_time();
     Ok(wire::AppendResponse {
@@ -385,7 +383,8 @@ async fn put_vote(
     let vote = VoteRequest {
         vote: codec::vote_from_wire(candidate),
         last_log_id: request.last.map(codec::log_id_from_wire),
-        leadership_transfer: overrides_lease,
+        // openraft overrides only the lease of the leader that the request names.
+        leadership_transfer_from: submitted_vote(&core.log.state()).filter(|_| overrides_lease),
     };
     if !core
         .participation
@@ -426,7 +425,7 @@ async fn put_vote(
 /// heartbeats.
 fn refuse_vote(core: &GroupCore) -> wire::VoteResponse {
     let state = core.log.state();
-    let vote = state.vote.and_then(|vote| codec::decode_vote(&vote).ok());
+    let vote = submitted_vote(&state);
     let last = state.last.map(codec::log_id_from_storage);
     wire::VoteResponse {
         vote: vote.as_ref().map(codec::vote_to_wire),

@@ -366,7 +366,7 @@ async fn a_slow_replica_holds_up_nobody_else_and_no_stream_is_lost_for_it() {
     assert_eq!(sessions.stats().append.opened, 1);
 }
 
-/// Two sessions of openraft 0.10.0-alpha.37 share what there is to send.
+/// Successive sessions of openraft share what there is to send.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_abandoned_session_takes_nothing_from_the_next() {
     let fake = Fake::new(|_| None);

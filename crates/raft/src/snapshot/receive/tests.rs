@@ -71,6 +71,7 @@ async fn a_snapshot_that_is_passed_over_is_confirmed_once_its_entries_are_on_the
     core.raft()
         .append_entries(append(0))
         .await
+        .expect("runs")
         .expect("on the disk");
     fill(&log, &disk).await;
     let raft = core.raft();
@@ -90,5 +91,6 @@ async fn a_snapshot_that_is_passed_over_is_confirmed_once_its_entries_are_on_the
     assert!(!appended.is_finished());
     disk.set_capacity(None);
     installed.await.expect("installed");
-    appended.await.expect("no panic").expect("on the disk");
+    let appended = appended.await.expect("no panic");
+    appended.expect("runs").expect("on the disk");
 }
