@@ -24,6 +24,7 @@ use crate::startup::{self, LocalTenant, StartupHook};
 use crate::storage_metrics;
 use crate::traces::Exporter;
 use crate::volume::catalogue_store;
+use crate::volume::completeness;
 use crate::volume::level_marker::LevelMarker;
 use crate::volume::membership::{Membership, retry_while_full};
 use crate::volume::node_id;
@@ -216,6 +217,11 @@ async fn run_storage(
     let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
     warn_without_zone(&config);
     let disk = fault_layer::wrap_disk(open_volume(&config.data_dir)?);
+    let incomplete = |source| RunError::Volume {
+        path: config.data_dir.clone(),
+        source,
+    };
+    completeness::check_node_id(&*disk).map_err(incomplete)?;
     let id = node_id::of_volume(&*disk, &*entropy)?;
     let traces = Exporter::start(&config, id, &clients)?;
     let membership = Arc::new(Membership::new(Arc::clone(&disk)));
@@ -230,6 +236,9 @@ async fn run_storage(
     // A node without peers cannot get lost replicas back from others.
     let others = config.cluster.peers.len() > 1 && !founding.founds_groups();
     let log = blocking(move || open_log(&disk, &storage, others)).await?;
+    let is_standalone = config.cluster.peers.len() <= 1;
+    completeness::check_membership(&membership, !log.groups().is_empty(), is_standalone)
+        .map_err(incomplete)?;
     let shown = log.clone();
     clients.add_metrics(Arc::new(move |page| {
         storage_metrics::write(&shown.stats(), page);

@@ -16,6 +16,7 @@ mod config;
 mod counter;
 mod disk;
 mod error;
+mod extent;
 mod integrity;
 mod log;
 mod note;

@@ -1,6 +1,7 @@
 //! What a node keeps in its volume beside the log, and the command for a volume that no node uses.
 
 pub(crate) mod catalogue_store;
+pub(crate) mod completeness;
 pub(crate) mod level_marker;
 pub(crate) mod membership;
 pub(crate) mod node_id;

@@ -14,12 +14,13 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// What a volume has at its top. `lost+found` is the file system's.
-const OWN: [&str; 11] = [
+const OWN: [&str; 12] = [
     "catalogue.sled",
     "ckpt",
     "cluster",
     "confirmed",
     "copy",
+    "extent",
     "lock",
     "log",
     "lost+found",

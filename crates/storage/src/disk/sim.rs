@@ -164,6 +164,18 @@ impl SimDisk {
         }
     }
 
+    /// Replaces the whole content of a file, on the platter and in the cache.
+    pub fn replace(&self, path: &str, bytes: &[u8]) {
+        let mut state = self.lock();
+        let file = state
+            .file_of(path)
+            .unwrap_or_else(|_| panic!("no file {path} to damage"));
+        if let Ok(content) = state.content(file) {
+            *content = Content::default();
+            (content.seen, content.platter) = (bytes.to_vec(), bytes.to_vec());
+        }
+    }
+
     /// Overwrites bytes where they lie, on the platter and in the cache.
     pub fn overwrite(&self, path: &str, offset: u64, bytes: &[u8]) {
         let mut state = self.lock();

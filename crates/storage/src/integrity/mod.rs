@@ -2,6 +2,7 @@
 //! that cannot be repaired.
 
 pub(crate) mod damage;
+pub(crate) mod presence;
 pub(crate) mod quarantine;
 pub(crate) mod repair;
 pub(crate) mod scrub;

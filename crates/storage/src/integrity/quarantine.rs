@@ -8,6 +8,7 @@
 
 use crate::checkpoint::CHECKPOINT_DIR;
 use crate::disk::Disk;
+use crate::extent::EXTENT_FILE;
 use crate::segment::LOG_DIR;
 use std::io;
 
@@ -54,6 +55,11 @@ pub fn quarantine(disk: &dyn Disk) -> io::Result<Vec<String>> {
             tracing::error!(dir, name, "quarantined corrupted storage");
             names.push(name);
         }
+    }
+    // Last: without it, a log that lacks only its end would open.
+    if existing.iter().any(|name| name == EXTENT_FILE) {
+        disk.rename(EXTENT_FILE, &free(EXTENT_FILE))?;
+        disk.sync_dir("")?;
     }
     Ok(names)
 }

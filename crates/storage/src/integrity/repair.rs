@@ -32,6 +32,9 @@ pub(crate) fn repair_bodies(
     engine.shared.damage.resolved(group, &names, true);
     tracing::info!(%group, bodies = names.len(), "repaired corrupted message bodies");
     engine.shared.reclaim_signal.raise();
+    if engine.shared.is_known_to_lack_bodies() {
+        engine.shared.scrub_signal.raise();
+    }
     Ok(())
 }
 

@@ -43,6 +43,7 @@ impl Scrubber {
             pace(bytes);
         };
         let ends = || shared.is_dead() || shared.stopping.load(Ordering::Acquire);
+        shared.check_presence(&groups(shared));
         let mut next = 0;
         while let Some(segment) = segment_from(shared, next) {
             if ends() {

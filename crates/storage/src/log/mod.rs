@@ -54,10 +54,11 @@ impl Log {
             files,
             state,
             writer,
+            extent,
             findings,
         } = recover(disk, &config)?;
         files.fill_reserve(config.reserve_segments)?;
-        let shared = Shared::new(files, config, work, state, findings);
+        let shared = Shared::new(files, extent, config, work, state, findings);
         let engine = Arc::new(Engine::new(shared, writer));
         let workers = Arc::new(Workers::start(engine.clone())?);
         Ok(Log { workers, engine })

@@ -7,7 +7,9 @@
 use crate::config::LogConfig;
 use crate::disk::Disk;
 use crate::disk::space::DiskSpace;
+use crate::extent::ExtentFile;
 use crate::integrity::damage::{DamageLedger, Finding};
+use crate::integrity::presence::Presence;
 use crate::log::signal::Signal;
 use crate::log::state::{Change, Pending, Queue, State};
 use crate::segment::files::Files;
@@ -22,10 +24,12 @@ use tokio::sync::watch;
 /// What readers and workers share.
 pub(crate) struct Shared {
     pub(crate) files: Files,
+    pub(crate) extent: ExtentFile,
     pub(crate) config: LogConfig,
     pub(crate) work: Work,
     pub(crate) counters: Counters,
     pub(crate) damage: DamageLedger,
+    pub(crate) presence: Presence,
     pub(crate) sections: SectionCache,
     pub(crate) writer_signal: Arc<Signal>,
     pub(crate) reclaim_signal: Signal,
@@ -55,6 +59,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Shared {
     pub(crate) fn new(
         files: Files,
+        extent: ExtentFile,
         config: LogConfig,
         work: Work,
         state: State,
@@ -65,10 +70,12 @@ impl Shared {
         Shared {
             sections: SectionCache::new(config.footer_cache_bytes),
             files,
+            extent,
             config,
             work,
             counters: Counters::default(),
             damage,
+            presence: Presence::default(),
             writer_signal: Arc::default(),
             reclaim_signal: Signal::default(),
             scrub_signal: Signal::default(),
@@ -111,6 +118,15 @@ impl Shared {
         self.writer_signal.raise();
         self.reclaim_signal.raise();
         self.scrub_signal.raise();
+    }
+
+    /// Makes the recorded end of the log durable.
+    pub(crate) fn sync_extent(&self) {
+        if !self.is_dead()
+            && let Err(error) = self.extent.sync()
+        {
+            self.die("cannot sync the extent of the log", &error);
+        }
     }
 
     /// Takes nothing any longer, and answers nothing that waits.

@@ -3,7 +3,7 @@
 //! `Log` owns them through `Workers`: closing waits for all, dropping asks them to stop.
 
 use crate::log::engine::Engine;
-use crate::log::shared::lock;
+use crate::log::shared::{Shared, lock};
 use crate::log::writer::Step;
 use crate::read::expiry::CacheExpiry;
 use crate::types::Work;
@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// The longest wait for a signal when no other work is due.
 const LONG: Duration = Duration::from_secs(3600);
@@ -144,6 +145,7 @@ fn write_step(engine: &Engine) -> Next {
                 queue.closed = true;
             }
             writer.mark(shared, true);
+            shared.sync_extent();
             Next::End
         }
         Step::Idle if writer.is_marked() => Next::Wait {
@@ -191,12 +193,26 @@ async fn write_task(engine: &Engine) {
     }
 }
 
+/// Syncs the extent at most once in each reclaim interval, however often it is called.
+fn extent_syncer(shared: &Shared) -> impl Fn() + Send {
+    let interval = Duration::from_millis(shared.config.reclaim_interval_ms);
+    let synced_at = Cell::new(Instant::now());
+    move || {
+        if synced_at.get().elapsed() >= interval {
+            synced_at.set(Instant::now());
+            shared.sync_extent();
+        }
+    }
+}
+
 fn reclaim_loop(engine: &Engine) {
     let shared = &engine.shared;
     let rate = shared.config.compaction_bytes_per_second;
+    let sync_extent_if_due = extent_syncer(shared);
     // Small sleeps are imprecise: bytes are gathered until they are worth one.
     let owed = Cell::new(0);
     let pace = |bytes: u64| {
+        sync_extent_if_due();
         owed.set(owed.get() + bytes);
         let pause = Duration::from_nanos(owed.get().saturating_mul(1_000_000_000) / rate);
         // On a full disk, and during a stop, compaction runs at full speed.
@@ -209,6 +225,7 @@ fn reclaim_loop(engine: &Engine) {
     let interval = Duration::from_millis(shared.config.reclaim_interval_ms);
     let mut cache_expiry = CacheExpiry::new();
     while !shared.stopping.load(Ordering::Acquire) && !shared.is_dead() {
+        sync_extent_if_due();
         lock(&engine.reclaimer).run(shared, &pace);
         cache_expiry.poll(shared);
         shared.reclaim_signal.wait_blocking(interval);
@@ -217,9 +234,11 @@ fn reclaim_loop(engine: &Engine) {
 
 async fn reclaim_task(engine: &Engine) {
     let shared = &engine.shared;
+    let sync_extent_if_due = extent_syncer(shared);
     let interval = Duration::from_millis(shared.config.reclaim_interval_ms);
     let mut cache_expiry = CacheExpiry::new();
     while !shared.stopping.load(Ordering::Acquire) && !shared.is_dead() {
+        sync_extent_if_due();
         lock(&engine.reclaimer).run(shared, &|_| {});
         cache_expiry.poll(shared);
         shared.reclaim_signal.wait(interval).await;

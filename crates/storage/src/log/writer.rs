@@ -7,6 +7,7 @@
 //! a sync ends the process, because what is on the disk is unknown from then on.
 
 use crate::disk::{DiskFile, is_full};
+use crate::extent::Extent;
 use crate::log::shared::Shared;
 use crate::log::state::{Active, Change, Pending, State};
 use crate::log::zero_fill::ZeroFill;
@@ -156,6 +157,9 @@ impl Writer {
             }
             self.position = batch.end();
             self.durable = self.position;
+            if let Err(error) = shared.extent.record(self.extent()) {
+                return dead(shared, "cannot record the extent of the log", &error);
+            }
             self.marked = false;
             shared.counters.syncs.add(1);
             shared.counters.batches.add(1);
@@ -172,6 +176,13 @@ impl Writer {
         );
         composed.done.into_iter().for_each(|done| done(Ok(())));
         Step::Wrote
+    }
+
+    fn extent(&self) -> Extent {
+        Extent {
+            epoch: self.tag.epoch,
+            end: self.durable,
+        }
     }
 
     /// Forgets what waits, unanswered.
@@ -352,6 +363,9 @@ impl Writer {
         self.bytes = started.bytes;
         self.position = started.position;
         self.durable = started.position;
+        if let Err(error) = shared.extent.record(self.extent()) {
+            return dead(shared, "cannot record the extent of the log", &error);
+        }
         self.marked = false;
         shared.counters.syncs.add(1);
         shared.reclaim_signal.raise();

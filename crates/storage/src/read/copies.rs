@@ -3,7 +3,7 @@
 //! A reader looks up under the lock, clones the segment's `Arc`, and reads without the lock. The
 //! clone keeps the file from being reused.
 
-use crate::disk::{DiskFile, read_exact_at};
+use crate::disk::{DiskFile, read_up_to};
 use crate::error::ReadError;
 use crate::integrity::damage::{Place, damaged};
 use crate::log::shared::Shared;
@@ -154,7 +154,10 @@ impl Shared {
 }
 
 fn rebuild(segment: &Segment) -> io::Result<Segment> {
-    let bytes = Bytes::from(read_exact_at(&*segment.file, segment.end as usize, 0)?);
+    // What a truncated file lacks reads as zeros, which is corruption.
+    let mut bytes = vec![0; segment.end as usize];
+    read_up_to(&*segment.file, &mut bytes, 0)?;
+    let bytes = Bytes::from(bytes);
     let content = scan::content(&bytes, segment.tag, FIRST_BATCH, Some(segment.end));
     let footer = Bytes::from(Footer::encode(
         segment.tag,

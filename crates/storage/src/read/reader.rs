@@ -241,6 +241,7 @@ impl Shared {
                     0,
                     "the entry was not found, and this segment is corrupted",
                 ),
+                None if self.lacks_bodies(group) => (0, 0, "no segment holds the body"),
                 None => {
                     return Err(ReadError::Gone {
                         group,

@@ -2,10 +2,10 @@
 //!
 //! The head of the newest hot segment restates every group's markers, so only that segment is read
 //! whole; of all others the footers' headers suffice. In the newest segment, everything below the
-//! last mark was durable once: a bad byte there is damage. Above it, whole batches are kept and the
-//! first bad one is a torn write. What is kept above the mark may be in the page cache only (the
-//! process died, not the machine), so it is copied into a fresh segment and synced before any group
-//! opens: nothing may be confirmed that a later power cut could take.
+//! last mark or the recorded extent was durable once: a bad or missing byte there is damage. Above it,
+//! whole batches are kept and the first bad one is a torn write. What is kept above the mark may be in
+//! the page cache only (the process died, not the machine), so it is copied into a fresh segment and
+//! synced before any group opens: nothing may be confirmed that a later power cut could take.
 
 mod sealed;
 
@@ -13,6 +13,7 @@ use crate::checkpoint::{self, KEPT_CHECKPOINTS};
 use crate::config::LogConfig;
 use crate::disk::{Disk, read_exact_at};
 use crate::error::OpenError;
+use crate::extent::{Extent, ExtentFile};
 use crate::integrity::damage::{Finding, Place};
 use crate::log::state::{Active, Group, State};
 use crate::log::writer::Writer;
@@ -29,6 +30,7 @@ use crate::segment::{FIRST_BATCH, LOG_DIR};
 use crate::types::{Entry, GroupId, LogId};
 use bytes::Bytes;
 use sealed::{Recovery, SegmentFile, damaged};
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -38,6 +40,7 @@ pub(crate) struct Recovered {
     pub(crate) files: Files,
     pub(crate) state: State,
     pub(crate) writer: Writer,
+    pub(crate) extent: ExtentFile,
     /// Damage that was found and does not keep the log from opening.
     pub(crate) findings: Vec<Finding>,
 }
@@ -59,10 +62,11 @@ pub(crate) fn recover(disk: Arc<dyn Disk>, config: &LogConfig) -> Result<Recover
     };
     let mut found = recovery.open_segments()?;
     let newest = found.pop_newest_hot();
+    let synced_end = synced_end(Extent::read(&*recovery.disk)?, newest.as_ref())?;
     let mut sealed = recovery.load_sealed(&found, newest.as_ref())?;
     recovery.remove_replaced(&mut sealed)?;
     let tail = match &newest {
-        Some(newest) => recovery.read_newest(newest)?,
+        Some(newest) => recovery.read_newest(newest, synced_end)?,
         None if sealed.is_empty() && checkpoint::groups(&*recovery.disk)?.is_empty() => {
             Tail::default()
         }
@@ -86,6 +90,11 @@ pub(crate) fn recover(disk: Arc<dyn Disk>, config: &LogConfig) -> Result<Recover
         .as_ref()
         .map(|newest| (newest.header.tag.epoch, mark));
     let started = recovery.start(previous, &persisted, &surviving(carried, &persisted))?;
+    let extent = Extent {
+        epoch: started.tag.epoch,
+        end: started.position,
+    };
+    let extent = ExtentFile::open(&*recovery.disk, extent)?;
     // Only now are the drops durable, whatever the page cache knew before.
     for group in std::mem::take(&mut persisted.forgetting) {
         checkpoint::remove_group(&*recovery.disk, group)?;
@@ -121,8 +130,23 @@ pub(crate) fn recover(disk: Arc<dyn Disk>, config: &LogConfig) -> Result<Recover
         files: recovery.files,
         state,
         writer,
+        extent,
         findings: recovery.findings,
     })
+}
+
+/// How far the newest hot segment is known to have been synced.
+fn synced_end(extent: Option<Extent>, newest: Option<&SegmentFile>) -> Result<u64, OpenError> {
+    let Some(Extent { epoch, end }) = extent else {
+        return Ok(0);
+    };
+    let newest = newest.map(|segment| segment.header.tag.epoch);
+    match newest.cmp(&Some(epoch)) {
+        Ordering::Less => Err(damaged(epoch, 0, "the active segment is missing", vec![])),
+        Ordering::Equal => Ok(end),
+        // The record was not synced before a power cut, or an earlier release has run since.
+        Ordering::Greater => Ok(0),
+    }
 }
 
 /// What the newest hot segment holds.
@@ -138,7 +162,7 @@ struct Tail {
 
 impl Recovery {
     /// Reads the newest hot segment whole.
-    fn read_newest(&mut self, newest: &SegmentFile) -> Result<Tail, OpenError> {
+    fn read_newest(&mut self, newest: &SegmentFile, synced_end: u64) -> Result<Tail, OpenError> {
         let tag = newest.header.tag;
         let length = newest.file.len()?;
         let bytes = Bytes::from(read_exact_at(&*newest.file, length as usize, 0)?);
@@ -149,7 +173,7 @@ impl Recovery {
             .filter(|batch| batch.offset == FIRST_BATCH);
         let head_end = head.map_or(FIRST_BATCH + 1, BatchHeader::end);
         // The head was durable before the segment had its name.
-        let mark = batches.last_mark().max(head_end);
+        let mark = batches.last_mark().max(head_end).max(synced_end);
         let mut tail = Tail {
             mark,
             ..Tail::default()
@@ -162,6 +186,13 @@ impl Recovery {
                 "a durable batch is corrupted",
                 groups,
             ));
+        }
+        let last = batches.found.last();
+        let found_end = last.map_or(FIRST_BATCH, BatchHeader::end).min(length);
+        if found_end < mark {
+            let groups = groups_in(&bytes, tag, &batches);
+            let what = "acknowledged writes are missing from the end of the log";
+            return Err(damaged(tag.epoch, found_end, what, groups));
         }
         let (proven, unproven) = batches
             .found

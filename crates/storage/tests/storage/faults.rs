@@ -46,6 +46,8 @@ fn a_torn_write_at_every_byte_of_the_last_batch_loses_only_that_batch() {
     let sim = open();
     assert!(sim.append(GROUP, vec![entry(1, 0, &[40])]));
     let before = sim.disk.content(&hot_segments(&sim.disk)[0]).unwrap();
+    // The extent advances only after a write has completed.
+    let extent = sim.disk.content("extent").unwrap();
     assert!(sim.append(GROUP, vec![entry(1, 1, &[30, 600]), entry(1, 2, &[5])]));
     let path = hot_segments(&sim.disk)[0].clone();
     let after = sim.disk.content(&path).unwrap();
@@ -54,6 +56,7 @@ fn a_torn_write_at_every_byte_of_the_last_batch_loses_only_that_batch() {
     for torn_at in from..=to {
         let disk = sim.disk.crash(CrashKind::ProcessDeath);
         disk.overwrite(&path, torn_at as u64, &before[torn_at..to]);
+        disk.replace("extent", &extent);
         let sim = Sim::open(disk, config());
         let expected = if torn_at == to { 2 } else { 0 };
         assert_eq!(

@@ -9,6 +9,7 @@ mod concurrent;
 mod crash;
 mod damage;
 mod descriptors;
+mod extent;
 mod faults;
 mod full_disk;
 mod growth;
