@@ -50,7 +50,6 @@ pub use transport::certificate::{PeerCertificate, certificate_name};
 pub use transport::clocks::WallClock;
 pub use transport::founding::{FoundingCalls, FoundingError, FoundingPeers};
 pub use transport::identity::{Identity, OtherCluster, Process};
-pub use transport::latency::Latency;
 pub use transport::memory_pressure::MemoryPressure;
 pub use transport::net::{BoxedStream, Net};
 pub use transport::peer_requests::{NodeCalls, PeerError};

@@ -62,7 +62,7 @@ pub struct FollowerClock {
     pub wall_clock_ms: u64,
     /// Its estimate of the log time; 0 when it has received none since its start.
     pub believed_time_ms: u64,
-    /// The log time that its volume had noted when it was started.
+    /// See [`GroupClock::noted_time`].
     pub noted: DatedTime,
 }
 
@@ -81,8 +81,8 @@ pub trait GroupClock: Send + Sync + 'static {
     /// since its start.
     fn believed_time_ms(&self) -> u64;
 
-    /// The log time that this replica's volume had noted at its start, for a leader after a stop of the whole
-    /// cluster.
+    /// The latest log time whose time of day this replica knows, for a leader that knows neither. After a stop of the
+    /// whole cluster it is the one that the volume had noted.
     fn noted_time(&self) -> DatedTime;
 
     /// A follower answered.

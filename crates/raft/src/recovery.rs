@@ -23,7 +23,7 @@ use crate::group::GroupCore;
 use crate::group::directory::Directory;
 use crate::old_copy::progress::Progress;
 use crate::old_copy::remembered::RememberedReplicas;
-use crate::transport::peer_requests::{PeerError, within};
+use crate::transport::peer_requests::PeerError;
 use crate::transport::peers::Peers;
 
 /// How long a replica may take to become the only voter: it is closed and opened again.
@@ -162,7 +162,7 @@ impl Peers {
         let channel = self.channel(node).ok_or(PeerError::Unknown(node))?;
         let mut client = PeerClient::new(channel);
         let call = client.survivors(Request::new(wire::SurvivorsRequest {}));
-        within(node, limit, call).await.map(from_wire)
+        self.within(node, limit, call).await.map(from_wire)
     }
 
     /// Whether `node` is there: it says what it has, or why it does not.
@@ -172,7 +172,7 @@ impl Peers {
         };
         let mut client = PeerClient::new(channel);
         let call = client.survivors(Request::new(wire::SurvivorsRequest {}));
-        match tokio::time::timeout(limit, call).await {
+        match tokio::time::timeout(self.latency(node).extend(limit), call).await {
             Ok(Ok(_)) => true,
             Ok(Err(status)) => matches!(status.code(), Code::Aborted | Code::Unimplemented),
             Err(_) => false,
@@ -198,7 +198,7 @@ impl Peers {
             above_term,
         };
         let call = client.continue_alone(Request::new(request));
-        let answer = within(node, ORDER_LIMIT, call).await;
+        let answer = self.within(node, ORDER_LIMIT, call).await;
         answer.map_err(|error| error.to_string()).and_then(outcome)
     }
 }

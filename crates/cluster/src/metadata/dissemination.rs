@@ -12,7 +12,7 @@ use std::time::Duration;
 use hikyaku_metadata::{FormatLevel, GroupKey, Role};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::QueueId;
-use hikyaku_raft::{DiskSpace, Latency, RaftNode, space_to_wire, until_tick};
+use hikyaku_raft::{DiskSpace, RaftNode, space_to_wire, until_tick};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -32,7 +32,7 @@ const WAIT: Duration = Duration::from_secs(1);
 /// The longest wait that another node may ask for.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// How long an answer may take beyond that wait. A slow node gets more, or its groups would seem to have no leader.
+/// How long an answer may take beyond that wait on a fast link.
 const TRAVEL: Duration = Duration::from_secs(2);
 
 /// The pause after a node that did not answer.
@@ -304,7 +304,6 @@ impl Dissemination {
 
     async fn follow(self: Arc<Self>, node: u64) {
         let mut news = 0;
-        let latency = Latency::default();
         let mut download = Download::default();
         loop {
             let catalogue = self.asks_for_metadata(node);
@@ -322,10 +321,7 @@ impl Dissemination {
                 ..download.request(&self.view.catalogue)
             };
             let revision = request.revision;
-            let (started, limit) = (Instant::now(), WAIT + latency.timeout(TRAVEL));
-            let response = self.view.peers.watch(node, request, limit).await;
-            latency.raise_timeout(2 * started.elapsed().saturating_sub(WAIT));
-            match response {
+            match self.view.peers.watch(node, request, WAIT + TRAVEL).await {
                 Ok(answer) => {
                     news = answer.news;
                     let heard = LastAnswer {

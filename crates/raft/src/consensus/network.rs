@@ -89,7 +89,7 @@ impl RaftNetworkFactory<TypeConfig> for Links {
 impl Link {
     /// The deadline of a request that needs no flush.
     fn control_timeout(&self) -> Duration {
-        self.rpc_timeout + 4 * self.session.control.latency().estimate()
+        self.session.control.latency().extend(self.rpc_timeout)
     }
 
     /// One request over the control stream and its answer.

@@ -64,7 +64,7 @@ impl Elections {
 
     /// A heartbeat waits for the response to the previous one, so a leader's knowledge can be two round trips old.
     fn allowance(&self) -> Duration {
-        2 * self.sessions.highest_latency()
+        2 * self.sessions.peers().highest_latency().estimate()
     }
 
     /// The silence after which a heartbeat counts as missed.

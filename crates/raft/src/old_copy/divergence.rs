@@ -73,7 +73,9 @@ pub async fn may_have_diverged(directory: &Directory, group: u64) -> bool {
     let mut pending = core.participation.needs_comparison.subscribe();
     core.participation.needs_comparison.send_replace(true);
     directory.wake_checker();
-    let compared = tokio::time::timeout(COMPARISON_LIMIT, pending.wait_for(|it| !it));
+    // Two allowances are the four round trips by which the queries are extended.
+    let limit = core.with_allowance(core.with_allowance(COMPARISON_LIMIT));
+    let compared = tokio::time::timeout(limit, pending.wait_for(|it| !it));
     let timed_out = compared.await.is_err();
     timed_out || core.participation.status() == CopyStatus::Diverged
 }

@@ -113,8 +113,9 @@ pub fn answer_for(core: &GroupCore, response: &wire::ProgressResponse) -> Answer
 pub async fn send(peers: &Peers, node: u64, request: wire::ProgressRequest) -> Option<Answered> {
     let mut client = PeerClient::new(peers.channel(node)?);
     let mut request = Request::new(request);
-    request.set_timeout(CALL_LIMIT);
-    match tokio::time::timeout(CALL_LIMIT, client.progress(request)).await {
+    let limit = peers.latency(node).extend(CALL_LIMIT);
+    request.set_timeout(limit);
+    match tokio::time::timeout(limit, client.progress(request)).await {
         Ok(Ok(answer)) => Some(Answered::Known(answer.into_inner())),
         Ok(Err(status)) if status.code() == Code::Unimplemented => Some(Answered::Unaware),
         Ok(Err(_)) | Err(_) => None,

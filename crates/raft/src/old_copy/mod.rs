@@ -92,6 +92,9 @@ const ASK_AGAIN_INTERVAL: Duration = Duration::from_millis(250);
 /// keep the others from serving.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A replica that has waited this long for other nodes is logged.
+const WARN_AFTER: Duration = Duration::from_secs(10);
+
 /// How often what is remembered of others is written to the disk while it changes.
 const KEEP_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -144,8 +147,10 @@ impl Checker {
         let mut told: BTreeMap<u64, Reported> = BTreeMap::new();
         let mut inquiries: BTreeMap<ReplicaKey, Inquiry> = BTreeMap::new();
         let mut kept = Instant::now();
+        let mut unresponsive = Vec::new();
         loop {
             self.decide_all(&mut inquiries).await;
+            self.warn_of_unresponsive_nodes(&inquiries, &mut unresponsive);
             let newest = inquiries.values().map(|it| it.since).max();
             let pause = match newest.map(|since| since.elapsed()) {
                 None => until_tick(TELL_INTERVAL),
@@ -195,6 +200,27 @@ impl Checker {
                 self.remembered.keep(&self.directory).await;
             }
         }
+    }
+
+    /// Logs the nodes that replicas have long been waiting for, whenever these differ from those `logged`.
+    fn warn_of_unresponsive_nodes(
+        &self,
+        inquiries: &BTreeMap<ReplicaKey, Inquiry>,
+        logged: &mut Vec<u64>,
+    ) {
+        let mut nodes = self.peers.nodes();
+        nodes.retain(|node| {
+            inquiries.values().any(|inquiry| {
+                inquiry.since.elapsed() >= WARN_AFTER && !inquiry.answers.contains_key(node)
+            })
+        });
+        if nodes != *logged && !nodes.is_empty() {
+            tracing::warn!(
+                nodes = format_args!("{nodes:016x?}"),
+                "replicas do not vote until enough of these nodes confirm that this volume is not stale"
+            );
+        }
+        *logged = nodes;
     }
 
     fn groups(&self) -> Vec<(Arc<GroupCore>, Voters)> {
@@ -384,7 +410,7 @@ impl Checker {
             nodes: &group.nodes,
             asked: &group.asked(core, &self.peers),
             answers: &inquiry.answers,
-            waited: inquiry.since.elapsed() >= ANSWER_TIMEOUT,
+            waited: inquiry.since.elapsed() >= self.peers.highest_latency().extend(ANSWER_TIMEOUT),
             is_stale: self.remembered.has_mark(Mark::Stale, key(core)),
         };
         let all_called = self

@@ -209,8 +209,9 @@ impl Sender {
             let response = client.snapshot(outbound).await;
             Ok((pieces, response.map_err(SendError::Refused)?.into_inner()))
         };
-        let opened = tokio::time::timeout(self.timeout, opening).await;
-        opened.unwrap_or(Err(SendError::ConnectTimeout(self.timeout)))
+        let limit = self.peers.latency(node).extend(self.timeout);
+        let opened = tokio::time::timeout(limit, opening).await;
+        opened.unwrap_or(Err(SendError::ConnectTimeout(limit)))
     }
 
     async fn attempt(

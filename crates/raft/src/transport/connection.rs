@@ -13,6 +13,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 
 use super::identity::Identity;
+use super::latency::Latency;
 use super::memory_pressure::MemoryPressure;
 
 /// A channel whose requests carry the head for one receiver.
@@ -69,6 +70,9 @@ pub enum ConnectError {
 pub trait Destination: Send + Sync + 'static {
     /// Opens a stream on a connection of its own.
     fn open(&self, kind: StreamKind) -> BoxFuture<'_, Result<PeerStream, ConnectError>>;
+
+    /// The round trips to the node.
+    fn latency(&self) -> Latency;
 
     /// Notes that the stream of votes and heartbeats was opened.
     fn reached(&self);

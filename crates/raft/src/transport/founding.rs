@@ -17,7 +17,7 @@ use tonic::codegen::http::Uri;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::net::{Net, endpoint};
+use super::net::{CONNECT_TIMEOUT, Net, endpoint};
 
 /// What a node answers to others that look for a cluster.
 pub trait FoundingCalls: Send + Sync + 'static {
@@ -83,7 +83,10 @@ impl FoundingPeers {
                 let connecting = net.connect(address.clone());
                 async move { connecting.await.map(TokioIo::new) }
             });
-            endpoint().connect_with_connector_lazy(connector)
+            // The latency is not known yet, so TCP and TLS each get the whole timeout.
+            endpoint()
+                .connect_timeout(2 * CONNECT_TIMEOUT)
+                .connect_with_connector_lazy(connector)
         });
         FoundingClient::new(channel.clone())
     }

@@ -1,4 +1,4 @@
-//! The observed response times of a peer, to which timeouts adapt.
+//! The observed round trip to each peer, from which the deadlines between nodes derive.
 //!
 //! A fixed timeout turns a slow cluster into an unavailable one: it closes connections and deposes leaders that still work,
 //! and replacing them takes more round trips of the same length.
@@ -9,22 +9,24 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::peers::Peers;
+
 /// How long a round trip counts.
 const WINDOW: Duration = Duration::from_secs(20);
 
 /// So many slow round trips in the window are accidents, such as a pause that has ended.
 const OUTLIERS: usize = 3;
 
+/// A link has recovered when all its round trips have been quick for this long.
+const RECOVERY: Duration = Duration::from_secs(3);
+
 /// Bounds the estimate, and with it the duration of a failover.
 const ESTIMATE_MAX: Duration = Duration::from_secs(2);
 
-/// Bounds the timeout of a stream.
-const TIMEOUT_MAX: Duration = Duration::from_secs(8);
+/// A request on a new connection takes three round trips: TCP, TLS and the request itself. One more is the margin.
+const ROUND_TRIPS_PER_REQUEST: u32 = 4;
 
-/// A raised timeout halves in this time.
-const HALF_LIFE: Duration = Duration::from_secs(5);
-
-/// The recent round trips of one stream's probes. Clones share them.
+/// The recent round trips to one peer. Clones share them.
 #[derive(Clone, Default)]
 pub struct Latency(Arc<Mutex<Observed>>);
 
@@ -32,58 +34,87 @@ pub struct Latency(Arc<Mutex<Observed>>);
 struct Observed {
     /// With the time of their response, oldest first.
     round_trips: VecDeque<(Instant, Duration)>,
-    /// When the timeout was last raised, and to what.
-    raised: Option<(Instant, Duration)>,
+    /// As of the latest round trip.
+    estimate: Duration,
+    alive_at: Option<Instant>,
 }
 
 impl Latency {
     /// Records the response to a probe.
     pub fn record(&self, round_trip: Duration) {
-        self.raise_timeout(4 * round_trip);
-        let mut observed = self.recent();
-        observed.round_trips.push_back((Instant::now(), round_trip));
+        let mut observed = self.lock();
+        observed.add(round_trip);
+        observed.alive_at = Some(Instant::now());
     }
 
-    /// Whether a probe got its response at `since` or later.
+    /// Records a step in opening a connection. It only raises the estimate: a kernel or proxy may respond for the peer.
+    pub fn record_lower_bound(&self, round_trip: Duration) {
+        if round_trip > self.estimate() {
+            self.lock().add(round_trip);
+        }
+    }
+
+    /// Records that the peer's process has completed a handshake.
+    pub fn record_sign_of_life(&self) {
+        self.lock().alive_at = Some(Instant::now());
+    }
+
+    /// Whether the peer responded to a probe or completed a handshake at `since` or later.
     pub fn has_responded_since(&self, since: Instant) -> bool {
-        let latest = self.recent().round_trips.back().copied();
-        latest.is_some_and(|(responded, _)| responded >= since)
+        self.lock().alive_at >= Some(since)
     }
 
-    /// A round trip to reckon with: the latest one, or the slowest apart from outliers. It includes the scheduling delays
-    /// of both processes.
+    /// A round trip to reckon with: the latest one, or the slowest apart from outliers until the link has recovered. It
+    /// includes the scheduling delays of both processes.
     pub fn estimate(&self) -> Duration {
-        let observed = self.recent();
-        let mut times: Vec<Duration> = observed.round_trips.iter().map(|(_, time)| *time).collect();
-        let latest = times.last().copied();
+        let observed = self.lock();
+        match observed.round_trips.back() {
+            Some((responded, _)) if responded.elapsed() <= WINDOW => observed.estimate,
+            Some(_) | None => Duration::ZERO,
+        }
+    }
+
+    /// The deadline of a request that may take `limit` on a fast link.
+    pub fn extend(&self, limit: Duration) -> Duration {
+        limit.saturating_add(ROUND_TRIPS_PER_REQUEST * self.estimate())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Observed> {
+        // Each field is valid by itself.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Observed {
+    fn add(&mut self, round_trip: Duration) {
+        let now = Instant::now();
+        self.round_trips
+            .retain(|(responded, _)| now - *responded <= WINDOW);
+        self.round_trips.push_back((now, round_trip));
+        let within = |window| {
+            let samples = self.round_trips.iter();
+            samples
+                .filter_map(move |(responded, time)| (now - *responded <= window).then_some(*time))
+        };
+        let mut times: Vec<Duration> = within(WINDOW).collect();
         times.sort_unstable();
         let recurring = times.into_iter().nth_back(OUTLIERS);
-        latest.max(recurring).unwrap_or_default().min(ESTIMATE_MAX)
+        let ongoing = recurring.min(within(RECOVERY).max()).unwrap_or_default();
+        self.estimate = round_trip.max(ongoing).min(ESTIMATE_MAX);
+    }
+}
+
+impl Peers {
+    /// The round trips to `node`; none if it is not a known peer.
+    pub(crate) fn latency(&self, node: u64) -> Latency {
+        let route = self.route(node);
+        route.map(|route| route.latency.clone()).unwrap_or_default()
     }
 
-    /// How long the stream waits for the peer.
-    pub fn timeout(&self, minimum: Duration) -> Duration {
-        let raised = self.recent().raised;
-        raised.map_or(minimum, |(since, timeout)| {
-            let halvings = since.elapsed().div_duration_f64(HALF_LIFE);
-            minimum.max(timeout.mul_f64((-halvings).exp2()))
-        })
-    }
-
-    /// Raises the timeout of the stream for a while.
-    pub fn raise_timeout(&self, timeout: Duration) {
-        let timeout = self.timeout(timeout).min(TIMEOUT_MAX);
-        self.recent().raised = Some((Instant::now(), timeout));
-    }
-
-    fn recent(&self) -> MutexGuard<'_, Observed> {
-        // Each field is valid by itself.
-        let mut observed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = Instant::now();
-        let round_trips = &mut observed.round_trips;
-        let expired = round_trips.partition_point(|(responded, _)| now - *responded > WINDOW);
-        round_trips.drain(..expired);
-        observed
+    /// The round trips to the slowest peer.
+    pub(crate) fn highest_latency(&self) -> Latency {
+        let latencies = self.nodes().into_iter().map(|node| self.latency(node));
+        latencies.max_by_key(Latency::estimate).unwrap_or_default()
     }
 }
 
@@ -112,13 +143,25 @@ mod tests {
     }
 
     #[tokio::test(crate = "seeded", start_paused = true)]
-    async fn a_raised_timeout_is_bounded_and_decays() {
-        let (latency, minimum) = (Latency::default(), Duration::from_secs(1));
-        latency.record(Duration::from_secs(60));
-        for expected_s in [8, 4, 2, 1, 1] {
-            latency.record(Duration::from_millis(1));
-            assert_eq!(latency.timeout(minimum), Duration::from_secs(expected_s));
-            advance(HALF_LIFE).await;
+    async fn the_estimate_falls_once_the_link_has_recovered_and_returns_with_the_delays() {
+        let latency = Latency::default();
+        let round_trips_ms = [800, 800, 800, 800, 1, 1, 1, 1, 800, 1];
+        let estimates_ms = [800, 800, 800, 800, 800, 800, 800, 1, 800, 800];
+        for (round_trip_ms, estimate_ms) in round_trips_ms.into_iter().zip(estimates_ms) {
+            latency.record(Duration::from_millis(round_trip_ms));
+            assert_eq!(latency.estimate().as_millis(), estimate_ms);
+            advance(Duration::from_secs(1)).await;
         }
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn an_accepted_connection_neither_lowers_the_estimate_nor_shows_that_the_peer_runs() {
+        let (latency, began) = (Latency::default(), Instant::now());
+        latency.record_lower_bound(Duration::from_millis(500));
+        latency.record_lower_bound(Duration::ZERO);
+        assert_eq!(latency.extend(Duration::from_secs(1)).as_secs(), 3);
+        assert!(!latency.has_responded_since(began));
+        latency.record_sign_of_life();
+        assert!(latency.has_responded_since(began));
     }
 }

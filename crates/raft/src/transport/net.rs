@@ -20,7 +20,7 @@ use super::certificate::PeerCertificate;
 use super::progress::Progress;
 use super::trust::Trust;
 
-/// How long a connection attempt to a peer may take.
+/// How long a connection attempt to a peer may take on a fast link.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reading this many bytes counts as progress; keep-alive messages alone do not.
@@ -224,8 +224,6 @@ impl Connected for BoxedStream {
 
 /// How a connection to a peer is opened, wherever it is.
 pub(super) fn endpoint() -> Endpoint {
-    // The name is never resolved: the connector knows the address.
-    Endpoint::from_static("http://peer.hikyaku")
-        .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
+    // The name is never resolved: the connector knows the address, and bounds the attempt.
+    Endpoint::from_static("http://peer.hikyaku").tcp_nodelay(true)
 }

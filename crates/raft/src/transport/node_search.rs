@@ -96,13 +96,19 @@ impl Peers {
     /// The process that answers at an address as this node of this cluster; 0 for one that does not name
     /// itself.
     pub async fn process_at(&self, node: u64, address: &str, limit: Duration) -> Option<u64> {
-        let standing = self.member_at(address, limit).await?;
+        let limit = self.latency(node).extend(limit);
+        let standing = self.standing_at(address, limit).await?;
         (standing.node == node).then_some(standing.process)
     }
 
     /// What the member of this cluster says that answers at an address. As long as this node belongs to no
     /// cluster, a member of any will do.
     pub async fn member_at(&self, address: &str, limit: Duration) -> Option<wire::Standing> {
+        let limit = self.highest_latency().extend(limit);
+        self.standing_at(address, limit).await
+    }
+
+    async fn standing_at(&self, address: &str, limit: Duration) -> Option<wire::Standing> {
         let looks = FoundingPeers::new(Arc::clone(self.net()));
         let standing = looks.look(address, limit).await.ok()?;
         let Some(wire::standing::Stage::Member(cluster)) = &standing.stage else {

@@ -21,7 +21,7 @@ use super::peers::Peers;
 
 /// Waits for a response. For a `large` one the limit counts from the last data received.
 macro_rules! wait {
-    (($peers:expr, $($argument:expr),+)) => { within($($argument),+) };
+    (($peers:expr, $($argument:expr),+)) => { $peers.within($($argument),+) };
     (large ($peers:expr, $($argument:expr),+)) => { $peers.unless_stalled($($argument),+) };
 }
 
@@ -246,17 +246,20 @@ impl Peers {
         request: wire::ControlRequest,
         limit: Duration,
     ) -> Result<wire::ControlResponse, PeerError> {
-        within(node, limit, self.node_client(node)?.control(request)).await
+        let mut client = self.node_client(node)?;
+        self.within(node, limit, client.control(request)).await
     }
-}
 
-/// Waits for the answer of a node.
-pub async fn within<T>(
-    node: u64,
-    limit: Duration,
-    call: impl Future<Output = Result<Response<T>, Status>>,
-) -> Result<T, PeerError> {
-    outcome(node, tokio::time::timeout(limit, call).await.ok())
+    /// Waits for the response of a node: for `limit`, extended by the latency to it.
+    pub(crate) async fn within<T>(
+        &self,
+        node: u64,
+        limit: Duration,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, PeerError> {
+        let limit = self.latency(node).extend(limit);
+        outcome(node, tokio::time::timeout(limit, call).await.ok())
+    }
 }
 
 fn outcome<T>(node: u64, response: Option<Result<Response<T>, Status>>) -> Result<T, PeerError> {

@@ -24,8 +24,9 @@ use super::connection::{
 use super::grpc_stream;
 use super::identity::{Identity, Process, Sender};
 use super::inbound_streams::InboundStreams;
+use super::latency::Latency;
 use super::memory_pressure::MemoryPressure;
-use super::net::{BoxedStream, CONNECT_TIMEOUT, FarEnd, Net, endpoint};
+use super::net::{BoxedStream, FarEnd, Net, endpoint, rerouted};
 use super::plain::{self, OpenError};
 use super::processes::Processes;
 use super::progress::Progress;
@@ -90,6 +91,11 @@ impl Destination for OnePeer {
             let peers = peers.ok_or(ConnectError::Unknown(self.node))?;
             peers.open(self.node, kind).await
         })
+    }
+
+    fn latency(&self) -> Latency {
+        let latency = self.peers.upgrade().map(|peers| peers.latency(self.node));
+        latency.unwrap_or_default()
     }
 
     fn reached(&self) {
@@ -389,6 +395,7 @@ impl Peers {
         response: impl Future<Output = T>,
     ) -> Option<T> {
         let received = self.lock().get(&node)?.received.clone();
+        let limit = self.latency(node).extend(limit);
         let response = received.unless_stalled(Instant::now(), limit, response);
         tokio::time::timeout(limit.max(LARGE_RESPONSE_TIMEOUT), response)
             .await
@@ -442,10 +449,13 @@ impl Peers {
         let mut head = MetadataMap::new();
         self.identity().write_head(node, &mut head);
         let opening = async {
-            let connecting = self.dial(node, false);
-            let stream = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
-            let stream = stream.map_err(io::Error::from)??;
-            plain::open(stream, &head, self.message_bytes_max()).await
+            let route = self.route(node)?;
+            let replaced = route.replaced(route.current());
+            let stream = self.dial(node, false).await?;
+            tokio::select! {
+                opened = plain::open(stream, &head, self.message_bytes_max()) => opened,
+                () = replaced => Err(rerouted().into()),
+            }
         };
         match opening.await {
             Ok(Some(stream)) => Ok(stream),

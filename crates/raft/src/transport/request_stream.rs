@@ -4,13 +4,14 @@
 //! send, gathers requests that come close together, matches answers to requests, and opens it again after a
 //! loss, with a longer pause after each failure. Requests that wait for an answer fail as soon as the
 //! connection is lost, and so do those that arrive during a pause: nothing is queued for a peer that is not
-//! there.
+//! there. A control stream reconnects by itself, and begins with a probe.
 //!
 //! A peer that lost its power, or a network that drops all packets, breaks no connection. So the task sends a
 //! probe while anything waits, and closes the connection when no answer comes. A slow replica is not
 //! mistaken for that: the peer's transport answers probes by itself. Nor is a slow link: while a large message
 //! arrives in either direction, the task receives messages without responses (`plain::frames`).
 
+mod raised_timeout;
 mod task;
 
 pub use task::{Answered, IDLE_PROBE_INTERVAL, StreamSettings};
@@ -28,6 +29,7 @@ use super::connection::{Destination, StreamKind};
 use super::latency::Latency;
 use super::progress::Progress;
 use super::stats::StreamCounters;
+use raised_timeout::RaisedTimeout;
 use task::{Outgoing, Task, TaskMessage};
 
 /// Requests that wait to be gathered; more wait outside.
@@ -58,7 +60,7 @@ pub struct RequestStream {
     queue: mpsc::Sender<TaskMessage>,
     /// Numbers requests, over all connections.
     numbers: Arc<AtomicU64>,
-    latency: Latency,
+    destination: Arc<dyn Destination>,
     progress: Progress,
 }
 
@@ -83,14 +85,14 @@ impl RequestStream {
             counters,
             messages,
             progress: progress.clone(),
-            latency: Latency::default(),
+            raised_timeout: RaisedTimeout::default(),
         };
         let numbers = Arc::default();
         let stream = Self {
             node,
             queue,
             numbers,
-            latency: task.latency.clone(),
+            destination: Arc::clone(&task.destination),
             progress,
         };
         (stream, task.run())
@@ -125,9 +127,9 @@ impl RequestStream {
         &self.progress
     }
 
-    /// The round trips of its probes.
-    pub fn latency(&self) -> &Latency {
-        &self.latency
+    /// The round trips to its peer.
+    pub fn latency(&self) -> Latency {
+        self.destination.latency()
     }
 
     /// Probes the peer of a control stream ahead of time. [`Self::latency`] shows the response.

@@ -8,6 +8,7 @@ use hikyaku_proto::node as wire;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::latency::Latency;
 use super::net::BoxedStream;
 
 /// An unused reverse connection is closed after this time, since it may have broken silently.
@@ -34,6 +35,7 @@ pub enum Route {
 /// The route to one peer.
 #[derive(Default)]
 pub struct PeerRoute {
+    pub latency: Latency,
     current: watch::Sender<Route>,
     state: Mutex<RouteState>,
     offered: Notify,

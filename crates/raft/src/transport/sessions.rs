@@ -123,14 +123,6 @@ impl Sessions {
         }
     }
 
-    /// The estimated round trip to the slowest peer.
-    pub fn highest_latency(&self) -> Duration {
-        let open = self.lock();
-        let sessions = open.by_node.values();
-        let estimates = sessions.map(|session| session.control.latency().estimate());
-        estimates.max().unwrap_or_default()
-    }
-
     /// Runs a task until [`Sessions::stop`].
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.lock().tasks.spawn(task);

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_client::PeerClient;
-use hikyaku_raft::Net;
+use hikyaku_raft::{Group, Net};
 use hikyaku_storage::{GroupId, LogConfig, SimDisk};
 use hyper_util::rt::TokioIo;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 
-use crate::support::{Member, Setup, add, add_with, until};
+use crate::support::{Member, Setup, Sum, add, add_with, leader_of, until};
 use crate::wires::{LinkState, Wires, address};
 
 const SLOW_FLUSH: Duration = Duration::from_secs(2);
@@ -129,6 +129,26 @@ async fn an_unreachable_leader_is_replaced_in_one_term_within_a_second() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn failovers_are_quick_again_soon_after_slow_links_have_recovered() {
+    let cluster = Cluster::start(3).await;
+    for (state, seconds) in [
+        (LinkState::Slow(Duration::from_millis(100)), 3),
+        (LinkState::Slow(Duration::from_millis(400)), 8),
+        (LinkState::Up, 5),
+    ] {
+        for follower in [2, 3] {
+            cluster.setup.wires.between(1, follower, state);
+        }
+        sleep(Duration::from_secs(seconds)).await;
+    }
+    let leads = |group: &Group<Sum>| group.leadership().serving;
+    assert!(cluster.members[0].groups.iter().all(leads));
+    cluster.cut(1, [2, 3]);
+    let elapsed = cluster.failover().await;
+    assert!(elapsed.as_millis() < 800, "{elapsed:?}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_that_receives_nothing_is_replaced_although_its_entries_arrive() {
     let cluster = Cluster::start(3).await;
     for follower in [2, 3] {
@@ -175,6 +195,30 @@ async fn leaders_keep_their_terms_and_commit_while_round_trips_grow_beyond_a_sec
         }
     }
     assert_eq!(cluster.terms(), before);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn restarted_nodes_take_part_again_while_round_trips_exceed_a_second() {
+    let mut cluster = Cluster::start(3).await;
+    for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+        let slow = LinkState::Slow(Duration::from_millis(600));
+        cluster.setup.wires.between(one, other, slow);
+    }
+    sleep(Duration::from_secs(20)).await;
+    for node in [3, 2] {
+        cluster.members.remove(node - 1).node.stop().await;
+        let restarted = cluster.setup.start(node as u64, &cluster.disks[node - 1]);
+        cluster.members.insert(node - 1, restarted.await);
+        sleep(Duration::from_secs(30)).await;
+    }
+    for group in 0..GROUPS as usize {
+        let leader = leader_of(&cluster.members, group).await;
+        let added = add(&cluster.members[leader].groups[group], 2);
+        timeout(Duration::from_secs(10), added)
+            .await
+            .unwrap()
+            .unwrap();
+    }
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -254,9 +298,10 @@ async fn closed_connections_cause_no_election_while_a_majority_can_hear_the_lead
     for (number, fault) in faults.into_iter().enumerate() {
         let cluster = Cluster::start(3).await;
         let before = cluster.terms();
-        for _ in 0..5 {
+        // Each round meets heartbeats and probes in another phase.
+        for _ in 0..20 {
             fault(&cluster.setup.wires);
-            sleep(Duration::from_secs(3)).await;
+            sleep(Duration::from_millis(3_030)).await;
         }
         assert_eq!(cluster.terms(), before, "fault {number}");
     }

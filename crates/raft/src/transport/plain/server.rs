@@ -139,7 +139,10 @@ impl PlainServer {
         }
         let stream = stream
             .map_codec(|_| FrameCodec::up_to(self.peers.message_bytes_max()).reporting_progress());
-        let counted = sender.map(|node| self.peers.inbound_streams().open(node));
+        let counted = sender.map(|node| {
+            self.peers.latency(node).record_sign_of_life();
+            self.peers.inbound_streams().open(node)
+        });
         Ok(Begun::Plain(stream, counted))
     }
 }

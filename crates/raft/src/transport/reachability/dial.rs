@@ -3,14 +3,15 @@
 use std::io;
 
 use futures_util::FutureExt;
+use tokio::time::{Instant, timeout};
 
 use super::tunnel::TunnelRequest;
-use crate::transport::net::{BoxedStream, rerouted};
+use crate::transport::net::{BoxedStream, CONNECT_TIMEOUT, rerouted};
 use crate::transport::peers::Peers;
 use crate::transport::route::Route;
 
 impl Peers {
-    /// Connects over the current route; the caller bounds the wait. A tunnel fails when the route changes. So does a
+    /// Connects over the current route. A tunnel fails when the route changes. So does a
     /// direct connection if it is `interruptible`, for users that are slow to detect silence.
     pub(crate) async fn dial(&self, node: u64, interruptible: bool) -> io::Result<BoxedStream> {
         let peer = self.route(node)?;
@@ -30,8 +31,22 @@ impl Peers {
     /// Connects over `route`, and checks that the far end has the certificate of `node`.
     pub(super) async fn dial_over(&self, node: u64, route: Route) -> io::Result<BoxedStream> {
         let address = self.address(node).ok_or(io::ErrorKind::NotFound)?;
-        let stream = self.dial_unsecured(node, route).await?;
-        self.checked(self.net().secure_outbound(stream, address).await?, node)
+        let latency = self.latency(node);
+        let record = |began: Instant| {
+            // A tunnel takes more than a round trip to open.
+            if route == Route::Direct {
+                latency.record_lower_bound(began.elapsed());
+            }
+        };
+        let began = Instant::now();
+        let limit = latency.extend(CONNECT_TIMEOUT);
+        let stream = timeout(limit, self.dial_unsecured(node, route)).await??;
+        record(began);
+        let began = Instant::now();
+        // The handshake has a limit of its own.
+        let stream = self.net().secure_outbound(stream, address).await?;
+        record(began);
+        self.checked(stream, node)
     }
 
     /// A byte stream to the peer port of `node`, before any handshake.

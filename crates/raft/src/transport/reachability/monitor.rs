@@ -22,7 +22,7 @@ use crate::transport::route::{OFFERS_MAX, PeerRoute, Route};
 /// The time between two rounds of probes.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Deadline of a probe, including its connection. The same for all routes, so a stalled node fails on all of them.
+/// Deadline of a probe on a fast link, including its connection. The same for all routes, so a stalled node fails on all of them.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// A tunnel is left after this many consecutive rounds in which it was unnecessary or useless.
@@ -116,6 +116,7 @@ struct Probe {
     client: ReachabilityClient<PeerChannel>,
     /// The last response; `None` from an earlier release.
     report: Option<wire::ProbeResponse>,
+    is_connected: bool,
 }
 
 impl Monitor {
@@ -130,7 +131,7 @@ impl Monitor {
                 (direct, tunnel) = (None, None);
             }
             let tunnels = self.tunnels_to_probe(tunnel.take(), round);
-            let tunnels = join_all(tunnels.into_iter().map(Probe::run));
+            let tunnels = join_all(tunnels.into_iter().map(|probe| probe.run(&self.peer)));
             let started = Instant::now();
             let timed = async { (self.probe_direct(direct).await, started.elapsed()) };
             let (working, direct_time);
@@ -171,7 +172,7 @@ impl Monitor {
 
     async fn probe_direct(&self, open: Option<Probe>) -> Option<Probe> {
         let probe = open.unwrap_or_else(|| self.probe(Route::Direct));
-        let mut probe = probe.run().await;
+        let mut probe = probe.run(&self.peer).await;
         let report = probe.as_mut().and_then(|probe| probe.report.take());
         let wanted = report.as_ref().is_some_and(|it| it.wants_reverse);
         self.wants_reverse
@@ -231,6 +232,7 @@ impl Monitor {
             route,
             client,
             report: None,
+            is_connected: false,
         }
     }
 
@@ -252,14 +254,18 @@ impl Monitor {
 
 impl Probe {
     /// Returns the connection if the node responded over it.
-    async fn run(mut self) -> Option<Self> {
+    async fn run(mut self, peer: &PeerRoute) -> Option<Self> {
+        let (began, limit) = (Instant::now(), peer.latency.extend(PROBE_TIMEOUT));
         let direct = self.route == Route::Direct;
         let call = self.client.probe(wire::ProbeRequest { direct });
-        self.report = match timeout(PROBE_TIMEOUT, call).await.ok()? {
+        self.report = match timeout(limit, call).await.ok()? {
             Ok(response) => Some(response.into_inner()),
             Err(status) if status.code() == Code::Unimplemented => None,
             Err(_) => return None,
         };
+        if std::mem::replace(&mut self.is_connected, true) && self.route == peer.current() {
+            peer.latency.record(began.elapsed());
+        }
         Some(self)
     }
 }

@@ -91,7 +91,8 @@ impl Tunnel {
             .state()
             .last_hop()
             .ok_or(io::ErrorKind::HostUnreachable)?;
-        let target = timeout(CONNECT_TIMEOUT, peers.dial_unsecured(node, route)).await??;
+        let limit = peer.latency.extend(CONNECT_TIMEOUT);
+        let target = timeout(limit, peers.dial_unsecured(node, route)).await??;
         Ok(Self::Relay(target, permit))
     }
 
@@ -155,7 +156,7 @@ impl Peers {
         let listener = self.listener().get().filter(|it| !it.is_closed());
         let listener = listener.ok_or(io::ErrorKind::NotConnected)?;
         let opening = self.open_tunnel(node, TunnelRequest::Reverse);
-        let mut stream = timeout(CONNECT_TIMEOUT, opening).await??;
+        let mut stream = timeout(self.latency(node).extend(CONNECT_TIMEOUT), opening).await??;
         let first = timeout(OFFER_LIFETIME + CONNECT_TIMEOUT, stream.read_u8()).await??;
         stream.put_back(&[first]);
         let stream = self.net().secure_inbound(stream).await?;

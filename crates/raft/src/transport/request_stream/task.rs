@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::Status;
 
+use super::raised_timeout::RaisedTimeout;
 use crate::transport::clocks::Clocks;
 use crate::transport::connection::{ConnectError, Destination, PeerStream, StreamKind};
 use crate::transport::latency::Latency;
@@ -103,7 +104,7 @@ pub struct Task {
     pub clocks: Option<Clocks>,
     pub counters: StreamCounters,
     pub messages: mpsc::Receiver<TaskMessage>,
-    pub latency: Latency,
+    pub raised_timeout: RaisedTimeout,
     pub progress: Progress,
 }
 
@@ -111,7 +112,7 @@ impl Task {
     pub async fn run(mut self) {
         let mut backoff = BACKOFF;
         let mut reported = false;
-        while let Some(first) = self.messages.recv().await {
+        while let Some(first) = self.next_message(reported).await {
             let began = Instant::now();
             let broken = match self.open().await {
                 Ok(stream) => {
@@ -120,6 +121,7 @@ impl Task {
                     }
                     (backoff, reported) = (BACKOFF, false);
                     self.counters.opened();
+                    self.destination.latency().record_sign_of_life();
                     if self.kind == StreamKind::Control {
                         self.destination.reached();
                     }
@@ -127,7 +129,7 @@ impl Task {
                     let conversation = Conversation::new(&self, began.elapsed());
                     // Dropping the conversation ends it: requests that wait for an answer fail.
                     let ended = tokio::select! {
-                        ended = conversation.run(stream, first, &mut self.messages) => ended,
+                        ended = conversation.run(stream, first, &mut self.messages, &mut self.raised_timeout) => ended,
                         () = removal => Err(Broken::Removed),
                     };
                     match ended {
@@ -139,7 +141,7 @@ impl Task {
             };
             if let Broken::Silent(timeout) = broken {
                 // The peer may only be slow, and an opening takes several round trips.
-                self.latency.raise_timeout(2 * timeout);
+                self.raised_timeout.raise(2 * timeout);
             }
             // A warning once for each loss; repeated failures are logged at debug level.
             if reported {
@@ -152,8 +154,20 @@ impl Task {
         }
     }
 
+    /// A control stream that was lost reconnects at once: a probe that was lost with it, or requested during the pause,
+    /// must not count as silence.
+    async fn next_message(&mut self, was_lost: bool) -> Option<TaskMessage> {
+        if was_lost && self.kind == StreamKind::Control && !self.messages.is_closed() {
+            return Some(TaskMessage::Probe);
+        }
+        self.messages.recv().await
+    }
+
     async fn open(&self) -> Result<PeerStream, Broken> {
-        let timeout = self.latency.timeout(self.settings.timeout);
+        // The peer verifies a new process with a request of its own.
+        let latency = self.destination.latency();
+        let timeout = latency.extend(latency.extend(self.settings.timeout));
+        let timeout = self.raised_timeout.at_least(timeout);
         let opened = tokio::time::timeout(timeout, self.destination.open(self.kind)).await;
         Ok(opened.map_err(|_| Broken::Silent(timeout))??)
     }
@@ -219,7 +233,7 @@ impl Conversation {
             next_probe_at: now,
             next_probe: 1,
             heard_at: now,
-            latency: task.latency.clone(),
+            latency: task.destination.latency(),
             send_window: (task.kind == StreamKind::Append).then(|| SendWindow::new(opening)),
             progress: task.progress.clone(),
         }
@@ -231,6 +245,7 @@ impl Conversation {
         mut stream: PeerStream,
         first: TaskMessage,
         messages: &mut mpsc::Receiver<TaskMessage>,
+        raised_timeout: &mut RaisedTimeout,
     ) -> Result<(), Broken> {
         self.gather(first);
         let mut unwritten = false;
@@ -272,9 +287,9 @@ impl Conversation {
                 }
                 answers = stream.inbound.next() => {
                     let answers = answers.ok_or(Broken::Ended)?;
-                    self.take_answers(answers?);
+                    self.take_answers(answers?, raised_timeout);
                 }
-                () = tokio::time::sleep_until(wake_at) => self.on_time()?,
+                () = tokio::time::sleep_until(wake_at) => self.on_time(raised_timeout)?,
             }
         }
     }
@@ -363,7 +378,7 @@ impl Conversation {
         }
     }
 
-    fn take_answers(&mut self, answers: wire::Answers) {
+    fn take_answers(&mut self, answers: wire::Answers, raised_timeout: &mut RaisedTimeout) {
         self.heard_at = Instant::now();
         // The response to an ordinary probe shows that the peer runs, not that entries advance.
         if let Some(window) = &mut self.send_window
@@ -392,7 +407,11 @@ impl Conversation {
             && let Some(probe) = self.probe.take()
         {
             let round_trip = self.heard_at - probe.asked;
-            self.latency.record(round_trip);
+            match self.kind {
+                StreamKind::Control => self.latency.record(round_trip),
+                // The probe was queued behind the stream's data.
+                StreamKind::Append | StreamKind::Forward => raised_timeout.raise(4 * round_trip),
+            }
             if let Some(clocks) = &self.clocks {
                 clocks.read(self.node, wall_clock_ms, round_trip);
             }
@@ -432,7 +451,7 @@ impl Conversation {
         }
     }
 
-    fn on_time(&mut self) -> Result<(), Broken> {
+    fn on_time(&mut self, raised_timeout: &RaisedTimeout) -> Result<(), Broken> {
         let now = Instant::now();
         let timeout = self.settings.timeout;
         if let Some(probe) = &mut self.probe {
@@ -458,7 +477,7 @@ impl Conversation {
             self.probe = Some(Probe {
                 number,
                 asked: now,
-                timeout: self.latency.timeout(timeout),
+                timeout: raised_timeout.at_least(self.latency.extend(timeout)),
                 is_extended: false,
             });
             self.gathered.probe = number;
